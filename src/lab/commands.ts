@@ -5,7 +5,8 @@
 import { access, readFile } from "node:fs/promises";
 
 import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
-import type { DelayOptions, HostStatus, KillOptions, Lab, LabOptions, PartitionOptions } from "./lab.ts";
+import type { HostStatus, KillOptions, Lab, PartitionOptions } from "./lab.ts";
+import type { DelayOptions, LabOptions } from "./layout.ts";
 import { waitUntil } from "./processes.ts";
 import type { HostState } from "./state.ts";
 

@@ -95,6 +95,7 @@ function bootScript(host: HostState, disk: string): string {
     "read -r pid rest < /proc/self/stat",
     `hostname '${host.name}'`,
     "mount -t proc proc /proc",
+    dropCoveredMounts(disk),
     "mount -t sysfs sysfs /sys",
     "mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup",
   ];
@@ -109,15 +110,32 @@ function bootScript(host: HostState, disk: string): string {
   }
   lines.push(
     `mount --bind '${disk}/etc/hosts' /etc/hosts`,
-    `test ! -f /etc/resolv.conf || mount --bind '${disk}/etc/resolv.conf' /etc/resolv.conf`,
-    ...ownDirectories.map((path) => `mount --bind '${disk}${path}' '${path}'`),
+    "resolver=$(readlink -m /etc/resolv.conf)",
     "mount -t tmpfs -o mode=755 tmpfs /run",
     "mkdir -p /run/lock",
+    // With systemd-resolved or NetworkManager it is a link into /run.
+    'case $resolver in /run/*) install -D /dev/null "$resolver" ;; esac',
+    `test ! -f /etc/resolv.conf || mount --bind '${disk}/etc/resolv.conf' /etc/resolv.conf`,
+    ...ownDirectories.map((path) => `mount --bind '${disk}${path}' '${path}'`),
     "echo $pid",
     "exec > /dev/null 2>&1",
     "while :; do sleep 2147483 & wait $!; done",
   );
   return lines.join("\n");
+}
+
+/**
+ * What the machine has mounted where the host gets its own directories (pods of a node, Docker's containers, other
+ * hosts' disks) would stay in the host's table, out of reach, and be kept busy by it. The way to its own disk stays.
+ */
+function dropCoveredMounts(disk: string): string {
+  const covered = [...ownDirectories, "/run", "/sys"].map((path) => `${path}/*`).join("|");
+  return `cut -d ' ' -f 2 /proc/self/mounts | sort | while read -r point; do
+  point=$(printf %b "$point")
+  case '${disk}/var/lib/' in "$point"/*) continue ;; esac
+  # It may have gone with its parent.
+  case $point in ${covered}) umount --lazy --no-mtab "$point" 2>/dev/null || : ;; esac
+done`;
 }
 
 function hostsFile(lab: LabState): string {
@@ -152,6 +170,12 @@ function entering(lab: LabState, host: HostState, argv: readonly string[]): stri
   return ["sh", "-ec", [...join, enter].join("\n"), "sh", ...argv];
 }
 
+/** The caller's, without what holds on the machine only: who is behind sudo, and proxies, which a host can't reach. */
+function hostEnvironment(): NodeJS.ProcessEnv {
+  const ofMachine = /^(SUDO_.*|DOAS_USER|(https?|all)_proxy)$/i;
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofMachine.test(name)));
+}
+
 export interface RunOptions {
   input?: string;
   timeoutMs?: number;
@@ -166,14 +190,14 @@ export async function runOn(
   options: RunOptions = {},
 ): Promise<CommandResult> {
   const [command, ...args] = entering(lab, host, argv) as [string, ...string[]];
-  return execute(command, args, { ...options, env: { ...process.env, ...options.env } });
+  return execute(command, args, { ...options, env: { ...hostEnvironment(), ...options.env } });
 }
 
 /** Runs a program on the host with the caller's terminal; resolves with its exit code. */
 export async function attachOn(lab: LabState, host: HostState, argv: readonly string[]): Promise<number> {
   const [command, ...args] = entering(lab, host, argv) as [string, ...string[]];
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { stdio: "inherit" });
+    const child = spawn(command, args, { stdio: "inherit", env: hostEnvironment() });
     child.once("error", reject);
     child.once("exit", (code) => resolve(code ?? 1));
   });
@@ -188,7 +212,7 @@ export async function spawnOn(lab: LabState, host: HostState, service: ServiceSt
     const child = spawn(command, args, {
       detached: true,
       stdio: ["ignore", log.fd, log.fd],
-      env: { ...process.env, ...service.env, ...clockEnvironment(lab, service.env) },
+      env: { ...hostEnvironment(), ...service.env, ...clockEnvironment(lab, service.env) },
     });
     await new Promise<void>((resolve, reject) => {
       child.once("spawn", resolve);

@@ -3,7 +3,6 @@
  * switch; what runs on it is a command that the lab is given and starts again after a power cut. All of
  * the lab is written down in its directory, so every command may be the first one after a crash.
  */
-import { createHash } from "node:crypto";
 import { rm, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -21,41 +20,13 @@ import {
   spawnOn,
 } from "./host.ts";
 import type { RunOptions } from "./host.ts";
+import { delayOf, layOut } from "./layout.ts";
+import type { DelayOptions, LabOptions } from "./layout.ts";
 import { childrenOf, identify, isAlive, programName, signal, waitForExit } from "./processes.ts";
 import type { CommandResult } from "./processes.ts";
-import type { RelayDelay } from "./relay.ts";
 import { changeFaults, loadState, saveHost, saveRelay, saveState } from "./state.ts";
 import type { FaultState, HostState, LabState, ServiceState } from "./state.ts";
 import { applyFaults, createSwitch, machinePort, plugIn, removeSwitch, unplug } from "./switch.ts";
-
-export interface LabOptions {
-  /** Default /var/lib/trivet-lab. */
-  dir?: string;
-  /** Control-plane nodes, named n1, n2, ... */
-  nodes: number;
-  /** Further nodes that are workers. */
-  workers?: number;
-  /** Behind them, nodes that only vote. */
-  witnesses?: number;
-  /** A /24. Default 10.66.0.0/24. */
-  subnet?: string;
-  /**
-   * The switch is a program, so that `delay` works. From the start every frame between two nodes takes this
-   * long, in milliseconds; may be 0. Undefined: the kernel's switch.
-   */
-  delayMs?: number;
-  /** Gives each node a disk of this size, so that `fillDisk` works. Undefined: the machine's own. */
-  diskSizeMiB?: number;
-  /** Makes `setClock` work for what is started by `spawn`. */
-  movableClocks?: boolean;
-}
-
-export interface DelayOptions {
-  /** At most this much more, at random. Default 0. */
-  jitterMs?: number;
-  /** Percent of the frames that arrive twice. Default 0. */
-  duplicatePercent?: number;
-}
 
 export interface PartitionOptions {
   /** The node is not heard any more, but still hears. */
@@ -92,8 +63,6 @@ export type HostStatus = {
 export const defaultLabDir = "/var/lib/trivet-lab";
 /** The service whose pid and state stand for the whole node. */
 export const nodeService = "trivet";
-const maxHosts = 200;
-const maxDelayMs = 10_000;
 const stopTimeoutMs = 60_000;
 
 /** Makes the switch and the hosts, switched on and connected, with nothing running on them. */
@@ -103,37 +72,7 @@ export async function createLab(options: LabOptions): Promise<Lab> {
   if (known !== undefined) {
     throw new Error(`there is a lab in ${dir} already; remove it with \`lab down\``);
   }
-  const serving = options.nodes + (options.workers ?? 0);
-  const count = serving + (options.witnesses ?? 0);
-  if (options.nodes < 1 || count > maxHosts)
-    throw new Error(`a lab has 1 to ${maxHosts} nodes, not ${count}`);
-  const subnet = options.subnet ?? "10.66.0.0/24";
-  if (!/^(\d+\.){3}0\/24$/.test(subnet)) throw new Error(`the lab's subnet must be a /24, not ${subnet}`);
-  const base = subnet.slice(0, subnet.lastIndexOf("."));
-  const hosts: HostState[] = Array.from({ length: count }, (_, at) => ({
-    name: `n${at + 1}`,
-    index: at + 1,
-    address: `${base}.${10 + at + 1}`,
-    role: at < options.nodes ? "control-plane" : at < serving ? "worker" : "witness",
-    paused: false,
-    services: {},
-  }));
-  const state: LabState = {
-    version: 1,
-    id: createHash("sha256").update(dir).digest("hex").slice(0, 6),
-    dir,
-    subnet,
-    machineAddress: `${base}.1`,
-    hosts,
-    faults: { cuts: [], loss: {}, delay: {} },
-    madePaths: [],
-    ...(options.delayMs === undefined ? {} : { userSwitch: true }),
-    ...(options.diskSizeMiB === undefined ? {} : { diskSizeMiB: options.diskSizeMiB }),
-    ...(options.movableClocks === true ? { movableClocks: true } : {}),
-  };
-  if (options.delayMs !== undefined && options.delayMs > 0) {
-    for (const { name } of hosts) state.faults.delay![name] = delayOf(options.delayMs);
-  }
+  const state = layOut(dir, options);
   await saveState(state);
   const lab = new Lab(state);
   try {
@@ -142,7 +81,7 @@ export async function createLab(options: LabOptions): Promise<Lab> {
     await createSwitch(state);
     await saveState(state);
     await applyFaults(state);
-    for (const { name } of hosts) await lab.switchOn(name);
+    for (const { name } of state.hosts) await lab.switchOn(name);
   } catch (error) {
     await lab.down();
     throw error;
@@ -457,12 +396,4 @@ export class Lab {
       if (service.process !== undefined) await waitForExit(service.process, 10_000);
     }
   }
-}
-
-function delayOf(ms: number, { jitterMs = 0, duplicatePercent = 0 }: DelayOptions = {}): RelayDelay {
-  if (!(ms >= 0 && ms <= maxDelayMs) || !(jitterMs >= 0 && jitterMs <= maxDelayMs))
-    throw new Error(`a delay is 0 to ${maxDelayMs} ms, not ${ms} and up to ${jitterMs} more`);
-  if (!(duplicatePercent >= 0 && duplicatePercent <= 100))
-    throw new Error(`${duplicatePercent} percent of the frames can't arrive twice`);
-  return { ms, jitterMs, duplicatePercent };
 }

@@ -36,7 +36,7 @@ export async function createSwitch(lab: LabState): Promise<void> {
     `--net=/run/netns/${namespace}`,
     "sh",
     "-c",
-    "for f in /proc/sys/net/bridge/bridge-nf-call-*; do echo 0 > $f; done",
+    "for f in /proc/sys/net/bridge/bridge-nf-call-*; do test ! -e $f || echo 0 > $f; done",
   ]);
   if (lab.userSwitch === true) await createUserSwitch(lab, namespace);
   else {
@@ -59,12 +59,23 @@ export async function createSwitch(lab: LabState): Promise<void> {
     namespace,
   ]);
   await must("ip", ["-n", namespace, "link", "set", "dev", machinePort, "master", machineBridge, "up"]);
+  await must("ip", ["rule", "add", ...noForwarding(lab)]);
   await must("ip", ["addr", "add", `${lab.machineAddress}/${prefix}`, "dev", device]);
   await must("ip", ["link", "set", "dev", device, "up"]);
 }
 
+/**
+ * The machine is the hosts' default route, and forwards wherever Docker or a node runs on it. This routing rule comes
+ * right after the one for its own addresses; neither `ip_forward` nor the reload of a firewall takes it away.
+ */
+function noForwarding(lab: LabState): string[] {
+  // systemd-networkd removes others' rules unless they are the kernel's.
+  return ["iif", machineDevice(lab), "priority", "1", "protocol", "kernel", "blackhole"];
+}
+
 export async function removeSwitch(lab: LabState): Promise<void> {
   await execute("ip", ["link", "del", "dev", machineDevice(lab)]);
+  await execute("ip", ["rule", "del", ...noForwarding(lab)]);
   const namespace = switchNamespace(lab);
   await removeUserSwitch(lab, namespace);
   await execute("ip", ["netns", "del", namespace]);
