@@ -79,11 +79,8 @@ describe("three replicas", () => {
         highlyAvailable,
       [1],
     );
-    const { decisions } = await cluster.handle(1).status();
-    assert.ok(
-      decisions.some(({ reason }) => reason === "StandbyPromoted"),
-      JSON.stringify(decisions),
-    );
+    // A decision is written down by an entry of its own, after the change.
+    await cluster.until(({ decisions }) => decisions.some(({ reason }) => reason === "StandbyPromoted"), [1]);
   });
 
   test("a write on one node is read on every other at once", async () => {
