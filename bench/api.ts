@@ -21,6 +21,7 @@ import { apiRows, header, listedObjects } from "./api/rows.ts";
 import type { Row } from "./api/rows.ts";
 import { ApiProcess, startReadyAnswers } from "./api/server.ts";
 import { credentialsOf } from "../scripts/kubeconfig.ts";
+import { keepToLoopback } from "../scripts/loopback.ts";
 import { note } from "./datastore/options.ts";
 import { memoryOf } from "./datastore/process-memory.ts";
 import { median, printTable } from "./table.ts";
@@ -41,6 +42,11 @@ const megabytes = (...pids: number[]): string =>
   `${pids.reduce((sum, pid) => sum + memoryOf(pid).residentMb, 0).toFixed(0)} MB`;
 
 async function oneNode(): Promise<void> {
+  if (!upstreamPrograms.areThere && canHavePrograms) {
+    note("downloading upstream's API server and etcd (150 MB)");
+    upstreamPrograms.bring();
+  }
+  if (upstreamPrograms.areThere) keepToLoopback();
   const server = new ApiProcess();
   process.once("exit", () => server.remove());
   // The first start makes the cluster, its keys among it; the others find it.
@@ -77,11 +83,7 @@ async function oneNode(): Promise<void> {
 
 /** The rows of `oneNode` for upstream's API server and etcd; none where they can't be had. */
 async function upstreamRows(): Promise<Row[]> {
-  if (!upstreamPrograms.areThere) {
-    if (!canHavePrograms) return [];
-    note("downloading upstream's API server and etcd (150 MB)");
-    upstreamPrograms.bring();
-  }
+  if (!upstreamPrograms.areThere) return [];
   const directory = mkdtempSync(join(tmpdir(), "trivet-bench-upstream-"));
   const start = async (name: string): Promise<{ upstream: Upstream; readyMs: number }> => {
     const startedMs = performance.now();

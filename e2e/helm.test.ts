@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { hasHelm, helmPath } from "../scripts/helm.ts";
+import { commandLines } from "../scripts/clients.ts";
 import type { Outcome } from "./harness.ts";
 import { hasKubectl, Kubectl, root, run } from "./harness.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
@@ -16,7 +16,7 @@ import { startHollowCluster } from "./hollow-cluster.ts";
 const chart = `${root}/e2e/helm/chart`;
 const wait = ["--wait", "--wait-for-jobs", "--timeout", "120s"];
 
-describe("Helm", { skip: hasHelm && hasKubectl ? false : "needs helm and kubectl" }, () => {
+describe("Helm", { skip: commandLines.areThere && hasKubectl ? false : "needs helm and kubectl" }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-helm-"));
   let cluster: HollowCluster;
   let kubectl: Kubectl;
@@ -32,7 +32,7 @@ describe("Helm", { skip: hasHelm && hasKubectl ? false : "needs helm and kubectl
 
   async function helm(...args: string[]): Promise<Outcome> {
     const env = { KUBECONFIG: cluster.kubeconfigPath, HOME: directory, HELM_NAMESPACE: "shop" };
-    return run(helmPath, args, { env, timeoutMs: 180_000 });
+    return run(commandLines.path("helm"), args, { env, timeoutMs: 180_000 });
   }
   async function ok(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await helm(...args);

@@ -6,9 +6,12 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { keepToLoopback } from "../scripts/loopback.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import { hasUpstream, startUpstreamControllers } from "../scripts/upstream.ts";
 import { corpora, missingStories, replay } from "./recorded-stories.ts";
+
+if (hasUpstream) keepToLoopback();
 
 const skip = hasUpstream ? missingStories : "upstream's programs are not here";
 const stories = [

@@ -7,10 +7,13 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { freePort } from "#base/free-port.test-suite.ts";
+import { keepToLoopback } from "../scripts/loopback.ts";
 import { hasUpstream, startUpstream } from "../scripts/upstream.ts";
 import { missingConversations, replay } from "./golden-conversations.ts";
 import { must } from "./harness.ts";
 import { serveApi } from "./serving.ts";
+
+if (hasUpstream) keepToLoopback();
 
 const skip = hasUpstream ? missingConversations : "upstream's programs are not here";
 

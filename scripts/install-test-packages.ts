@@ -1,12 +1,11 @@
 /**
- * Brings the Debian packages that end-to-end tests need where they are missing and this is root, Helm, and
+ * Brings the Debian packages that end-to-end tests need where they are missing and this is root, and
  * upstream's own programs and others' where micromamba is there; says so where it can't, and then those tests say that
  * they are skipped.
  */
 import { spawnSync } from "node:child_process";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
-import { bringHelm, canHaveHelm, hasHelm } from "./helm.ts";
-import { clients } from "./clients.ts";
+import { clients, commandLines } from "./clients.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
 import { upstreamPrograms } from "./upstream.ts";
@@ -15,9 +14,9 @@ const missing = [
   ...missingPackages(),
   ...(findProgram("kubectl") === undefined ? ["kubernetes-client"] : []),
   ...(findProgram("etcd") === undefined ? ["etcd-server"] : []),
+  ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
   ...(findProgram("chromium") === undefined ? ["chromium"] : []),
   ...(findProgram("openssl") === undefined ? ["openssl"] : []),
-  ...(findProgram("unzip") === undefined ? ["unzip"] : []),
   ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
 ];
 if (missing.length === 0) console.log("all packages for the end-to-end tests are there");
@@ -27,15 +26,8 @@ else {
   console.log(`installing ${missing.join(", ")} ...`);
   await installPackages(missing);
 }
-if (!hasHelm && canHaveHelm) {
-  console.log("downloading Helm (34 MB) ...");
-  try {
-    bringHelm();
-  } catch (error) {
-    console.log(`no Helm, its test is skipped: ${(error as Error).message.split("\n")[0]}`);
-  }
-}
 
+bring(commandLines, "kubectl and Helm (30 MB)");
 bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
 bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
 

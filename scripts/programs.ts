@@ -7,7 +7,7 @@ import { findProgram } from "#cli/system.ts";
 export const canHavePrograms = process.arch === "x64" && findProgram("micromamba") !== undefined;
 
 export interface Programs {
-  areThere: boolean;
+  readonly areThere: boolean;
   path(program: string): string;
   bring(): void;
 }
@@ -17,7 +17,9 @@ export function programsOf(name: string, packages: readonly string[]): Programs 
   const prefix = new URL(`../node_modules/.cache/trivet-tests/${name}`, import.meta.url).pathname;
   const path = (program: string): string => join(prefix, "bin", program);
   return {
-    areThere: existsSync(path("")),
+    get areThere() {
+      return existsSync(path(""));
+    },
     path,
     bring() {
       const create = ["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", ...packages];

@@ -4,6 +4,7 @@
  *
  *   node scripts/upstream.ts [--dir D] [--port P] [--controllers]
  */
+import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,6 +13,7 @@ import { freePort } from "#base/free-port.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { administratorsKubeconfig } from "./kubeconfig.ts";
+import { hasLoopbackAlone, keepToLoopback } from "./loopback.ts";
 import { programsOf, startProgram } from "./programs.ts";
 import type { RunningProgram } from "./programs.ts";
 import { servingFlags, servingOptions, untilReady } from "./serving.ts";
@@ -76,7 +78,7 @@ export function startUpstreamControllers(options: {
   ];
 }
 
-/** Upstream's API server on loopback, with or without controller manager and scheduler. */
+/** Upstream's API server on loopback, with or without controller manager and scheduler. Needs `keepToLoopback`. */
 export async function startUpstream(options: {
   directory: string;
   port: number;
@@ -85,6 +87,10 @@ export async function startUpstream(options: {
   /** The API server's flags for the datastore. Default: an etcd of its own. */
   datastore?: Readonly<Record<string, string>>;
 }): Promise<Upstream> {
+  assert.ok(
+    hasLoopbackAlone(),
+    "upstream's API server calls addresses by itself: call keepToLoopback() first",
+  );
   const { directory } = options;
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const file = (name: string, content: string): string => write(directory, name, content);
@@ -183,6 +189,8 @@ if (import.meta.main) {
     },
   });
   if (!hasUpstream) upstreamPrograms.bring();
+  keepToLoopback();
+  console.error(`its clients run behind: nsenter --net --target ${process.pid}`);
   const upstream = await startUpstream({
     ...servingOptions(values, "upstream"),
     controllers: values.controllers,

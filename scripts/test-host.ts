@@ -1,0 +1,55 @@
+/**
+ * A lab host without a cable, on which end-to-end tests run. They find ports, firewall, cgroups, /run and /var/lib
+ * unused, whether or not the machine runs a node, a lab or Docker; no packet of theirs leaves it; and all that they
+ * leave behind, also when they are interrupted, goes with it.
+ */
+import { mkdtemp, rm, rmdir } from "node:fs/promises";
+import { removeCgroups } from "#lab/cgroups.ts";
+import { attachOn, boot, makeMountPoints, powerOff } from "#lab/host.ts";
+import { layOut } from "#lab/layout.ts";
+import { signal } from "#lab/processes.ts";
+
+const setUp = `
+# A node takes its address from the default route. The other end of this one is nobody's.
+ip link set lo up
+ip link add eth0 type veth peer name nowhere
+ip address add 192.0.2.11/24 dev eth0
+ip link set nowhere up
+ip link set eth0 up
+ip route add default via 192.0.2.1
+
+# Tests neither read nor change how the machine's own node is set up.
+mkdir -p /run/etc/changes /run/etc/work
+cp /etc/hosts /run/etc/changes
+: > /run/etc/changes/resolv.conf
+mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/changes,workdir=/run/etc/work overlay /etc
+rm -rf /etc/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
+unset KUBECONFIG TRIVET_DATA_DIR
+export HOME=/var/lib/home
+mkdir "$HOME"
+
+cd "$1"
+shift
+exec "$@"`;
+
+/** Runs a program in the present directory, with the caller's terminal. Resolves with its exit code. Needs root. */
+export async function runOnTestHost(argv: readonly string[]): Promise<number> {
+  // Not /tmp, which may be in memory.
+  const lab = layOut(await mkdtemp("/var/tmp/trivet-tests-"), { nodes: 1, subnet: "192.0.2.0/24" });
+  const host = lab.hosts[0]!;
+  host.name = "tests";
+  const interrupt = (): void => {
+    if (host.init !== undefined) signal(host.init, "SIGKILL");
+  };
+  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(name, interrupt);
+  try {
+    await makeMountPoints(lab);
+    host.init = await boot(lab, host);
+    return await attachOn(lab, host, ["sh", "-ec", setUp, "sh", process.cwd(), ...argv]);
+  } finally {
+    await powerOff(lab, host);
+    await removeCgroups(lab.id);
+    await rm(lab.dir, { recursive: true, force: true });
+    for (const path of lab.madePaths) await rmdir(path);
+  }
+}
