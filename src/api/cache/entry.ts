@@ -69,13 +69,10 @@ export class ObjectCodec {
     const { resourceVersion: _resourceVersion, ...meta } = metadata;
     // What stands before the resourceVersion, in upstream's order: `item` looks for its place there.
     const { name, generateName, namespace, uid, ...others } = meta;
-    const text = JSON.stringify({
-      kind: this.kindName,
-      apiVersion: this.apiVersion,
-      metadata: { name, generateName, namespace, uid, ...others },
-      ...rest,
-    });
-    return Buffer.from(text);
+    const first = JSON.stringify({ name, generateName, namespace, uid, ...others });
+    // Written apart: in one object, a key such as "404" would come before the kind.
+    const last = JSON.stringify(rest).slice(1);
+    return Buffer.from(`${this.headText}"metadata":${first}${last === "}" ? "" : ","}${last}`);
   }
 
   /** The item bytes of a stored value. */
