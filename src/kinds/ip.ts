@@ -19,7 +19,7 @@ export interface Ip {
   value: bigint;
 }
 
-/** The address, or undefined. IPv4 written with leading zeros is accepted, as upstream's sloppy parser does. */
+/** The address, or undefined. Leading zeros are accepted, as by upstream, and never mean octal. */
 export function parseIp(text: string): Ip | undefined {
   if (text.includes(":")) {
     const value = parseV6(text);
@@ -40,15 +40,27 @@ export interface Cidr extends Ip {
 export function parseCidr(text: string): Cidr | undefined {
   const [address = "", length = "", more] = text.split("/");
   const ip = parseIp(address);
-  if (ip === undefined || more !== undefined || !/^\d{1,3}$/.test(length)) return undefined;
+  if (ip === undefined || more !== undefined || !/^\d+$/.test(length)) return undefined;
   const bits = Number(length);
-  return bits <= widthOf(ip) ? { ...ip, bits } : undefined;
+  if (ip.family === 6 || !address.includes(":")) return bits <= widthOf(ip) ? { ...ip, bits } : undefined;
+  // The length of ::ffff:10.0.0.0/104 counts the bits of IPv6.
+  if (bits < 96) return { family: 6, value: (0xffffn << 32n) | ip.value, bits };
+  return bits <= 128 ? { ...ip, bits: bits - 96 } : undefined;
 }
 
 export function cidrContains(cidr: Cidr, ip: Ip): boolean {
   if (cidr.family !== ip.family) return false;
   const shift = BigInt(widthOf(cidr) - cidr.bits);
   return cidr.value >> shift === ip.value >> shift;
+}
+
+/**
+ * The one spelling of an address; other text stays. Objects keep addresses as they were written, and the C library reads
+ * "10.0.0.011" as 10.0.0.9: this is the form to compare, and to give to sockets and programs.
+ */
+export function canonicalIp(text: string): string {
+  const ip = parseIp(text);
+  return ip === undefined ? text : formatIp(ip);
 }
 
 export function formatIp(ip: Ip): string {
@@ -83,7 +95,7 @@ function parseV4(text: string): bigint | undefined {
 
 function parseV6(text: string): bigint | undefined {
   const halves = text.split("::");
-  if (halves.length > 2) return undefined;
+  if (halves.length > 2 || (halves.length === 2 && halves[0]?.includes("."))) return undefined;
   const [head, tail] = halves.map((half) => groupsOf(half ?? ""));
   if (head === undefined || (halves.length === 2 && tail === undefined)) return undefined;
   const known = head.length + (tail?.length ?? 0);
@@ -101,7 +113,7 @@ function groupsOf(text: string): bigint[] | undefined {
       const v4 = index === parts.length - 1 ? parseV4(part) : undefined;
       if (v4 === undefined) return undefined;
       groups.push(v4 >> 16n, v4 & 0xffffn);
-    } else if (/^[0-9a-fA-F]{1,4}$/.test(part)) groups.push(BigInt(`0x${part}`));
+    } else if (/^0*[0-9a-fA-F]{1,4}$/.test(part)) groups.push(BigInt(`0x${part}`));
     else return undefined;
   }
   return groups;

@@ -8,8 +8,8 @@ import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
 import { familyErrors } from "#kinds/core/service-families.ts";
 import { goStrings } from "#kinds/go/go-syntax.ts";
-import { cidrContains, formatIp, parseCidr, parseIp } from "#kinds/ip.ts";
-import type { Cidr } from "#kinds/ip.ts";
+import { canonicalIp, cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
+import type { Cidr, Ip } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { CacheIndex } from "../cache/cache-index.ts";
 import type { ResourceCache } from "../cache/resource-cache.ts";
@@ -117,7 +117,10 @@ export class ServiceAddresses {
       spec.ipFamilies = [...spec.ipFamilies, spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4"];
     }
     if ((spec.clusterIP ?? "") === "") spec.clusterIP = dryRun ? this.at(0) : this.#freeAddress();
-    else if (spec.clusterIP !== "None" && spec.clusterIP !== old.clusterIP)
+    else if (
+      spec.clusterIP !== "None" &&
+      canonicalIp(spec.clusterIP ?? "") !== canonicalIp(old.clusterIP ?? "")
+    )
       this.#checkGivenAddress(object, spec.clusterIP ?? "");
     spec.clusterIPs = [spec.clusterIP ?? ""];
   }
@@ -125,9 +128,9 @@ export class ServiceAddresses {
   #checkGivenAddress(object: KubeObject, address: string): void {
     const ip = parseIp(address);
     const problem =
-      ip === undefined || !cidrContains(this.#range, ip)
-        ? `failed to allocate IP ${address}: the provided IP (${address}) is not in the valid range. The range of valid IPs is ${this.#rangeText}`
-        : this.#isTaken(addressPrefix + address)
+      ip === undefined || !this.#isUsable(ip)
+        ? `failed to allocate IP ${address}: the provided IP (${canonicalIp(address)}) is not in the valid range. The range of valid IPs is ${this.#rangeText}`
+        : this.#isTaken(addressKey(address))
           ? `failed to allocate IP ${address}: provided IP is already allocated`
           : undefined;
     if (problem === undefined) return;
@@ -141,6 +144,11 @@ export class ServiceAddresses {
     ]);
   }
 
+  /** In the range, and neither its first address nor its last. */
+  #isUsable(ip: Ip): boolean {
+    return [-1n, 1n].every((step) => cidrContains(this.#range, { ...ip, value: ip.value + step }));
+  }
+
   /** Random, above the part of the range that is left for addresses that people choose. */
   #freeAddress(): string {
     const size = 2 ** (32 - this.#range.bits) - 2;
@@ -152,7 +160,7 @@ export class ServiceAddresses {
           ? reserved + 1 + ((start + step) % (size - reserved))
           : step - (size - reserved) + 1;
       const address = this.at(index);
-      if (!this.#isTaken(addressPrefix + address)) return address;
+      if (!this.#isTaken(addressKey(address))) return address;
     }
     throw internalError(new Error("failed to allocate a serviceIP: range is full"));
   }
@@ -264,7 +272,7 @@ function checkFamilies(object: KubeObject, spec: ServiceSpec, isSelectorless: bo
           ),
         );
   for (const [index, ip] of clusterIPs.entries())
-    if (index >= ipFamilies.length && ip.includes(":"))
+    if (index >= ipFamilies.length && isIPv6(ip))
       errors.push(
         invalid(`spec.clusterIPs[${index}]`, goStrings(clusterIPs), "IPv6 is not configured on this cluster"),
       );
@@ -297,12 +305,16 @@ function needsHealthCheckPort(spec: ServiceSpec): boolean {
   return spec.type === "LoadBalancer" && spec.externalTrafficPolicy === "Local";
 }
 
+/** One key, however the address is written. */
+function addressKey(address: string): string {
+  return addressPrefix + canonicalIp(address);
+}
+
 /** The keys that a Service's spec holds. */
 function heldKeys(spec: ServiceSpec): string[] {
   const keys: string[] = [];
   const address = spec.clusterIP ?? "";
-  if (address !== "" && address !== "None" && spec.type !== "ExternalName")
-    keys.push(addressPrefix + address);
+  if (address !== "" && address !== "None" && spec.type !== "ExternalName") keys.push(addressKey(address));
   const ports = new Set((spec.ports ?? []).map((each) => each.nodePort ?? 0));
   ports.add(spec.healthCheckNodePort ?? 0);
   for (const port of ports) if (port !== 0) keys.push(portPrefix + String(port));

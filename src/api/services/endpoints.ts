@@ -1,4 +1,5 @@
 /** Where a Service's port is answered at the moment: one of its ready endpoints. */
+import { canonicalIp } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { objectKey } from "../registry.ts";
 import type { ResourceRegistry } from "../registry.ts";
@@ -28,7 +29,8 @@ export function endpointOf(
       .filter((each) => each.conditions?.ready !== false && each.addresses[0] !== undefined)
       .map((each) => ({ ip: each.addresses[0] ?? "", port }));
   });
-  return ready[turn++ % ready.length];
+  const chosen = ready[turn++ % ready.length];
+  return chosen && { ...chosen, ip: canonicalIp(chosen.ip) };
 }
 
 export interface ServiceReference {

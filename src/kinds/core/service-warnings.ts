@@ -2,6 +2,7 @@
 import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
 import { formatIp, parseIp } from "../ip.ts";
 import type { ObjectMeta } from "../object.ts";
+import { strictCidrProblem, strictIpProblem } from "../strict-ip.ts";
 
 const hintsKey = "service.kubernetes.io/topology-aware-hints";
 
@@ -29,11 +30,7 @@ export function serviceWarnings({ metadata, spec }: { metadata: ObjectMeta; spec
 }
 
 function ipWarnings(text: string, path: string): string[] {
-  const problem = hasLeadingZero(text)
-    ? zeroProblem(text)
-    : parseIp(text) === undefined
-      ? `ParseAddr(${JSON.stringify(text)}): unable to parse IP`
-      : undefined;
+  const problem = strictIpProblem(text);
   if (problem !== undefined)
     return [
       `${path}: IP address was accepted, but will be invalid in a future Kubernetes release: ${problem}`,
@@ -43,9 +40,10 @@ function ipWarnings(text: string, path: string): string[] {
 
 function cidrWarnings(text: string, path: string): string[] {
   const [address = "", bits = ""] = text.split("/");
-  if (hasLeadingZero(address))
+  const problem = strictCidrProblem(text);
+  if (problem !== undefined)
     return [
-      `${path}: IP prefix was accepted, but will be invalid in a future Kubernetes release: netip.ParsePrefix(${JSON.stringify(text)}): ${zeroProblem(address)}`,
+      `${path}: IP prefix was accepted, but will be invalid in a future Kubernetes release: ${problem}`,
     ];
   return form(text, `${canonical(address)}/${bits}`, `${path}: IPv6 prefix`);
 }
@@ -62,18 +60,4 @@ function canonical(text: string): string {
   const ip = parseIp(text);
   if (ip === undefined) return text;
   return `${text.includes(":") && ip.family === 4 ? "::ffff:" : ""}${formatIp(ip)}`;
-}
-
-function hasLeadingZero(text: string): boolean {
-  return (
-    text.includes(".") &&
-    text
-      .split(/[.:]/)
-      .slice(-4)
-      .some((each) => /^0\d/.test(each))
-  );
-}
-
-function zeroProblem(address: string): string {
-  return `ParseAddr(${JSON.stringify(address)}): IPv4 field has octet with leading zero`;
 }
