@@ -3,6 +3,7 @@
  * path, and a list of them becomes one Status of reason Invalid.
  */
 import { StatusError } from "#base/errors.ts";
+import { goFloat } from "./go/go-float.ts";
 
 export type FieldErrorReason =
   | "FieldValueRequired"
@@ -134,6 +135,7 @@ function withDetail(text: string, detail: string): string {
 }
 
 export function quoteValue(value: unknown): string {
+  if (typeof value === "number" && !Number.isInteger(value)) return goFloat(value);
   if (value === undefined || value === null) return '"null"';
   if (typeof value === "object" && "goSyntax" in value) return String(value.goSyntax);
   return JSON.stringify(value);

@@ -7,7 +7,7 @@ import { equalJson, isObject, own } from "#api/patch/json.ts";
 import type { JsonObject } from "#api/patch/json.ts";
 import { FieldSetBuilder } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
-import { elementSchema, isOpen, memberSchema } from "./schema-tree.ts";
+import { elementSchema, isOpen, isFreeForm, memberSchema } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 import { deducedSchema, isNamedField, listElement, shapeOf } from "./typed-shape.ts";
 import type { Shape } from "./typed-shape.ts";
@@ -265,6 +265,6 @@ export function memberOrDeduced(
 ): Schema | undefined {
   return (
     memberSchema(schema, key, lookup) ??
-    (schema?.["x-kubernetes-preserve-unknown-fields"] === true ? deducedSchema : undefined)
+    (schema !== undefined && isFreeForm(schema) ? deducedSchema : undefined)
   );
 }

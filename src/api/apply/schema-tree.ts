@@ -59,3 +59,17 @@ export function markOpen(schema: Schema): void {
 export function isOpen(schema: Schema): boolean {
   return openSchemas.has(schema);
 }
+
+const freeForms = new WeakSet<Schema>();
+
+/**
+ * Marks objects of custom resources in which an apply may have any field, also one that is pruned afterwards: those that
+ * name none, and all below a schema that preserves unknown fields.
+ */
+export function markFreeForm(schema: Schema): void {
+  freeForms.add(schema);
+}
+
+export function isFreeForm(schema: Schema): boolean {
+  return schema["x-kubernetes-preserve-unknown-fields"] === true || freeForms.has(schema);
+}

@@ -4,7 +4,7 @@
  */
 import type { Schema } from "#kinds/schema.ts";
 import { isObject, own } from "#api/patch/json.ts";
-import { elementSchema } from "./schema-tree.ts";
+import { elementSchema, isFreeForm } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 
 export type Shape = "scalar" | "granular-map" | "atomic" | "set" | "keyed-list";
@@ -18,7 +18,7 @@ export function shapeOf(schema: Schema | undefined, value: unknown): Shape {
       if (
         schema.properties === undefined &&
         schema.additionalProperties === undefined &&
-        schema["x-kubernetes-preserve-unknown-fields"] !== true &&
+        !isFreeForm(schema) &&
         schema["x-kubernetes-embedded-resource"] !== true
       )
         return "atomic";
@@ -58,10 +58,12 @@ export function listElement(
   lookup: SchemaLookup,
 ): string {
   if (shape === "set") {
-    if (typeof element === "object" && element !== null)
+    if (element === null)
+      throw new PathElementError("associative list without keys has an element that's an explicit null");
+    if (typeof element === "object")
       throw new PathElementError(
         Array.isArray(element)
-          ? "only scalars allowed in associative lists"
+          ? "not supported: associative list with lists as elements"
           : "associative list without keys has an element that's a map type",
       );
     return `v:${JSON.stringify(element)}`;

@@ -1,12 +1,13 @@
 /** Checks an applied configuration against the schema, as server-side apply does before it merges. */
 import { StatusError } from "#base/errors.ts";
 import type { Schema } from "#kinds/schema.ts";
+import { goSyntax } from "#api/custom/go-value.ts";
 import { goFormat, goTypeName } from "#api/patch/go-format.ts";
 import { isObject } from "#api/patch/json.ts";
 import type { JsonObject } from "#api/patch/json.ts";
 import { memberOrDeduced } from "./compare.ts";
 import { printPath } from "./field-set.ts";
-import { elementSchema } from "./schema-tree.ts";
+import { elementSchema, isOpen } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 import { listElement, PathElementError, shapeOf } from "./typed-shape.ts";
 
@@ -57,8 +58,6 @@ function check(value: unknown, schema: Schema | undefined, walk: Walk, path: str
   const shape = shapeOf(schema, value);
   if (schema.type === "object") {
     if (!isObject(value)) return problem(`expected map, got &{${goFormat(value)}}`);
-    const isStruct = schema.properties !== undefined || shape === "granular-map";
-    if (!isStruct) return;
     for (const key of Object.keys(value)) {
       const member = memberOrDeduced(schema, key, lookup);
       if (member === undefined && isClosed(schema)) {
@@ -78,7 +77,7 @@ function check(value: unknown, schema: Schema | undefined, walk: Walk, path: str
     if (typeof value !== "boolean") problem(`expected boolean, got &{${goFormat(value)}}`);
   } else if (schema.type === "integer" || schema.type === "number") {
     if (typeof value !== "number") problem(`expected numeric (int or float), got ${goTypeName(value)}`);
-  } else if (shape === "scalar" && typeof value === "object")
+  } else if (shape === "scalar" && !isOpen(schema) && typeof value === "object")
     problem(`expected any scalar, got &{${goFormat(value)}}`);
 }
 
@@ -109,14 +108,10 @@ function checkElements(list: unknown[], schema: Schema, walk: Walk, path: string
 
 /** Whether fields that the schema does not name are errors. */
 function isClosed(schema: Schema): boolean {
+  if (schema.additionalProperties === false) return true;
   return (
     schema.properties !== undefined &&
     schema.additionalProperties === undefined &&
     schema["x-kubernetes-preserve-unknown-fields"] !== true
   );
-}
-
-/** Go's %#v of a decoded scalar. */
-function goSyntax(value: unknown): string {
-  return typeof value === "string" ? JSON.stringify(value) : goFormat(value);
 }

@@ -5,18 +5,19 @@
 import type { Decoded } from "#kinds/decode.ts";
 import { invalid } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
-import type { AnyKind, Column, StrategyContext, Subresource } from "#kinds/kind.ts";
+import type { AnyKind, StrategyContext, Subresource } from "#kinds/kind.ts";
 import { standardFinalizerErrors } from "#kinds/metadata.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Schema } from "#kinds/schema.ts";
-import { formatAge } from "#kinds/time.ts";
 import { equalJson, isObject } from "#api/patch/json.ts";
 import { RuleSet } from "#api/cel/rule-set.ts";
 import { compareVersions } from "#api/discovery/documents.ts";
 import { applySchemaDefaults, decodeCustom } from "./decode-custom.ts";
-import type { CustomResourceDefinition, CustomVersion, PrinterColumn } from "./definition.ts";
+import type { CustomResourceDefinition, CustomVersion } from "./definition.ts";
 import { goText, goTypeName } from "./go-value.ts";
-import { evaluateJsonPath, parseJsonPath } from "./json-path.ts";
+import { parseJsonPath } from "./json-path.ts";
+import { firstValueAt } from "./json-path-values.ts";
+import { columnsOf, scaleColumns } from "./printer-columns.ts";
 import { structuralSchema } from "./structural.ts";
 import { validateInvariants, validateValue } from "./validate-value.ts";
 
@@ -222,6 +223,7 @@ function countAt(object: KubeObject, path: string): number | string | undefined 
   };
   let value: unknown = object;
   for (const [depth, name] of names.entries()) {
+    if (value === null) return undefined;
     if (!isObject(value)) return wrong(depth + 1, value, "map[string]interface{}");
     if (!Object.hasOwn(value, name)) return undefined;
     value = value[name];
@@ -235,86 +237,9 @@ function fieldSelectorsOf(version: CustomVersion): Record<string, (object: KubeO
     const path = parseJsonPath(jsonPath);
     if (path === undefined) continue;
     result[jsonPath.replace(/^\./, "")] = (object) => {
-      const [value] = evaluateJsonPath(path, object);
+      const value = firstValueAt(path, object);
       return value === undefined ? "" : String(value as string);
     };
   }
   return result;
-}
-
-const nameColumn: Column = {
-  name: "Name",
-  type: "string",
-  format: "name",
-  description:
-    "Name must be unique within a namespace. It is set by the user or generated, and can't be changed.",
-  priority: 0,
-  cell: (object) => object.metadata.name ?? "",
-};
-
-const ageColumn: PrinterColumn = {
-  name: "Age",
-  type: "date",
-  description: "Time since the object was created.",
-  jsonPath: ".metadata.creationTimestamp",
-};
-
-const scaleColumns = [
-  nameColumn,
-  ...[
-    {
-      name: "Desired",
-      type: "integer" as const,
-      description: "Number of desired replicas",
-      jsonPath: ".spec.replicas",
-    },
-    {
-      name: "Available",
-      type: "integer" as const,
-      description: "Number of actual replicas",
-      jsonPath: ".status.replicas",
-    },
-    ageColumn,
-  ].map(columnOf),
-];
-
-function columnsOf(columns: readonly PrinterColumn[] | undefined): Column[] {
-  const shown = columns === undefined || columns.length === 0 ? [ageColumn] : columns;
-  return [nameColumn, ...shown.map(columnOf)];
-}
-
-function columnOf(column: PrinterColumn): Column {
-  const path = parseJsonPath(column.jsonPath);
-  return {
-    name: column.name,
-    type: column.type,
-    ...(column.format === undefined ? {} : { format: column.format }),
-    description:
-      column.description ?? `Custom resource definition column (in JSONPath format): ${column.jsonPath}`,
-    priority: column.priority ?? 0,
-    cell(object, nowMs) {
-      const values = path === undefined ? [] : evaluateJsonPath(path, object);
-      const [value] = values;
-      if (value === undefined) return null;
-      return cellOf(column.type, values.length > 1 && column.type === "string" ? values : value, nowMs);
-    },
-  };
-}
-
-/** A value that does not fit the column's type is shown as nothing. */
-function cellOf(type: PrinterColumn["type"], value: unknown, nowMs: number): unknown {
-  switch (type) {
-    case "integer":
-      return typeof value === "number" ? Math.trunc(value) : null;
-    case "number":
-      return typeof value === "number" ? value : null;
-    case "boolean":
-      return typeof value === "boolean" ? value : null;
-    case "date":
-      return typeof value === "string" && !Number.isNaN(Date.parse(value))
-        ? formatAge(value, nowMs)
-        : "<unknown>";
-    case "string":
-      return typeof value === "string" ? value : JSON.stringify(value);
-  }
 }

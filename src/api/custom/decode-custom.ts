@@ -10,7 +10,7 @@ import type { Schema } from "#kinds/schema.ts";
 import { cloneJson, isObject, own } from "#api/patch/json.ts";
 import type { JsonObject } from "#api/patch/json.ts";
 import { goSyntax } from "./go-value.ts";
-import { isEmbedded } from "./structural.ts";
+import { isEmbedded, preservesUnknown } from "./structural.ts";
 
 const objectMetaName = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
@@ -22,6 +22,11 @@ export function decodeCustom(value: Record<string, unknown>, schema: Schema): De
   return { object, unknownFields, errors: pruner.errors };
 }
 
+/** Of the outcome of an apply, in which nulls stay for validation to judge. */
+export function withoutUnknownFields(value: JsonObject, schema: Schema): JsonObject {
+  return new Pruner(true).object({ ...value, metadata: {} }, schema, "", true);
+}
+
 /** What is wrong with a default. What its metadata doesn't know is dropped without a word. */
 export function pruneDefault(value: unknown, schema: Schema): Pick<Decoded, "unknownFields" | "errors"> {
   const pruner = new Pruner();
@@ -29,15 +34,29 @@ export function pruneDefault(value: unknown, schema: Schema): Pick<Decoded, "unk
   return pruner;
 }
 
+/** `additionalProperties` without a schema leaves keys to validation, and names no field below them. */
+const anyScalar: Schema = { nullable: true };
+
 class Pruner {
   readonly unknownFields: string[] = [];
   readonly unknownInMetadata: string[] = [];
   readonly errors: string[] = [];
+  readonly #keepsNulls: boolean;
 
-  object(value: JsonObject, schema: Schema, path: string, isWhole: boolean): JsonObject {
+  constructor(keepsNulls = false) {
+    this.#keepsNulls = keepsNulls;
+  }
+
+  object(
+    value: JsonObject,
+    schema: Schema,
+    path: string,
+    isWhole: boolean,
+    keepsUnknown = preservesUnknown(schema),
+  ): JsonObject {
     const result: JsonObject = {};
-    const keepsUnknown =
-      schema["x-kubernetes-preserve-unknown-fields"] === true || schema.additionalProperties === true;
+    const { properties, additionalProperties } = schema;
+    const others = typeof additionalProperties === "boolean" ? anyScalar : additionalProperties;
     for (const key of Object.keys(value)) {
       const member = value[key];
       const memberPath = path === "" ? key : `${path}.${key}`;
@@ -49,11 +68,9 @@ class Pruner {
         const metadata = this.#metadata(member, path, memberPath);
         if (metadata !== undefined) result[key] = metadata;
       } else {
-        const known =
-          own(schema.properties, key) ??
-          (typeof schema.additionalProperties === "object" ? schema.additionalProperties : undefined);
+        const known = own(properties, key) ?? others;
         const isAbsent = member === null && known?.nullable !== true && known?.default === undefined;
-        if (known !== undefined && isAbsent) continue;
+        if (known !== undefined && isAbsent && !this.#keepsNulls) continue;
         if (known !== undefined) setMember(result, key, this.value(member, known, memberPath));
         else if (keepsUnknown) setMember(result, key, cloneJson(member));
         else this.unknownFields.push(memberPath);
@@ -62,15 +79,14 @@ class Pruner {
     return result;
   }
 
-  value(value: unknown, schema: Schema, path: string): unknown {
-    if (isObject(value)) return this.object(value, schema, path, isEmbedded(schema));
-    if (Array.isArray(value)) {
-      const { items } = schema;
-      if (schema["x-kubernetes-preserve-unknown-fields"] === true && items === undefined)
-        return cloneJson(value);
-      return value.map((each, index) => this.value(each, items ?? {}, `${path}[${index}]`));
-    }
-    return value;
+  /** An array that preserves unknown fields does so for its items. */
+  value(value: unknown, schema: Schema, path: string, isPreserved = false): unknown {
+    const keepsUnknown = isPreserved || preservesUnknown(schema);
+    if (isObject(value)) return this.object(value, schema, path, isEmbedded(schema), keepsUnknown);
+    if (!Array.isArray(value)) return value;
+    return value.map((each, index) =>
+      this.value(each, schema.items ?? {}, `${path}[${index}]`, keepsUnknown),
+    );
   }
 
   #metadata(value: unknown, ownerPath: string, path: string): unknown {
@@ -93,7 +109,12 @@ function decodeMetadata(value: unknown): Decoded {
 /** Fills in the schema's defaults, in place. A null that the schema does not allow counts as absent. */
 export function applySchemaDefaults(value: unknown, schema: Schema): void {
   if (Array.isArray(value)) {
-    if (schema.items !== undefined) for (const each of value) applySchemaDefaults(each, schema.items);
+    const { items } = schema;
+    if (items === undefined) return;
+    for (const [index, each] of value.entries()) {
+      if (isDefaultedNull(each, items)) value[index] = cloneJson(items.default);
+      applySchemaDefaults(value[index], items);
+    }
     return;
   }
   if (!isObject(value)) return;
@@ -101,15 +122,19 @@ export function applySchemaDefaults(value: unknown, schema: Schema): void {
   for (const key of Object.keys(properties ?? {})) {
     const property = properties?.[key];
     if (property?.default === undefined) continue;
-    const given = own(value, key);
-    if (given === undefined || (given === null && property.nullable !== true))
-      setMember(value, key, cloneJson(property.default));
+    if (own(value, key) === undefined) setMember(value, key, cloneJson(property.default));
   }
   for (const key of Object.keys(value)) {
     const known =
       own(properties, key) ?? (typeof additionalProperties === "object" ? additionalProperties : undefined);
-    if (known !== undefined) applySchemaDefaults(value[key], known);
+    if (known === undefined) continue;
+    if (isDefaultedNull(value[key], known)) setMember(value, key, cloneJson(known.default));
+    applySchemaDefaults(value[key], known);
   }
   if (isEmbedded(schema) && isObject(value["metadata"]))
     value["metadata"] = decodeMetadata(value["metadata"]).object;
+}
+
+function isDefaultedNull(value: unknown, schema: Schema): boolean {
+  return value === null && schema.nullable !== true && schema.default !== undefined;
 }

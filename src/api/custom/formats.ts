@@ -1,22 +1,25 @@
 /** String formats that schemas of custom resources check (go-openapi/strfmt, without what Kubernetes leaves out). */
-import ipaddr from "ipaddr.js";
+import { parseCidr, parseIp } from "#kinds/ip.ts";
+import { strictIpProblem } from "#kinds/strict-ip.ts";
+import { own } from "#api/patch/json.ts";
 
 /** Undefined: the format is not checked. */
 export function matchesFormat(format: string, value: string): boolean | undefined {
-  const check = formats[format.replaceAll("-", "")];
+  const check = own(formats, format.replaceAll("-", ""));
   return check === undefined ? undefined : check(value);
 }
 
 const formats: Readonly<Record<string, (value: string) => boolean>> = {
   bsonobjectid: (value) => /^[0-9a-fA-F]{24}$/.test(value),
-  uri: (value) => /^[a-z][a-z0-9+.-]*:\S+$/i.test(value) || /^\/\S*$/.test(value),
-  email: (value) => /^[^\s@<>]+@[^\s@<>]+$/.test(value),
+  uri: isRequestUri,
+  email: isMailAddress,
   hostname: isHostname,
-  ipv4: (value) => ipaddr.IPv4.isValidFourPartDecimal(value),
-  ipv6: (value) => ipaddr.IPv6.isValid(value),
-  cidr: isCidr,
+  ipv4: (value) => value.includes(".") && parseIp(value) !== undefined,
+  ipv6: (value) => value.includes(":") && !value.includes("%") && strictIpProblem(value) === undefined,
+  cidr: (value) => parseCidr(value) !== undefined,
   mac: (value) =>
-    /^([0-9a-f]{2}[:-]){5}[0-9a-f]{2}$/i.test(value) || /^([0-9a-f]{4}\.){2}[0-9a-f]{4}$/i.test(value),
+    [12, 16, 40].includes(value.replaceAll(/[:.-]/g, "").length) &&
+    /^([\da-f]{2}((:[\da-f]{2})+|(-[\da-f]{2})+)|[\da-f]{4}(\.[\da-f]{4})+)$/i.test(value),
   uuid: (value) => /^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i.test(value),
   uuid3: (value) => /^[0-9a-f]{8}-?[0-9a-f]{4}-?3[0-9a-f]{3}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i.test(value),
   uuid4: (value) => /^[0-9a-f]{8}-?[0-9a-f]{4}-?4[0-9a-f]{3}-?[89ab][0-9a-f]{3}-?[0-9a-f]{12}$/i.test(value),
@@ -33,7 +36,7 @@ const formats: Readonly<Record<string, (value: string) => boolean>> = {
     value !== "" && /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(value),
   date: (value) => /^\d{4}-\d{2}-\d{2}$/.test(value) && isDay(value),
   datetime: (value) =>
-    /^\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(\.\d+)?([Zz]|[+-]\d{2}:?\d{2})?$/.test(value) &&
+    /^\d{4}-\d{2}-\d{2}T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(.\d+)?(Z|[+-]\d{2}:\d{2})$/i.test(value) &&
     isDay(value.slice(0, 10)),
   duration: isDuration,
   password: () => true,
@@ -48,25 +51,39 @@ function isDay(text: string): boolean {
 function isHostname(value: string): boolean {
   return (
     value.length <= 255 &&
-    /^([a-zA-Z0-9](-?[a-zA-Z0-9]{0,62})?|([a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?\.)+[a-zA-Z]{2,63})$/.test(
+    /^([\d\p{S}\p{L}]-?[\d\p{S}\p{L}]{0,62}|([\d\p{S}\p{L}]([\d\p{S}\p{L}-]{0,61}[\d\p{S}\p{L}])?\.)+\p{L}{2,63})$/u.test(
       value,
     )
   );
 }
 
-function isCidr(value: string): boolean {
-  try {
-    return value.includes("/") && ipaddr.parseCIDR(value) !== undefined;
-  } catch {
-    return false;
-  }
+/** As Go's url.ParseRequestURI has it: with a scheme or from the root. Of the path only escapes are checked. */
+function isRequestUri(value: string): boolean {
+  if (/\p{Cc}/u.test(value)) return false;
+  const [, scheme, rest = ""] = /^([a-z][a-z\d+.-]*:)?([^?]*)/i.exec(value) ?? [];
+  if (!rest.startsWith("/")) return scheme !== undefined || value === "*";
+  if (/%(?![\da-f]{2})/i.test(rest)) return false;
+  const authority = scheme === undefined ? "" : (/^\/\/([^/]*)/.exec(rest)?.[1] ?? "");
+  const host = authority.slice(authority.lastIndexOf("@") + 1);
+  return !/[ #\\^`{|}]/.test(authority) && (host.startsWith("[") ? /\](:\d*)?$/ : /^[^:]*$|:\d*$/).test(host);
 }
 
-function isDuration(value: string): boolean {
+/** RFC 5322, with or without a name before it. */
+function isMailAddress(value: string): boolean {
+  const address = /^[^<>]*<([^<>]*)>\s*$/.exec(value)?.[1] ?? value.trim();
+  const parts = address.replace(/^"[^"]+"@/, "quoted@").split("@");
   return (
-    /^[+-]?(\d+(\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)((\d+(\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h))*$/.test(value) ||
-    /^\d+\s*(ns|nano|us|µs|micro|ms|milli|s|sec|m|min|h|hr|hour|d|day|w|wk|week)s?$/i.test(value) ||
-    value === "0"
+    parts.length === 2 &&
+    parts.flatMap((each) => each.split(".")).every((atom) => /^[^\s()<>[\]:;\\,"]+$/.test(atom))
+  );
+}
+
+/** One of Go's, or any text in which a number is followed by a unit: "1d12h", "3 weeks". */
+function isDuration(value: string): boolean {
+  const unit = /^(([nuµm]?s|m|hr?|d|wk?)$|nano|micro|milli|sec|min|hour|day|week)/i;
+  return (
+    /^[+-]?(0|((\d+(\.\d*)?|\.\d+)([nuµμm]?s|m|h))+)$/.test(value) ||
+    value.matchAll(/\d\s*([a-zµ]+)/gi).some(([, word = ""]) => unit.test(word))
   );
 }
 

@@ -1,102 +1,86 @@
 /**
- * The JSONPath of printer columns, selectable fields and scale paths (k8s.io/client-go, util/jsonpath):
- * members, escaped and quoted names, indexes, wildcards and one-comparison filters.
+ * The syntax of the JSONPath of printer columns and selectable fields, in the dialect of k8s.io/client-go
+ * (util/jsonpath). `json-path-values.ts` evaluates it.
  */
-import { isObject, own } from "#api/patch/json.ts";
 
-type Step =
+export type Step =
   | { type: "member"; name: string }
+  | { type: "children" | "descendants" }
   | { type: "index"; index: number }
-  | { type: "all" }
-  | { type: "filter"; path: readonly Step[]; operator: string; value: unknown };
+  | { type: "slice"; start: number; end: number | undefined; stride: number }
+  | { type: "union"; paths: readonly JsonPath[] }
+  /** Without an operator: whether `left` exists. */
+  | { type: "filter"; left: JsonPath; operator: string; right: JsonPath }
+  | { type: "constant"; value: string | number | boolean }
+  /** A bare word: accepted, and never evaluated. */
+  | { type: "word" };
 
 export type JsonPath = readonly Step[];
 
-/** Undefined where the text is no path that is understood. */
-export function parseJsonPath(text: string): JsonPath | undefined {
-  const steps: Step[] = [];
-  let rest = text;
-  while (rest !== "") {
-    const member = /^\.((?:[^.[\]\\]|\\.)+)/.exec(rest);
-    const quoted = /^\[(?:'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)")\]/.exec(rest);
-    const index = /^\[(-?\d+)\]/.exec(rest);
-    const all = /^(?:\[\*\]|\.\*)/.exec(rest);
-    const filter =
-      /^\[\?\(\s*@((?:\.(?:[^.[\]\\\s=!<>]|\\.)+)+)\s*(==|!=|<=|>=|<|>)\s*((?:"[^"]*"|'[^']*'|[^\s)]+))\s*\)\]/.exec(
-        rest,
-      );
-    const match = all ?? member ?? quoted ?? index ?? filter;
-    if (match === null) return undefined;
-    if (match === all) steps.push({ type: "all" });
-    else if (match === member) steps.push({ type: "member", name: unescape(member[1] ?? "") });
-    else if (match === quoted) steps.push({ type: "member", name: unescape(quoted[1] ?? quoted[2] ?? "") });
-    else if (match === index) steps.push({ type: "index", index: Number(index[1]) });
-    else if (filter !== null) {
-      const path = parseJsonPath(filter[1] ?? "");
-      if (path === undefined) return undefined;
-      steps.push({ type: "filter", path, operator: filter[2] ?? "==", value: literal(filter[3] ?? "") });
-    }
-    rest = rest.slice(match[0].length);
+/** Of the parts of a path, which are read by recursion. */
+const nestingMax = 8;
+
+/** Undefined where the text is no path. */
+export function parseJsonPath(text: string, nesting = 0): JsonPath | undefined {
+  if (nesting > nestingMax) return undefined;
+  const parts: JsonPath[] = [];
+  // Upstream puts the text between braces, and shows what the first pair yields.
+  for (let rest = text; rest !== "" && !rest.startsWith("}");) {
+    const [pattern, read] = forms.find(([each]) => each.test(rest)) ?? [];
+    const [whole = "", inner = ""] = pattern?.exec(rest) ?? [];
+    const steps = read?.(inner, (part) => parseJsonPath(part, nesting + 1));
+    if (steps === undefined) return undefined;
+    parts.push(steps);
+    rest = rest.slice(whole.length);
   }
-  return steps.length === 0 ? undefined : steps;
+  return parts.flat();
 }
 
-/** All values at the path. */
-export function evaluateJsonPath(path: JsonPath, value: unknown): unknown[] {
-  let current: unknown[] = [value];
-  for (const step of path) current = current.flatMap((each) => follow(step, each));
-  return current;
+type Parse = (text: string) => JsonPath | undefined;
+
+/** The first that matches counts; its first group is read. */
+const forms: readonly (readonly [RegExp, (text: string, parse: Parse) => JsonPath | undefined])[] = [
+  [/^[ @$]+/, () => []],
+  [/^\.{4}/, () => undefined],
+  // The second dot is left to a name behind it.
+  [/^\.(?:(?=\.[\p{L}\d_])|\.)/u, () => [{ type: "descendants" }]],
+  [
+    /^\.((?:[^\s.,[\]$@{}\\]|\\.)*)/,
+    (name) => [name === "*" ? { type: "children" } : { type: "member", name: name.replaceAll("\\", "") }],
+  ],
+  [/^\[\?\(([^"')\n]*(?:(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')[^)\n]*)?)\)\]/, filter],
+  [/^\[([^\]\n]*)\]/, subscript],
+  [
+    /^("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')/,
+    (text) => [{ type: "constant", value: text.slice(1, -1).replaceAll(/\\(.)/g, "$1") }],
+  ],
+  [
+    /^([-+\d][\d.]*)/,
+    (text) => (Number.isNaN(Number(text)) ? undefined : [{ type: "constant", value: Number(text) }]),
+  ],
+  [
+    /^([\p{L}_][^\s.,[\]$@{}]*)/u,
+    (word) => [
+      word === "true" || word === "false" ? { type: "constant", value: word === "true" } : { type: "word" },
+    ],
+  ],
+];
+
+function filter(text: string, parse: Parse): JsonPath | undefined {
+  const [, before = text, operator = "", after = ""] = /^([^!<>=]+)([!<>=]+)(.+)$/s.exec(text) ?? [];
+  const [left, right] = [parse(before), parse(after)];
+  return left && right && [{ type: "filter", left, operator, right }];
 }
 
-function follow(step: Step, value: unknown): unknown[] {
-  switch (step.type) {
-    case "member": {
-      const member = isObject(value) ? own(value, step.name) : undefined;
-      return member === undefined ? [] : [member];
-    }
-    case "index": {
-      const element: unknown = Array.isArray(value) ? value.at(step.index) : undefined;
-      return element === undefined ? [] : [element];
-    }
-    case "all":
-      return Array.isArray(value) ? (value as unknown[]) : isObject(value) ? Object.values(value) : [];
-    case "filter":
-      return Array.isArray(value)
-        ? value.filter((each) =>
-            evaluateJsonPath(step.path, each).some((found) => compare(found, step.operator, step.value)),
-          )
-        : [];
+function subscript(text: string, parse: Parse): JsonPath | undefined {
+  if (text.includes(",")) {
+    const paths = text.split(",").map((each) => subscript(each.trim(), parse));
+    return paths.every((each) => each !== undefined) ? [{ type: "union", paths }] : undefined;
   }
-}
-
-function compare(left: unknown, operator: string, right: unknown): boolean {
-  switch (operator) {
-    case "==":
-      return left === right;
-    case "!=":
-      return left !== right;
-    default: {
-      if (typeof left !== typeof right || (typeof left !== "number" && typeof left !== "string"))
-        return false;
-      const order = left < (right as typeof left) ? -1 : left === right ? 0 : 1;
-      return operator === "<"
-        ? order < 0
-        : operator === "<="
-          ? order <= 0
-          : operator === ">"
-            ? order > 0
-            : order >= 0;
-    }
-  }
-}
-
-function literal(text: string): unknown {
-  if (/^["']/.test(text)) return text.slice(1, -1);
-  if (text === "true" || text === "false") return text === "true";
-  const number = Number(text);
-  return Number.isNaN(number) ? text : number;
-}
-
-function unescape(name: string): string {
-  return name.replaceAll(/\\(.)/g, "$1");
+  // Quotes don't protect dots.
+  if (/^'[^']*'$/.test(text)) return parse(`.${text.slice(1, -1)}`);
+  const numbers = (text === "*" ? ":" : text).split(":");
+  if (numbers.length > 3 || !numbers.every((each) => /^(-?\d+)?$/.test(each))) return undefined;
+  const [start = 0, end, stride = 1] = numbers.map((each) => (each === "" ? undefined : Number(each)));
+  return [numbers.length === 1 ? { type: "index", index: start } : { type: "slice", start, end, stride }];
 }

@@ -4,7 +4,7 @@
  */
 import type { Schema } from "#kinds/schema.ts";
 import { cloneJson } from "#api/patch/json.ts";
-import { markOpen } from "#api/apply/schema-tree.ts";
+import { markFreeForm, markOpen } from "#api/apply/schema-tree.ts";
 
 const objectMeta: Schema = { $ref: "#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta" };
 
@@ -13,6 +13,7 @@ export function structuralSchema(openApiSchema: Schema | undefined): Schema {
   const schema = cloneJson(
     openApiSchema ?? ({ type: "object", "x-kubernetes-preserve-unknown-fields": true } satisfies Schema),
   );
+  schema.properties ??= {};
   complete(schema);
   addObjectFields(schema);
   return schema;
@@ -21,6 +22,10 @@ export function structuralSchema(openApiSchema: Schema | undefined): Schema {
 /** Whether values with this schema are whole objects, with kind and metadata of their own. */
 export function isEmbedded(schema: Schema): boolean {
   return schema["x-kubernetes-embedded-resource"] === true;
+}
+
+export function preservesUnknown(schema: Schema): boolean {
+  return schema["x-kubernetes-preserve-unknown-fields"] === true;
 }
 
 /** What the definition says of these fields judges and defaults them; what they are is the same everywhere. */
@@ -34,10 +39,14 @@ function addObjectFields(schema: Schema): void {
   };
 }
 
-function complete(schema: Schema): void {
+function complete(schema: Schema, isBelowPreserving = false): void {
+  const isPreserving = isBelowPreserving || preservesUnknown(schema);
+  const { type, properties, additionalProperties, items } = schema;
   markOpen(schema);
-  for (const property of Object.values(schema.properties ?? {})) complete(property);
+  const isFree = additionalProperties ?? (isPreserving || properties === undefined);
+  if (type === "object" && isFree === true) markFreeForm(schema);
+  for (const property of Object.values(properties ?? {})) complete(property, isPreserving);
   if (isEmbedded(schema)) addObjectFields(schema);
-  if (schema.items !== undefined) complete(schema.items);
-  if (typeof schema.additionalProperties === "object") complete(schema.additionalProperties);
+  if (items !== undefined) complete(items, isPreserving);
+  if (typeof additionalProperties === "object") complete(additionalProperties, isPreserving);
 }

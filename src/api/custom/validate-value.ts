@@ -12,6 +12,7 @@ import {
   typeInvalid,
 } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import { goFloat } from "#kinds/go/go-float.ts";
 import { validateMetadata } from "#kinds/metadata.ts";
 import { dns1035LabelErrors, pathSegmentErrors } from "#kinds/names.ts";
 import type { ObjectMeta } from "#kinds/object.ts";
@@ -26,10 +27,10 @@ import { isEmbedded } from "./structural.ts";
 /** `path` is "" for a whole object. `old` is the same part of the stored object, undefined where there is none. */
 export function validateValue(value: unknown, schema: Schema, path = "", old?: unknown): FieldError[] {
   if (old !== undefined && equalJson(value, old)) return [];
-  if (value === null && schema.nullable === true) return [];
-  const wrongType = typeError(value, schema, path);
+  // A null that is allowed still has to be in the enum.
+  const wrongType = value === null && schema.nullable === true ? undefined : typeError(value, schema, path);
   const errors: FieldError[] = wrongType === undefined ? [] : [wrongType];
-  errors.push(...validateCompositions(value, schema, path));
+  if (value !== null) errors.push(...validateCompositions(value, schema, path));
   if (typeof value === "string") errors.push(...validateString(value, schema, path));
   if (typeof value === "number") errors.push(...validateNumber(value, schema, path));
   if (Array.isArray(value)) errors.push(...validateList(value, schema, path, old));
@@ -42,7 +43,10 @@ export function validateValue(value: unknown, schema: Schema, path = "", old?: u
       ),
     );
   if (isObject(value)) errors.push(...validateObject(value, schema, path, old));
-  return errors;
+  // A schema and its alternatives may find the same.
+  return errors.length < 2
+    ? errors
+    : [...new Map(errors.map((each) => [each.field + each.message, each])).values()];
 }
 
 /** x-kubernetes-list-type and embedded objects, which the schema's keywords do not cover. */
@@ -95,46 +99,51 @@ function validateCompositions(value: unknown, schema: Schema, path: string): Fie
   const errors: FieldError[] = [];
   const composite = (text: string) => invalid("<nil>", "", `${JSON.stringify(path)} must ${text}`);
   const { anyOf, oneOf, allOf, not } = schema;
-  if (anyOf !== undefined) {
+  if (anyOf !== undefined && anyOf.length > 0) {
     const failures = anyOf.map((each) => validateValue(value, each, path));
     if (!failures.some((each) => each.length === 0))
-      errors.push(composite("validate at least one schema (anyOf)"), ...bestOf(failures));
+      errors.push(composite("validate at least one schema (anyOf)"), ...failures[nearest(value, anyOf)]!);
   }
-  if (oneOf !== undefined) {
+  if (oneOf !== undefined && oneOf.length > 0) {
     const failures = oneOf.map((each) => validateValue(value, each, path));
     const valid = failures.filter((each) => each.length === 0).length;
     if (valid === 0)
       errors.push(
         composite("validate one and only one schema (oneOf). Found none valid"),
-        ...bestOf(failures),
+        ...failures[nearest(value, oneOf)]!,
       );
     else if (valid > 1)
       errors.push(composite(`validate one and only one schema (oneOf). Found ${valid} valid alternatives`));
   }
   if (allOf !== undefined) {
-    const failures = allOf.flatMap((each) => validateValue(value, each, path));
-    if (failures.length > 0) errors.push(...failures, composite("validate all the schemas (allOf)"));
+    const failures = allOf.map((each) => validateValue(value, each, path)).filter((each) => each.length > 0);
+    const none = failures.length === allOf.length ? ". None validated" : "";
+    if (failures.length > 0)
+      errors.push(...failures.flat(), composite(`validate all the schemas (allOf)${none}`));
   }
   if (not !== undefined && validateValue(value, not, path).length === 0)
     errors.push(composite("not validate the schema (not)"));
   return errors;
 }
 
-/** The failures of the alternative that came nearest. */
-function bestOf(failures: readonly FieldError[][]): FieldError[] {
-  let best: FieldError[] = failures[0] ?? [];
-  for (const each of failures) if (each.length < best.length) best = each;
-  return best;
+/** The alternative whose failures are told: the first of those that have looked at most of the value. */
+function nearest(value: unknown, alternatives: readonly Schema[]): number {
+  const counts = alternatives.map((each) => checksOf(value, each));
+  return counts.indexOf(Math.max(...counts));
+}
+
+function checksOf(value: unknown, schema: Schema): number {
+  const among = (schemas: readonly Schema[] = []): number[] => schemas.map((each) => checksOf(value, each));
+  let count = 1 + Math.max(0, ...among(schema.anyOf)) + Math.max(0, ...among(schema.oneOf));
+  for (const each of among(schema.allOf)) count += each;
+  forEachChild(value, schema, "", (child, childSchema) => (count += checksOf(child, childSchema)));
+  return count;
 }
 
 function validateString(value: string, schema: Schema, path: string): FieldError[] {
   const wrong = textError(value, schema, path);
   const errors = wrong === undefined ? [] : [wrong];
-  if (
-    schema.format !== undefined &&
-    schema.type === "string" &&
-    matchesFormat(schema.format, value) === false
-  )
+  if (schema.format !== undefined && matchesFormat(schema.format, value) === false)
     errors.push(
       typeInvalid(path, value, `${path} in body must be of type ${schema.format}: ${JSON.stringify(value)}`),
     );
@@ -159,21 +168,24 @@ function validateNumber(value: number, schema: Schema, path: string): FieldError
   const [minimum, maximum, multipleOf] = [schema.minimum, schema.maximum, schema.multipleOf].map((limit) =>
     limit === undefined || !Number.isInteger(value) ? limit : Math.trunc(limit),
   );
+  const shown = Number.isInteger(value) ? String : goFloat;
   if (multipleOf === 0)
     errors.push(invalid(path, 0, `factor MultipleOf declared for ${path} must be positive: 0`));
   else if (multipleOf !== undefined && Math.abs(value / multipleOf - Math.round(value / multipleOf)) > 1e-9)
-    errors.push(invalid(path, value, `${path} in body should be a multiple of ${multipleOf}`));
+    errors.push(invalid(path, value, `${path} in body should be a multiple of ${shown(multipleOf)}`));
   if (maximum !== undefined) {
     if (schema.exclusiveMaximum === true && value >= maximum)
-      errors.push(invalid(path, value, `${path} in body should be less than ${maximum}`));
+      errors.push(invalid(path, value, `${path} in body should be less than ${shown(maximum)}`));
     else if (value > maximum)
-      errors.push(invalid(path, value, `${path} in body should be less than or equal to ${maximum}`));
+      errors.push(invalid(path, value, `${path} in body should be less than or equal to ${shown(maximum)}`));
   }
   if (minimum !== undefined) {
     if (schema.exclusiveMinimum === true && value <= minimum)
-      errors.push(invalid(path, value, `${path} in body should be greater than ${minimum}`));
+      errors.push(invalid(path, value, `${path} in body should be greater than ${shown(minimum)}`));
     else if (value < minimum)
-      errors.push(invalid(path, value, `${path} in body should be greater than or equal to ${minimum}`));
+      errors.push(
+        invalid(path, value, `${path} in body should be greater than or equal to ${shown(minimum)}`),
+      );
   }
   return errors;
 }
@@ -217,6 +229,8 @@ function validateObject(object: JsonObject, schema: Schema, path: string, old: u
     const known =
       own(schema.properties, key) ??
       (typeof schema.additionalProperties === "object" ? schema.additionalProperties : undefined);
+    if (known === undefined && schema.additionalProperties === false)
+      errors.push(invalid(path, key, `${path}.${key} in body is a forbidden property`));
     if (known === undefined) continue;
     const before = isObject(old) ? own(old, key) : undefined;
     errors.push(...validateValue(object[key], known, childPath(path, key), before));
@@ -270,7 +284,7 @@ function validateListTypes(value: unknown, schema: Schema, path: string): FieldE
   const errors: FieldError[] = [];
   const type = schema["x-kubernetes-list-type"];
   if (Array.isArray(value) && (type === "set" || type === "map")) {
-    const seen = new Set<string>();
+    const counts = new Map<string, number>();
     for (const [index, element] of value.entries()) {
       if (type === "map" && !isObject(element) && element !== null) {
         const text = "must be an object for an array of list-type map";
@@ -279,8 +293,8 @@ function validateListTypes(value: unknown, schema: Schema, path: string): FieldE
       }
       const identity = type === "set" ? element : keysOf(element, schema["x-kubernetes-list-map-keys"] ?? []);
       const text = goSyntax(identity);
-      if (seen.has(text)) errors.push(duplicate(`${path}[${index}]`, goValue(identity)));
-      seen.add(text);
+      counts.set(text, (counts.get(text) ?? 0) + 1);
+      if (counts.get(text) === 2) errors.push(duplicate(`${path}[${index}]`, goValue(identity)));
     }
   }
   forEachChild(value, schema, path, (child, childSchema, at) =>

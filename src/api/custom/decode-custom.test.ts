@@ -1,0 +1,28 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Schema } from "#kinds/schema.ts";
+import { applySchemaDefaults, decodeCustom } from "./decode-custom.ts";
+
+test("an array preserves the unknown fields of its items, but not below those that they name", () => {
+  const item: Schema = { type: "object", properties: { known: { type: "object" } } };
+  const list: Schema = {
+    type: "array",
+    "x-kubernetes-preserve-unknown-fields": true,
+    items: { type: "array", items: item },
+  };
+  assert.deepEqual(
+    decodeCustom({ list: [[{ a: { b: null }, known: { c: 1 } }]] }, { properties: { list } }),
+    {
+      object: { list: [[{ a: { b: null }, known: {} }]] },
+      unknownFields: ["list[0][0].known.c"],
+      errors: [],
+    },
+  );
+});
+
+test("nulls in lists and maps get their default", () => {
+  const text: Schema = { type: "string", default: "d" };
+  const object = { list: [null, "a"], map: { a: null } };
+  applySchemaDefaults(object, { properties: { list: { items: text }, map: { additionalProperties: text } } });
+  assert.deepEqual(object, { list: ["d", "a"], map: { a: "d" } });
+});
