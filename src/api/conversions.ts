@@ -4,7 +4,7 @@
  */
 import { autoscalerFromV2, autoscalerToV2 } from "./autoscaler-conversion.ts";
 import { normalizeObject } from "#kinds/decode.ts";
-import type { AnyKind } from "#kinds/kind.ts";
+import type { AnyKind, Column } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { VersionConversion } from "./registry.ts";
 
@@ -31,6 +31,19 @@ export const convertedKinds: Readonly<Record<string, ConvertedKind>> = {
     },
   },
 };
+
+/** All versions of a kind have one table: that of the stored form, which knows everything. */
+export function convertedColumns(
+  kind: AnyKind,
+  storage: AnyKind,
+  conversion: VersionConversion,
+): readonly Column[] {
+  if (kind.columns === storage.columns) return kind.columns;
+  return storage.columns.map((column) => ({
+    ...column,
+    cell: (object, nowMs) => column.cell(conversion.toStorage(structuredClone(object)), nowMs),
+  }));
+}
 
 export function keyOfKind(kind: AnyKind): string {
   return `${kind.group}/${kind.version}/${kind.plural}`;

@@ -40,6 +40,7 @@ import { encodeAnswer, finish } from "./wire/encode.ts";
 import { LongList } from "./wire/list-body.ts";
 import { hasProtobufForm } from "./wire/protobuf-object.ts";
 import { negotiate, negotiateForError } from "./wire/negotiate.ts";
+import { warningHeaders } from "./wire/warnings.ts";
 
 export interface DispatcherOptions {
   core: ApiCore;
@@ -91,7 +92,7 @@ export class Dispatcher {
     } catch (error) {
       response = this.#errorResponse(http, query, error);
     }
-    if (warnings.length > 0) response.headers["warning"] = [...new Set(warnings)].map(warningHeader);
+    if (warnings.length > 0) response.headers["warning"] = warningHeaders(warnings);
     response.headers["cache-control"] ??= "no-cache, private";
     this.#measure(http, query, info, response, startedMs);
     return compress(http, response);
@@ -184,14 +185,11 @@ export class Dispatcher {
     const remote = this.#options.aggregator.serving(info.path);
     if (remote !== undefined) return this.#options.aggregator.relay(remote, request);
     if (!info.isResource || request.http.path.startsWith("//")) return this.#options.discovery.serve(request);
-    if (!this.#core.registry.hasGroupVersion(info.group, info.version)) {
-      return this.#options.discovery.unknownGroupVersion(info.group);
-    }
     const resource = this.#core.registry.find(info.group, info.version, info.resource);
-    if (resource === undefined || info.parts.length > 3) {
-      const special =
-        resource === undefined ? undefined : this.#options.special.withPath(resource, info.subresource);
-      if (resource === undefined || special === undefined) throw noSuchResource();
+    if (resource === undefined) return this.#options.discovery.unknownResource(info.group);
+    if (info.parts.length > 3) {
+      const special = this.#options.special.withPath(resource, info.subresource);
+      if (special === undefined) throw noSuchResource();
       return this.#answer(request, resource, special);
     }
     return this.#answer(request, resource, this.#handlerFor(request, resource));
@@ -318,15 +316,6 @@ function knownPart(info: RequestInfo, resource: Resource | undefined): RequestIn
   if (resource === undefined) return { ...info, group: "", version: "", resource: "", subresource: "" };
   const known = Object.hasOwn(resource.kind.subresources ?? {}, info.subresource);
   return known ? info : { ...info, subresource: "" };
-}
-
-/** RFC 7234: code, agent, quoted text. */
-function warningHeader(text: string): string {
-  return `299 - ${JSON.stringify(text).replace(/[^\u0020-\u007e]/g, (char) => escapeChar(char))}`;
-}
-
-function escapeChar(char: string): string {
-  return Buffer.from(char).toString("latin1");
 }
 
 async function compress(http: HttpRequest, response: HttpResponse): Promise<HttpResponse> {

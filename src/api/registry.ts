@@ -60,8 +60,6 @@ export class ResourceRegistry {
   readonly #resources = new Map<string, Resource>();
   /** What `findAnyVersion` has found since the last change. */
   readonly #anyVersion = new Map<string, Resource>();
-  /** "group/version" of all that is served, made when it is asked for. */
-  #groupVersions: Set<string> | undefined;
   readonly #stored = new Map<string, StoredResource>();
   readonly #listeners = new Set<() => void>();
 
@@ -165,13 +163,6 @@ export class ResourceRegistry {
     return this.#resources.values();
   }
 
-  hasGroupVersion(group: string, version: string): boolean {
-    this.#groupVersions ??= new Set(
-      [...this.#resources.values()].map(({ kind }) => `${kind.group}/${kind.version}`),
-    );
-    return this.#groupVersions.has(`${group}/${version}`);
-  }
-
   /** Called after each change of what is served. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
@@ -189,7 +180,6 @@ export class ResourceRegistry {
 
   #changed(): void {
     this.#anyVersion.clear();
-    this.#groupVersions = undefined;
     for (const listener of this.#listeners) listener();
   }
 }

@@ -33,7 +33,7 @@ import { ServerLease } from "./bootstrap/server-lease.ts";
 import { kubernetesService, legacyTokenTracking, priorityClasses } from "./bootstrap/system-objects.ts";
 import { Upkeep } from "./bootstrap/upkeep.ts";
 import { WatchHub } from "./cache/watch-hub.ts";
-import { convertedKinds, keyOfKind } from "./conversions.ts";
+import { convertedColumns, convertedKinds, keyOfKind } from "./conversions.ts";
 import { CustomResources } from "./custom/custom-resources.ts";
 import { withExpressionErrors } from "./admission/expression-kinds.ts";
 import { definitionKind } from "./custom/definition-strategy.ts";
@@ -57,6 +57,7 @@ import { AgentProxy } from "./subresources/node-agent.ts";
 import { serveUpgrade } from "./listener/upgrade.ts";
 import { specialHandlers } from "./subresources/handlers.ts";
 import { WebhookClient } from "./webhooks/webhook-client.ts";
+import { withKeyPairWarnings } from "./tls-secrets.ts";
 
 export interface ApiServer {
   /** Serves requests without a socket. `request.user` says who calls. */
@@ -265,7 +266,9 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
 
 function addKinds(registry: ResourceRegistry, builtIn: readonly AnyKind[]): void {
   const kinds = builtIn.map((each) =>
-    each.plural === "customresourcedefinitions" ? definitionKind(each) : withExpressionErrors(each),
+    each.plural === "customresourcedefinitions"
+      ? definitionKind(each)
+      : withKeyPairWarnings(withExpressionErrors(each)),
   );
   const byKey = new Map(kinds.map((kind) => [keyOfKind(kind), kind]));
   for (const kind of kinds) {
@@ -273,7 +276,13 @@ function addKinds(registry: ResourceRegistry, builtIn: readonly AnyKind[]): void
     if (converted === undefined) registry.add(kind);
     else {
       const storage = byKey.get(converted.storage);
-      registry.add(kind, storage === undefined ? {} : { storage, conversion: converted.conversion });
+      const { conversion } = converted;
+      if (storage === undefined) registry.add(kind);
+      else
+        registry.add(
+          { ...kind, columns: convertedColumns(kind, storage, conversion) },
+          { storage, conversion },
+        );
     }
   }
 }

@@ -1,4 +1,4 @@
-/** The `yaml` package, loaded when the first YAML is read: its 70 modules cost a process 25 ms and some megabytes. */
+/** The `yaml` package, loaded when it is first needed: its 70 modules cost a process 25 ms and some megabytes. */
 import { createRequire } from "node:module";
 import type yaml from "yaml";
 

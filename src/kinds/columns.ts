@@ -94,8 +94,15 @@ export function orUnset(value: string | undefined | null): string {
   return value === undefined || value === null || value === "" ? "<unset>" : value;
 }
 
-/** Labels as "a=b,c=d", sorted by key; "<none>" when empty. */
+/** Labels as "a=b,c=d", sorted as whole texts ("a-b=c" before "a=c"); "<none>" when empty. */
 export function formatLabels(labels: Readonly<Record<string, string>> | undefined): string {
-  const entries = Object.entries(labels ?? {}).sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
-  return orNone(entries.map(([key, value]) => `${key}=${value}`).join(","));
+  const pairs = Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
+  return orNone(pairs.sort().join(","));
+}
+
+/** Where a load balancer is reached: sorted, each once. */
+export function balancerAddresses(
+  ingress: readonly { ip?: string; hostname?: string }[] | undefined,
+): string[] {
+  return [...new Set((ingress ?? []).flatMap(({ ip, hostname }) => ip || hostname || []))].sort();
 }

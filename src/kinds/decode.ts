@@ -5,8 +5,9 @@
  * It works on values; duplicate keys of a JSON text are found in `json-document.ts`.
  */
 import { setMember } from "#base/member.ts";
+import { canonicalBase64, wrongBase64At } from "./base64.ts";
 import { omitsZero, packageOf, shortName, stringTypeOf, writesNull } from "./go/go-types.ts";
-import { formatQuantity, parseQuantity, tryParseQuantity } from "./quantity.ts";
+import { formatQuantity, parseQuantity, storedQuantity, tryParseQuantity } from "./quantity.ts";
 import type { Schema } from "./schema.ts";
 import { referencedName, schemaOf } from "./schemas.ts";
 import {
@@ -249,11 +250,21 @@ class Decoder {
   }
 
   #bytes(value: unknown, place: Place): unknown {
+    if (Array.isArray(value))
+      return btoa(value.map((each) => String.fromCharCode(this.#byte(each, place))).join(""));
     if (typeof value !== "string") return this.#mismatch(value, place, "[]uint8");
     const wrong = wrongBase64At(value);
-    if (wrong === undefined) return value;
+    if (wrong === undefined) return canonicalBase64(value);
     this.errors.push(`illegal base64 data at input byte ${wrong}`);
     return undefined;
+  }
+
+  /** Go also reads bytes from a list of numbers. */
+  #byte(value: unknown, place: Place): number {
+    if (typeof value !== "number") this.#mismatch(value, place, "uint8");
+    else if (value === (value & 0xff)) return value;
+    else this.errors.push(mismatch(`number ${numberText(value)}`, place, "uint8"));
+    return 0;
   }
 
   #time(value: unknown, format: "date-time" | "micro-time", place: Place): unknown {
@@ -264,11 +275,14 @@ class Decoder {
   }
 
   #quantity(value: unknown): unknown {
-    const quantity =
+    const text =
       typeof value === "string"
-        ? tryParseQuantity(value.trim())
-        : tryParseQuantity(typeof value === "number" ? numberText(value) : JSON.stringify(value));
-    return typeof quantity === "object" ? formatQuantity(quantity) : this.#end(quantity);
+        ? value.trim()
+        : typeof value === "number"
+          ? numberText(value)
+          : JSON.stringify(value);
+    const quantity = tryParseQuantity(text);
+    return typeof quantity === "object" ? storedQuantity(text, quantity) : this.#end(quantity);
   }
 
   #intOrString(value: unknown, place: Place): unknown {
@@ -387,25 +401,4 @@ function numberText(value: number): string {
 
 function join(path: string, key: string): string {
   return path === "" ? key : `${path}.${key}`;
-}
-
-/** Index of the byte at which Go stops reading base64, or undefined where it reads all. Line breaks are skipped. */
-function wrongBase64At(text: string): number | undefined {
-  const end = text.search(/[^A-Za-z0-9+/\r\n]/);
-  const digits = text.slice(0, end < 0 ? text.length : end).replace(/[\r\n]/g, "").length % 4;
-  if (end < 0) return digits === 0 ? undefined : text.length - digits;
-  if (text[end] !== "=" || digits < 2) return end;
-  let next = afterLineBreaks(text, end + 1);
-  if (digits === 2) {
-    if (next === text.length) return next;
-    if (text[next] !== "=") return next - 1;
-    next = afterLineBreaks(text, next + 1);
-  }
-  return next === text.length ? undefined : next;
-}
-
-function afterLineBreaks(text: string, start: number): number {
-  let at = start;
-  while (text[at] === "\r" || text[at] === "\n") at++;
-  return at;
 }

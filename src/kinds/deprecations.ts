@@ -4,23 +4,29 @@ import type { LabelSelector } from "./label-selector.ts";
 import type { ObjectMeta } from "./object.ts";
 import { isWholeQuantity, tryParseQuantity } from "./quantity.ts";
 
-const nodeLabels: Readonly<Record<string, string>> = {
-  "beta.kubernetes.io/arch": `deprecated since v1.14; use "kubernetes.io/arch" instead`,
-  "beta.kubernetes.io/os": `deprecated since v1.14; use "kubernetes.io/os" instead`,
-  "failure-domain.beta.kubernetes.io/region": `deprecated since v1.17; use "topology.kubernetes.io/region" instead`,
-  "failure-domain.beta.kubernetes.io/zone": `deprecated since v1.17; use "topology.kubernetes.io/zone" instead`,
-  "beta.kubernetes.io/instance-type": `deprecated since v1.17; use "node.kubernetes.io/instance-type" instead`,
-};
+const nodeLabels = new Map(
+  Object.entries({
+    "beta.kubernetes.io/arch": `deprecated since v1.14; use "kubernetes.io/arch" instead`,
+    "beta.kubernetes.io/os": `deprecated since v1.14; use "kubernetes.io/os" instead`,
+    "failure-domain.beta.kubernetes.io/region": `deprecated since v1.17; use "topology.kubernetes.io/region" instead`,
+    "failure-domain.beta.kubernetes.io/zone": `deprecated since v1.17; use "topology.kubernetes.io/zone" instead`,
+    "beta.kubernetes.io/instance-type": `deprecated since v1.17; use "node.kubernetes.io/instance-type" instead`,
+    "app.kubernetes.io/created-by": "deprecated since v1.9",
+    "scheduler.alpha.kubernetes.io/preferAvoidPods":
+      "deprecated since v1.22; use Taints and Tolerations instead",
+    "node-role.kubernetes.io/master": `use "node-role.kubernetes.io/control-plane" instead`,
+  }),
+);
 
 export function nodeLabelWarnings(labels: Iterable<string>, pathOf: (label: string) => string): string[] {
   return [...labels].flatMap((each) =>
-    nodeLabels[each] === undefined ? [] : [`${pathOf(each)}: ${nodeLabels[each]}`],
+    nodeLabels.has(each) ? [`${pathOf(each)}: ${nodeLabels.get(each)}`] : [],
   );
 }
 
 /** Of keys in lists, which the warning names besides. */
 export function nodeKeyWarning(key: string, path: string): string[] {
-  return nodeLabels[key] === undefined ? [] : [`${path}: ${key} is ${nodeLabels[key]}`];
+  return nodeLabels.has(key) ? [`${path}: ${key} is ${nodeLabels.get(key)}`] : [];
 }
 
 export function nodeTermWarnings(term: NodeSelectorTerm | undefined, path: string): string[] {

@@ -51,6 +51,13 @@ export interface Column<T extends KubeObject = KubeObject> {
   cell(object: T, nowMs: number): unknown;
 }
 
+export interface RowCondition {
+  type: "Completed";
+  status: "True";
+  reason: string;
+  message: string;
+}
+
 /** A subresource that is served from the same stored object (status, scale, approval, resize, …). */
 export interface Subresource<T extends KubeObject = KubeObject> {
   /** The kind that this subresource speaks, where it isn't the resource's own (for example autoscaling/v1 Scale). */
@@ -133,6 +140,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   /** Fields that `fieldSelector` knows, besides metadata.name and metadata.namespace. */
   fieldSelectors?: Readonly<Record<string, (object: T) => string>>;
   columns: readonly Column<T>[];
+  /** What a table says of the object's row as a whole. */
+  rowConditions?(object: T): RowCondition[] | undefined;
   /**
    * Annotations that only this version of the kind has: they stand for fields of the stored form, and so
    * are not part of what is shown as metadata alone.

@@ -10,6 +10,7 @@ import {
   quantityMilliValue,
   quantityPatternError,
   quantityValue,
+  storedQuantity,
   tryParseQuantity,
 } from "./quantity.ts";
 
@@ -34,16 +35,20 @@ test("quantities become canonical", () => {
     "100": "100",
     "1023Mi": "1023Mi",
     "9E": "9E",
+    "1.1Gi": "1181116006400m",
+    ".": "0",
+    Gi: "0",
   };
   for (const [given, expected] of Object.entries(cases))
     assert.equal(canonicalizeQuantity(given), expected, given);
 });
 
 test("what is no quantity is told in upstream's words", () => {
-  for (const text of ["", "x", "1..2", "1 Gi", ".", "--1"])
+  for (const text of ["", "x", "1..2", "1 Gi"])
     assert.equal(tryParseQuantity(text), quantityPatternError, text);
   assert.equal(tryParseQuantity("1Kib"), tryParseQuantity("x"));
-  assert.equal(tryParseQuantity("1Kk"), "unable to parse quantity's suffix");
+  for (const text of ["1Kk", "--1"])
+    assert.equal(tryParseQuantity(text), "unable to parse quantity's suffix");
 });
 
 test("quantities compare by value, across suffixes", () => {
@@ -66,4 +71,10 @@ test("formatting and parsing are inverse", () => {
       },
     ),
   );
+});
+
+test("what upstream takes for canonical is stored as it was written", () => {
+  const stored = (text: string): string => storedQuantity(text, parseQuantity(text));
+  for (const text of ["1.500", "+5", "05", "1E3", "1.250G", "01Gi"]) assert.equal(stored(text), text);
+  assert.deepEqual(["0.500", "1.000", "1.5", "08Gi"].map(stored), ["500m", "1", "1500m", "8Gi"]);
 });

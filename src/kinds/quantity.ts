@@ -16,6 +16,7 @@ export const quantityPatternError =
 
 export const zeroQuantity: Quantity = { nano: 0n, format: "DecimalSI" };
 
+const syntax = /^([+-]?)([0-9]*)(?![0-9])(?:\.([0-9]*)(?![0-9]))?([eEinumkKMGTP]*[-+]?[0-9]*)$/;
 const billion = 1_000_000_000n;
 const maxNano = (2n ** 63n - 1n) * billion;
 const decimalSuffixes: Readonly<Record<string, number>> = {
@@ -35,10 +36,9 @@ const binarySuffixes = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /** Returns the quantity, or the text of upstream's error. Never throws. */
 export function tryParseQuantity(text: string | number): Quantity | string {
-  const match = /^([+-]?)([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)$/.exec(String(text));
-  if (match === null) return quantityPatternError;
+  const match = syntax.exec(String(text));
+  if (match === null || text === "") return quantityPatternError;
   const [, sign = "", whole = "", fraction = "", suffix = ""] = match;
-  if (whole === "" && fraction === "") return quantityPatternError;
   const digits = BigInt(whole + fraction);
   const binary = suffix === "" ? -1 : binarySuffixes.indexOf(suffix);
   let format: QuantityFormat;
@@ -79,8 +79,8 @@ export function formatQuantity(quantity: Quantity): string {
   if (nano === 0n) return "0";
   const sign = nano < 0n ? "-" : "";
   const size = nano < 0n ? -nano : nano;
-  if (quantity.format === "BinarySI" && size >= 1024n * billion) {
-    let value = divideUp(size, billion);
+  if (quantity.format === "BinarySI" && size >= 1024n * billion && isWholeQuantity(quantity)) {
+    let value = size / billion;
     let steps = 0;
     while (value % 1024n === 0n && steps < binarySuffixes.length - 1) {
       value /= 1024n;
@@ -96,6 +96,27 @@ export function formatQuantity(quantity: Quantity): string {
   }
   if (quantity.format === "DecimalExponent") return `${sign}${value}${exponent === 0 ? "" : `e${exponent}`}`;
   return `${sign}${value}${suffixOfExponent.get(exponent)}`;
+}
+
+/**
+ * How a quantity that was read from `text` is stored and shown. Upstream keeps the text where a quick look at digits and
+ * scale takes it for canonical, which "1.500", "+5" and "1E3" pass.
+ */
+export function storedQuantity(text: string, quantity: Quantity): string {
+  const canonical = formatQuantity(quantity);
+  return canonical === text || looksCanonical(text) ? text : canonical;
+}
+
+function looksCanonical(text: string): boolean {
+  const [, , padded = "", fraction = "", suffix = ""] = syntax.exec(text) ?? [];
+  const whole = padded.replace(/^0+/, "");
+  if (whole === "") return false;
+  const steps = binarySuffixes.indexOf(suffix);
+  if (steps > 0) return fraction === "" && whole.length + 3 * steps <= 14 && Number(whole) % 8 !== 0;
+  const digits = whole + fraction;
+  const scale = (decimalSuffixes[suffix] ?? Number(suffix.slice(1))) - fraction.length;
+  // Upstream keeps any exponent, and its clients then compute with as many digits.
+  return digits.length <= 18 && scale >= -9 && scale <= 300 && scale % 3 === 0 && !digits.endsWith("000");
 }
 
 /** Canonical form of a quantity's text; the text must be valid. */

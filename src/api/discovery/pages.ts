@@ -58,9 +58,10 @@ export class DiscoveryPages {
     return page();
   }
 
-  /** The answer for a path below a group or version that does not exist. */
-  unknownGroupVersion(group: string): HttpResponse {
-    if (group === "" || this.#served().some((each) => each.group === group)) throw noSuchResource();
+  /** The answer for a resource that does not exist: a Status only in the built-in groups. */
+  unknownResource(group: string): HttpResponse {
+    const resources = Iterator.from(this.#options.registry.all());
+    if (resources.some(({ kind, custom }) => kind.group === group && !custom)) throw noSuchResource();
     return notFoundPage();
   }
 

@@ -12,6 +12,7 @@ import { zeroOf } from "#kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { applyPatch } from "../apply/managed-fields.ts";
 import { describeKind, describeObject } from "../apply/validate-typed.ts";
+import { withoutUnknownFields } from "../custom/decode-custom.ts";
 import { cloneJson, deeplySorted, isObject, sortedByKey } from "../patch/json.ts";
 import { applyJsonPatch, unknownJsonPatchFields } from "../patch/json-patch.ts";
 import { goFormat } from "../patch/go-format.ts";
@@ -26,12 +27,12 @@ import {
   duplicateFieldTexts,
   expectedKind,
   strictTexts,
-  tooDeep,
   unknownFieldTexts,
 } from "../wire/body.ts";
-import { isTextTooDeep, isValueTooDeep } from "../wire/depth.ts";
-import { describeJsonError } from "../wire/json-error.ts";
-import { parseYaml } from "../wire/yaml.ts";
+import { isTextTooDeep, tooDeep } from "../wire/depth.ts";
+import { describeJsonError } from "#kinds/json-error.ts";
+import { parseYaml } from "../wire/yaml/read.ts";
+import { YamlError } from "../wire/yaml/source.ts";
 import type { Answer } from "./answer.ts";
 import { versionsOf } from "./versions.ts";
 import { applyUpdate, checkNames, resetFieldsOf } from "./write.ts";
@@ -194,7 +195,7 @@ function decodeApplied(
   const typed = resource.custom ? { apiVersion, kind, metadata } : result;
   try {
     const object = decodeValue(typed, expectedKind(resource), () => [], "Ignore", warnings);
-    return resource.custom ? { ...result, ...object } : object;
+    return resource.custom ? { ...withoutUnknownFields(result, resource.schema ?? {}), ...object } : object;
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     throw new StatusError(
@@ -268,16 +269,13 @@ export function parseApplied(
   request: ResourceRequest,
   expected: { apiVersion: string; kind: string },
 ): { applied: KubeObject; duplicates: string[] } {
-  const text = Buffer.from(request.http.body).toString("utf8");
   let value: unknown;
   let duplicates: string[];
   try {
-    ({ value, duplicates } = parseYaml(text));
-    if (isValueTooDeep(value)) throw new Error(`yaml: ${tooDeep}`);
+    ({ value, duplicates } = parseYaml(request.http.body));
   } catch (error) {
-    throw badRequest(
-      `error decoding YAML: ${(error as Error).message.replace(/^yaml: /, "error converting YAML to JSON: yaml: ")}`,
-    );
+    if (!(error instanceof YamlError)) throw error;
+    throw badRequest(`error decoding YAML: error converting YAML to JSON: ${error.message}`);
   }
   const document = (value ?? {}) as Record<string, unknown>;
   if (typeof document !== "object" || Array.isArray(document)) {

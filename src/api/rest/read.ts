@@ -11,7 +11,7 @@ import type { Answer, ListPage } from "./answer.ts";
 import { parseResourceVersion, readListOptions, selectedName, selectsEverything } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
 import { cut, takeMatching } from "./select.ts";
-import { describeJsonError } from "../wire/json-error.ts";
+import { describeJsonError } from "#kinds/json-error.ts";
 import { storedOf } from "./stored.ts";
 import { servedEntries } from "./versions.ts";
 

@@ -15,11 +15,12 @@ import { findSchema } from "#kinds/schemas.ts";
 import type { Resource } from "../registry.ts";
 import type { FieldValidation } from "../rest/write-options.ts";
 import { badRequest } from "../status.ts";
-import { isTextTooDeep, isValueTooDeep } from "./depth.ts";
-import { describeJsonError } from "./json-error.ts";
+import { isTextTooDeep, isValueTooDeep, tooDeep } from "./depth.ts";
+import { describeJsonError } from "#kinds/json-error.ts";
 import { bodyFormat } from "./negotiate.ts";
 import { decodeProtobufBody, notProtobuf } from "./protobuf.ts";
-import { parseYaml } from "./yaml.ts";
+import { parseYaml } from "./yaml/read.ts";
+import { YamlError } from "./yaml/source.ts";
 
 /** What a body is expected to be. */
 export interface ExpectedKind {
@@ -45,8 +46,6 @@ export function expectedKind({ kind, decode }: Pick<Resource, "kind" | "decode">
 
 /** Upstream's limit of a request body (3 MiB). */
 export const maxBodyBytes = 3 * 1024 * 1024;
-
-export const tooDeep = "exceeded max depth";
 
 export function checkBodySize(http: HttpRequest): void {
   if (http.body.byteLength > maxBodyBytes) {
@@ -99,21 +98,20 @@ export function parseBody(http: HttpRequest, expectedKind: string, isTyped = tru
   const format = bodyFormat(http);
   if (format === "protobuf")
     return { value: readProtobuf(http.body, expectedKind), strictProblems: unknownFieldTexts };
-  const text = Buffer.from(http.body.buffer, http.body.byteOffset, http.body.byteLength).toString("utf8");
-  if (text.trim() === "" && format === "yaml") return { value: {}, strictProblems: unknownFieldTexts };
   if (format === "yaml") {
     try {
-      const { value, duplicates } = parseYaml(text);
-      if (isValueTooDeep(value)) throw new Error(`yaml: ${tooDeep}`);
+      const { value, duplicates } = parseYaml(http.body);
       // Upstream reads it as JSON with sorted keys.
       return {
         value,
         strictProblems: (unknown) => [...duplicates, ...unknownFieldTexts(unknown.toSorted())],
       };
     } catch (error) {
-      throw unrecognized(expectedKind, (error as Error).message, http.body);
+      if (!(error instanceof YamlError)) throw error;
+      throw unrecognized(expectedKind, error.message, http.body);
     }
   }
+  const text = Buffer.from(http.body.buffer, http.body.byteOffset, http.body.byteLength).toString("utf8");
   if (isTextTooDeep(http.body))
     throw unrecognized(expectedKind, `couldn't get version/kind; json parse error: ${tooDeep}`, http.body);
   try {

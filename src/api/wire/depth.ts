@@ -5,6 +5,8 @@
  */
 export const maxDepth = 500;
 
+export const tooDeep = "exceeded max depth";
+
 const quote = 0x22;
 const backslash = 0x5c;
 
@@ -25,7 +27,7 @@ export function isTextTooDeep(text: Uint8Array): boolean {
   return false;
 }
 
-/** Whether a value nests too deep (YAML reaches depth by indentation and by anchors too). No recursion. */
+/** Whether a value nests too deep . No recursion. */
 export function isValueTooDeep(value: unknown): boolean {
   let level = [value];
   for (let depth = 0; level.length > 0; depth++) {

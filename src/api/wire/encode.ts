@@ -18,7 +18,7 @@ import type { Representation } from "./negotiate.ts";
 import { encodeProtobuf } from "./protobuf-object.ts";
 import { partialMetadata, plainTableKind, rowOf, tableHead, tableOf } from "./table.ts";
 import type { IncludeObject } from "./table.ts";
-import { toYaml } from "./yaml.ts";
+import { toYaml } from "./yaml/write.ts";
 
 export interface EncodeContext {
   query: URLSearchParams;

@@ -7,7 +7,7 @@ import type { Clock } from "#base/ports.ts";
 import type { Entry } from "../cache/entry.ts";
 import type { Representation } from "./negotiate.ts";
 import { protobufList } from "./protobuf-object.ts";
-import { toYaml } from "./yaml.ts";
+import { toYaml } from "./yaml/write.ts";
 
 export interface ListInParts {
   /** The list without its items. */

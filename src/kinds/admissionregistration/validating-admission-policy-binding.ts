@@ -7,6 +7,7 @@ import { ageColumn, nameColumn, text } from "../columns.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
+import { sortedEntries } from "../metadata.ts";
 
 const schemaName = "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBinding";
 
@@ -57,7 +58,7 @@ export const validatingAdmissionPolicyBinding = defineKind<PolicyBindingObject>(
       ({ spec }) => {
         if (spec.paramRef === undefined) return "<unset>";
         const { name = "", namespace = "*" } = spec.paramRef;
-        return name === "" ? "*" : `${namespace}/${name}`;
+        return name === "" ? selectorText(spec.paramRef.selector ?? {}) : `${namespace}/${name}`;
       },
     ),
     ageColumn,
@@ -110,4 +111,14 @@ function paramRefErrors(ref: NonNullable<PolicyBindingObject["spec"]["paramRef"]
   else if (action !== "Allow" && action !== "Deny")
     errors.push(notSupported(`${at}.parameterNotFoundAction`, action, ["Deny", "Allow"]));
   return errors;
+}
+
+/** Upstream shows the selector as its generated code prints it. */
+function selectorText({ matchLabels = {}, matchExpressions = [] }: LabelSelector): string {
+  const labels = sortedEntries(matchLabels).map(([key, value]) => `${key}: ${value},`);
+  const expressions = matchExpressions.map(
+    ({ key, operator, values = [] }) =>
+      `LabelSelectorRequirement{Key:${key},Operator:${operator},Values:[${values.join(" ")}],},`,
+  );
+  return `&LabelSelector{MatchLabels:map[string]string{${labels.join("")}},MatchExpressions:[]LabelSelectorRequirement{${expressions.join("")}},}`;
 }

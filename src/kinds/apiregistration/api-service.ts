@@ -70,8 +70,10 @@ export const apiService = defineKind<ApiServiceObject>({
     ),
     text("Available", "Whether this service is available.", ({ status }) => {
       const condition = status?.conditions?.find((each) => each.type === "Available");
-      if (condition === undefined) return "";
-      return condition.status === "True" ? "True" : `${condition.status} (${condition.reason ?? ""})`;
+      if (condition === undefined) return "Unknown";
+      return condition.status === "True" || !condition.reason
+        ? condition.status
+        : `${condition.status} (${condition.reason})`;
     }),
     ageColumn,
   ],

@@ -98,16 +98,15 @@ function metricText(metric: MetricSpec, current: CurrentMetric | undefined): str
   const now = current?.[field]?.current;
   if (source === undefined) return "<unknown>";
   const { target } = source;
-  if (target.averageUtilization !== undefined) {
-    const used = now?.averageUtilization === undefined ? "<unknown>" : `${now.averageUtilization}%`;
-    const name = "name" in source ? `${String(source.name)}: ` : "";
-    return `${name}${used}/${target.averageUtilization}%`;
-  }
-  if (target.averageValue !== undefined) {
-    const value = now?.averageValue ?? "<unknown>";
-    const name = "name" in source ? `${String(source.name)}: ` : "";
-    const average = field === "object" || field === "external" ? " (avg)" : "";
-    return `${name}${String(value)}/${String(target.averageValue)}${average}`;
-  }
-  return `${String(now?.value ?? "<unknown>")}/${String(target.value ?? "<auto>")}`;
+  const name = "name" in source ? `${String(source.name)}: ` : "";
+  // Upstream prints the null pointer where a status has the metric and not this form of it.
+  const missing = now === undefined ? "<unknown>" : "<nil>";
+  if (field === "object" || field === "external")
+    return target.averageValue === undefined
+      ? `${now?.value ?? missing}/${target.value ?? "<nil>"}`
+      : `${now?.averageValue ?? "<unknown>"}/${target.averageValue} (avg)`;
+  if (target.averageValue !== undefined)
+    return `${name}${now?.averageValue ?? missing}/${target.averageValue}`;
+  const used = now?.averageUtilization === undefined ? "<unknown>" : `${now.averageUtilization}%`;
+  return `${name}${used}/${target.averageUtilization === undefined ? "<auto>" : `${target.averageUtilization}%`}`;
 }

@@ -109,7 +109,6 @@ function statusText({ metadata, status: state }: JobObject): string {
   if (metadata.deletionTimestamp !== undefined) return "Terminating";
   if (has("Suspended")) return "Suspended";
   if (has("FailureTarget")) return "FailureTarget";
-  if (has("SuccessCriteriaMet")) return "SuccessCriteriaMet";
   return "Running";
 }
 

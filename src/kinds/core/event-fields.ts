@@ -66,7 +66,7 @@ export const eventColumns: readonly Column<EventObject>[] = [
   text("Reason", fieldOf("core.v1.Event", "reason"), ({ reason }) => reason ?? ""),
   text("Object", fieldOf("core.v1.Event", "involvedObject"), (event) => {
     const { kind = "", name = "" } = subjectOf(event);
-    return kind === "" ? name : `${kind.toLowerCase()}/${name}`;
+    return name === "" ? kind.toLowerCase() : `${kind.toLowerCase()}/${name}`;
   }),
   wide(
     "Subobject",
@@ -77,7 +77,7 @@ export const eventColumns: readonly Column<EventObject>[] = [
     const source = event.source ?? event.deprecatedSource ?? {};
     const component = source.component || event.reportingComponent || event.reportingController || "";
     const host = source.host || event.reportingInstance || "";
-    return [component, host].filter((each) => each !== "").join(", ");
+    return host === "" ? component : `${component}, ${host}`;
   }),
   text("Message", fieldOf("core.v1.Event", "message"), ({ message, note }) => (message ?? note ?? "").trim()),
   wide("First Seen", fieldOf("core.v1.Event", "firstTimestamp"), (event, nowMs) => {

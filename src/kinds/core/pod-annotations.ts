@@ -5,6 +5,7 @@ import { sortedEntries } from "../metadata.ts";
 import type { ObjectMeta } from "../object.ts";
 import { localPathErrors } from "../paths.ts";
 import { appArmorOf } from "./security-context.ts";
+import { deepEqual } from "../equality.ts";
 
 export const mirrorKey = "kubernetes.io/config.mirror";
 const costKey = "controller.kubernetes.io/pod-deletion-cost";
@@ -33,7 +34,7 @@ export function podAnnotationErrors(annotations: Annotations, spec: PodSpec, pat
     if (!key.startsWith(appArmorPrefix)) continue;
     const name = key.slice(appArmorPrefix.length);
     if (!names.has(name)) errors.push(invalid(`${path}[${key}]`, name, "container not found"));
-    if (profileOf(value) === undefined)
+    if (value !== "" && profileOf(value) === undefined)
       errors.push(
         invalid(`${path}[${key}]`, value, `invalid AppArmor profile name: ${JSON.stringify(value)}`),
       );
@@ -141,6 +142,15 @@ export function containersOf(spec: PodSpec, path: string): { container: Containe
   );
 }
 
+/** How init containers were written before Kubernetes 1.8. Upstream drops it, lest an old kubelet run them unchecked. */
+export function dropInitContainerAnnotations(metadata: ObjectMeta): void {
+  const { annotations } = metadata;
+  if (annotations === undefined) return;
+  for (const key of Object.keys(annotations))
+    if (/^pod\.(alpha|beta)\.kubernetes\.io\/init-container(s|-statuses)$/.test(key)) delete annotations[key];
+  if (Object.keys(annotations).length === 0) delete metadata.annotations;
+}
+
 /** Keeps the old annotations and the field for AppArmor profiles in step, as upstream does on creation. */
 export function syncAppArmor(
   pod: { metadata: ObjectMeta; spec: PodSpec },
@@ -148,14 +158,15 @@ export function syncAppArmor(
 ): void {
   if (pod.spec.os?.name === "windows") return;
   const podProfile = appArmorOf(pod.spec.securityContext);
-  for (const container of [...(pod.spec.initContainers ?? []), ...(pod.spec.containers ?? [])]) {
+  for (const { container } of containersOf(pod.spec, "spec")) {
     const key = appArmorPrefix + container.name;
     const annotation = pod.metadata.annotations?.[key];
     const own = appArmorOf(container.securityContext);
     if (own === undefined && annotation !== undefined) {
-      warn(`metadata.annotations[${key}]: deprecated since v1.30; use the "appArmorProfile" field instead`);
       const profile = profileOf(annotation);
-      if (profile === undefined || (podProfile !== undefined && podProfile.type === profile.type)) continue;
+      if (profile !== undefined && deepEqual(profile, podProfile)) continue;
+      warn(`metadata.annotations[${key}]: deprecated since v1.30; use the "appArmorProfile" field instead`);
+      if (profile === undefined) continue;
       container.securityContext = Object.assign(container.securityContext ?? {}, {
         appArmorProfile: profile,
       });
@@ -173,7 +184,7 @@ export function syncAppArmor(
 }
 
 function profileOf(annotation: string): AppArmorProfile | undefined {
-  if (annotation === "" || annotation === "runtime/default") return { type: "RuntimeDefault" };
+  if (annotation === "runtime/default") return { type: "RuntimeDefault" };
   if (annotation === "unconfined") return { type: "Unconfined" };
   if (!annotation.startsWith(localhost)) return undefined;
   return { type: "Localhost", localhostProfile: annotation.slice(localhost.length) };

@@ -1,7 +1,7 @@
 /** The table of pods: readiness, the status word, restarts. */
 import type { ContainerStatus, PodSpec, PodStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orNone, text, wide } from "../columns.ts";
-import type { Column } from "../kind.ts";
+import type { Column, RowCondition } from "../kind.ts";
 import type { KubeObject } from "../object.ts";
 import { formatAge, parseTimeMs } from "../time.ts";
 
@@ -39,6 +39,14 @@ export const podColumns: readonly Column<PodObject>[] = [
     return `${met.length}/${gates.length}`;
   }),
 ];
+
+/** Marks pods that have ended, which clients may hide. */
+export function podRowConditions({ status }: PodObject): RowCondition[] | undefined {
+  const reason = status?.phase;
+  if (reason !== "Succeeded" && reason !== "Failed") return undefined;
+  const message = reason === "Failed" ? "The pod failed." : "The pod has completed successfully.";
+  return [{ type: "Completed", status: "True", reason, message }];
+}
 
 interface Summary {
   ready: number;

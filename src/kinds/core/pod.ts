@@ -1,9 +1,9 @@
 /** Pod (v1). */
 import { nameRule, dnsSubdomainErrors } from "../names.ts";
 import { defineKind } from "../kind.ts";
-import { type PodObject, podColumns } from "./pod-columns.ts";
+import { type PodObject, podColumns, podRowConditions } from "./pod-columns.ts";
 import { qosClassOf } from "./pod-requests.ts";
-import { syncAppArmor } from "./pod-annotations.ts";
+import { dropInitContainerAnnotations, syncAppArmor } from "./pod-annotations.ts";
 import { defaultHostPorts, defaultPodSpec, dropDisabledPodFields } from "./pod-spec.ts";
 import {
   prepareEphemeralContainers,
@@ -45,6 +45,7 @@ export const pod = defineKind<PodObject>({
       if (status.podIPs?.[0]?.ip !== podIP) status.podIPs = [{ ip: podIP }];
       status.podIP = podIP;
     }
+    dropInitContainerAnnotations(object.metadata);
     defaultPodSpec(spec);
     spec.enableServiceLinks ??= true;
     if (spec.hostNetwork === true) defaultHostPorts(spec);
@@ -117,5 +118,6 @@ export const pod = defineKind<PodObject>({
     "status.nominatedNodeName": ({ status }) => status?.nominatedNodeName ?? "",
   },
   columns: podColumns,
+  rowConditions: podRowConditions,
   resetFields: ["status"],
 });

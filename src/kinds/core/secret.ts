@@ -9,6 +9,8 @@ import { sortedEntries } from "../metadata.ts";
 import { configKeyErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
 import { allVerbs } from "../strategy.ts";
+import { describeJsonError } from "../json-error.ts";
+import { findKeyPair, type KeyPair } from "./key-pair.ts";
 
 interface SecretObject extends KubeObject {
   data?: Record<string, string>;
@@ -61,15 +63,15 @@ export const secret = defineKind<SecretObject>({
 });
 
 /** A certificate and key that no server could use. */
-function tlsWarnings({ type, data }: SecretObject): string[] {
-  if (type !== "kubernetes.io/tls") return [];
-  for (const [key, name] of [
-    ["tls.crt", "certificate"],
-    ["tls.key", "key"],
-  ] as const)
-    if (!decodeBase64(data?.[key] ?? "").includes("-----BEGIN "))
-      return [`tls: failed to find any PEM data in ${name} input`];
-  return [];
+function tlsWarnings(object: SecretObject): string[] {
+  const pair = keyPairOf(object);
+  return typeof pair === "string" ? [pair] : [];
+}
+
+/** Of a Secret of type `kubernetes.io/tls`; as text, why it has none. */
+export function keyPairOf({ type, data }: SecretObject): KeyPair | string | undefined {
+  if (type !== "kubernetes.io/tls") return undefined;
+  return findKeyPair(decodeBase64(data?.["tls.crt"] ?? ""), decodeBase64(data?.["tls.key"] ?? ""));
 }
 
 function validateSecret(object: SecretObject): FieldError[] {
@@ -119,25 +121,11 @@ function jsonErrors(data: Record<string, string>, key: string): FieldError[] {
   try {
     parsed = JSON.parse(decoded);
   } catch {
-    return wrong(goJsonError(decoded));
+    return wrong(describeJsonError(decoded));
   }
   if (typeof parsed === "object" && !Array.isArray(parsed)) return [];
   const type = Array.isArray(parsed) ? "array" : typeof parsed === "boolean" ? "bool" : typeof parsed;
   return wrong(`json: cannot unmarshal ${type} into Go value of type map[string]interface {}`);
-}
-
-/** What Go's decoder says of the first character that does not fit. */
-function goJsonError(text: string): string {
-  const trimmed = text.trimStart();
-  if (trimmed === "") return "unexpected end of JSON input";
-  for (const word of ["null", "true", "false"])
-    if (trimmed[0] === word[0])
-      for (let index = 1; index < word.length; index += 1)
-        if (trimmed[index] !== word[index])
-          return trimmed[index] === undefined
-            ? "unexpected end of JSON input"
-            : `invalid character '${trimmed[index]}' in literal ${word} (expecting '${word[index]}')`;
-  return `invalid character '${trimmed[0]}' looking for beginning of value`;
 }
 
 export function encodeBase64(text: string): string {

@@ -1,6 +1,6 @@
 /** Service (v1). Addresses and node ports are allocated by the API, which fills them in after validation. */
 import type { ServiceSpec, ServiceStatus } from "kubernetes-types/core/v1.d.ts";
-import { ageColumn, fieldOf, formatLabels, nameColumn, text, wide } from "../columns.ts";
+import { ageColumn, balancerAddresses, fieldOf, formatLabels, nameColumn, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { portErrors } from "./handlers.ts";
@@ -116,8 +116,7 @@ function externalText({ spec, status }: ServiceObject): string {
     case "ExternalName":
       return spec.externalName ?? "";
     case "LoadBalancer": {
-      const ingress = (status?.loadBalancer?.ingress ?? []).map((each) => each.ip || each.hostname || "");
-      const all = [...new Set(ingress), ...external].filter((each) => each !== "");
+      const all = [...balancerAddresses(status?.loadBalancer?.ingress), ...external];
       return all.length === 0 ? "<pending>" : all.join(",");
     }
     default:

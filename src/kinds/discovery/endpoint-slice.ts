@@ -62,14 +62,11 @@ export const endpointSlice = defineKind<EndpointSliceObject>({
       fieldOf("discovery.v1.EndpointSlice", "addressType"),
       ({ addressType }) => addressType,
     ),
-    text("Ports", fieldOf("discovery.v1.EndpointSlice", "ports"), ({ ports }) => {
-      if (ports === null || ports === undefined || ports.length === 0) return "<unset>";
-      return summarize(ports.map((each) => (each.port === undefined ? "*" : String(each.port))));
-    }),
+    text("Ports", fieldOf("discovery.v1.EndpointSlice", "ports"), ({ ports }) =>
+      orUnset(summarize((ports ?? []).map(({ port, name }) => String(port ?? name ?? "*")))),
+    ),
     text("Endpoints", fieldOf("discovery.v1.EndpointSlice", "endpoints"), ({ endpoints }) =>
-      orUnset(
-        summarize((endpoints ?? []).map((each) => each.addresses?.[0] ?? "").filter((each) => each !== "")),
-      ),
+      orUnset(summarize((endpoints ?? []).flatMap(({ addresses }) => addresses ?? []))),
     ),
     ageColumn,
   ],

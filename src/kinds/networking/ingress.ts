@@ -1,5 +1,5 @@
 /** Ingress (networking.k8s.io/v1). */
-import { ageColumn, nameColumn, text } from "../columns.ts";
+import { ageColumn, balancerAddresses, nameColumn, text } from "../columns.ts";
 import type { IngressBackend, IngressSpec, IngressStatus } from "kubernetes-types/networking/v1.d.ts";
 import { isGivenEmpty } from "../decode.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
@@ -65,20 +65,19 @@ export const ingress = defineKind<IngressObject>({
     text(
       "Class",
       "The name of the IngressClass resource that should be used for additional configuration",
-      ({ metadata, spec }) => spec.ingressClassName ?? metadata.annotations?.[classAnnotation] ?? "<none>",
+      ({ spec }) => spec.ingressClassName ?? "<none>",
     ),
     text("Hosts", "Hosts that incoming requests are matched against before the ingress rule", ({ spec }) => {
-      const hosts = (spec.rules ?? []).map((rule) => rule.host ?? "").filter((host) => host !== "");
-      if (hosts.length === 0) return "*";
-      return hosts.length > 3
-        ? `${hosts.slice(0, 3).join(",")} + ${hosts.length - 3} more...`
-        : hosts.join(",");
+      const rules = spec.rules ?? [];
+      const shown = rules.filter(({ host }) => host).slice(0, 3);
+      const hosts = shown.map(({ host }) => host).join(",") || "*";
+      // Upstream counts rules without a host too.
+      return shown.length === 3 && shown[2] !== rules.at(-1)
+        ? `${hosts} + ${rules.length - 3} more...`
+        : hosts;
     }),
     text("Address", "Address is a list containing ingress points for the load-balancer", ({ status }) =>
-      (status?.loadBalancer?.ingress ?? [])
-        .map((each) => each.ip || each.hostname || "")
-        .filter((each) => each !== "")
-        .join(","),
+      balancerAddresses(status?.loadBalancer?.ingress).join(","),
     ),
     text("Ports", "Ports of TLS configurations that open", ({ spec }) =>
       (spec.tls ?? []).length > 0 ? "80, 443" : "80",

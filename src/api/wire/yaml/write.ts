@@ -1,96 +1,5 @@
-/**
- * YAML bodies in and out. Only the first document of a stream is read, keys become strings and scalars
- * follow YAML 1.1, as the library that upstream uses does it. Output has sorted keys.
- */
-import { isWithoutRepeats } from "#kinds/json-document.ts";
-import { yamlPackage } from "../yaml-package.ts";
-import { describeYamlError } from "./yaml-error.ts";
-import type { Document, Node } from "yaml";
-
-/** Throws an Error whose message starts with "yaml: " when the text is no YAML. */
-export function parseYaml(text: string): { value: unknown; duplicates: string[] } {
-  const plain = plainJson(text);
-  if (plain !== undefined) return { value: plain, duplicates: [] };
-  const documents = yamlPackage().parseAllDocuments(text, {
-    version: "1.1",
-    merge: true,
-    uniqueKeys: false,
-    schema: "yaml-1.1",
-    customTags: (tags) =>
-      tags.filter((tag) => typeof tag === "string" || tag.tag !== "tag:yaml.org,2002:timestamp"),
-  });
-  const document = Array.isArray(documents) ? documents[0] : undefined;
-  if (document === undefined) return { value: {}, duplicates: [] };
-  const problem = document.errors[0];
-  if (problem !== undefined) {
-    throw new Error(`yaml: ${describeYamlError(problem, text)}`);
-  }
-  checkAliases(document);
-  const value: unknown = document.toJS({ maxAliasCount: 1000 });
-  return { value: toJsonValue(value), duplicates: duplicatesOf(document, text) };
-}
-
-/**
- * The object of a text that is JSON as clients write it, without spaces, escapes and repeated keys: it means
- * the same as YAML, and most of what is called YAML is that. Large definitions take a tenth of the time.
- */
-function plainJson(text: string): unknown {
-  if (!text.startsWith("{")) return undefined;
-  try {
-    const value: unknown = JSON.parse(text);
-    return isWithoutRepeats(text, value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function checkAliases(document: Document): void {
-  const { isAlias, visit } = yamlPackage();
-  const anchors = new Set<string>();
-  visit(document, {
-    Node(_key, node) {
-      if (isAlias(node)) {
-        if (!anchors.has(node.source)) throw new Error(`yaml: unknown anchor '${node.source}' referenced`);
-      } else if ((node as Node & { anchor?: string }).anchor !== undefined) {
-        anchors.add((node as Node & { anchor?: string }).anchor ?? "");
-      }
-    },
-  });
-}
-
-/** Dates stay as text, binary becomes text, keys become strings. */
-function toJsonValue(value: unknown): unknown {
-  if (value instanceof Uint8Array) return Buffer.from(value).toString("latin1");
-  if (value instanceof Date) return value.toISOString();
-  if (Array.isArray(value)) return value.map(toJsonValue);
-  if (typeof value === "object" && value !== null) {
-    const entries = value instanceof Map ? [...value.entries()] : Object.entries(value);
-    return Object.fromEntries(entries.map(([key, each]) => [String(key), toJsonValue(each)]));
-  }
-  return value;
-}
-
-function duplicatesOf(document: Document, text: string): string[] {
-  const { isPair, isScalar, visit } = yamlPackage();
-  const lines: string[] = [];
-  visit(document, {
-    Map(_key, map) {
-      const seen = new Set<string>();
-      for (const item of map.items) {
-        if (!isPair(item) || !isScalar(item.key)) continue;
-        const key = String(item.key.value);
-        if (seen.has(key)) {
-          const offset = item.key.range?.[0] ?? 0;
-          const line = text.slice(0, offset).split("\n").length;
-          const shown = typeof item.key.value === "string" ? JSON.stringify(key) : key;
-          lines.push(`  line ${line}: key ${shown} already set in map`);
-        }
-        seen.add(key);
-      }
-    },
-  });
-  return lines.length === 0 ? [] : [`yaml: unmarshal errors:\n${lines.join("\n")}`];
-}
+/** JSON values as the YAML of answers. */
+import { dateLike, resolvePlain } from "./resolve.ts";
 
 /** YAML text with sorted keys, in the layout of upstream's library. */
 export function toYaml(value: unknown): string {
@@ -155,14 +64,16 @@ function scalarLines(value: unknown, indent: number, lead: string): string[] {
 }
 
 function blockLines(value: string, indent: number, lead: string): string[] {
-  const isPrintable =
-    !/[^\t\n\u0020-\u007e\u00a0-\ud7ff\ue000-\ufffd]/.test(value) && !/^\s|[ \t]\n|[ \t]$/.test(value);
+  const isPrintable = !unprintable.test(value) && !/^\s|[ \t]\n|[ \t]$/.test(value);
   if (!isPrintable) return [`${lead} ${doubleQuoted(value)}`];
   const chomp = value.endsWith("\n\n") ? "+" : value.endsWith("\n") ? "" : "-";
   const body = value.endsWith("\n") ? value.slice(0, -1) : value;
   const pad = " ".repeat(indent);
   return [`${lead} |${chomp}`, ...body.split("\n").map((line) => (line === "" ? "" : pad + line))];
 }
+
+/** What is escaped: also what a reader would take for a line break or a byte order mark. */
+const unprintable = /[^\t\n -~\u00a0-\u2027\u202a-\ud7ff\ue000-\ufefe\uff00-\ufffd]/;
 
 const widthColumns = 80;
 
@@ -202,19 +113,19 @@ function foldLines(text: string, indent: number, lead: string, value: string): s
   return lines;
 }
 
-const ambiguous =
-  /^(~|null|Null|NULL|true|True|TRUE|false|False|FALSE|y|Y|yes|Yes|YES|n|N|no|No|NO|on|On|ON|off|Off|OFF|\.nan|\.NaN|\.NAN|[-+]?\.(inf|Inf|INF)|<<|=)$/;
-const numberLike =
-  /^[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|(\d[\d_]*)?\.?\d[\d_]*([eE][-+]?\d+)?|\d[\d_]*\.([eE][-+]?\d+)?)$/;
-const dateLike = /^\d{4}-\d{1,2}-\d{1,2}([Tt ]|$)/;
+/** Numbers to other readers. */
 const sexagesimal = /^[-+]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?$/;
 
 function scalarText(value: string): string {
   if (value === "") return '""';
-  // oxlint-disable-next-line no-control-regex -- YAML's non-printable characters
-  if (/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\ud800-\udfff\ufffe\uffff\n]/.test(value))
-    return doubleQuoted(value);
-  if (ambiguous.test(value) || numberLike.test(value) || dateLike.test(value) || sexagesimal.test(value)) {
+  if (unprintable.test(value) || value.includes("\n")) return doubleQuoted(value);
+  if (
+    resolvePlain(value) !== value ||
+    value === "<<" ||
+    value === "=" ||
+    dateLike.test(value) ||
+    sexagesimal.test(value)
+  ) {
     return JSON.stringify(value);
   }
   if (needsQuotes(value)) return `'${value.replaceAll("'", "''")}'`;
@@ -234,10 +145,14 @@ function needsQuotes(value: string): boolean {
 }
 
 function doubleQuoted(value: string): string {
-  return JSON.stringify(value).replace(
-    /\\u00([0-9a-f]{2})/g,
-    (_match, hex: string) => `\\x${hex.toUpperCase()}`,
-  );
+  const escaped = value.toWellFormed().replace(/["\\]|[^ -~]/gu, (char) => {
+    const inJson = JSON.stringify(char).slice(1, -1);
+    if (/^\\.$/.test(inJson) || !unprintable.test(char)) return inJson;
+    const hex = (char.codePointAt(0) ?? 0).toString(16).toUpperCase();
+    if (hex.length <= 2) return `\\x${hex.padStart(2, "0")}`;
+    return hex.length <= 4 ? `\\u${hex.padStart(4, "0")}` : `\\U${hex.padStart(8, "0")}`;
+  });
+  return `"${escaped}"`;
 }
 
 /** Digits in keys compare as numbers, letters after other characters: the order of upstream's library. */

@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import type { KeyObject } from "node:crypto";
+import { test } from "node:test";
+import { createAuthority } from "#cluster/certificates.ts";
+import { secret } from "#kinds/core/secret.ts";
+import { withKeyPairWarnings } from "./tls-secrets.ts";
+
+function warned(certificate: string, key: string): string {
+  const data = { "tls.crt": btoa(certificate), "tls.key": btoa(key) };
+  return withKeyPairWarnings(secret).warnings!({ type: "kubernetes.io/tls", data }, undefined).join();
+}
+
+const pem = ({ privateKey }: { privateKey: KeyObject }) =>
+  privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+const damaged = (text: string) => text.replace(/\n.{8}/, "\n");
+
+test("a TLS Secret that no server could use is warned of", async () => {
+  const { certificate, key } = await createAuthority("test", 1);
+  assert.equal(warned(certificate.replaceAll("\n", "\r\n"), key), "");
+  assert.match(warned(key, certificate), /PEM inputs may have been switched$/);
+  assert.equal(warned(damaged(certificate), key), "x509: malformed certificate");
+  assert.equal(warned(certificate, damaged(key)), "tls: failed to parse private key");
+  assert.equal(
+    warned(certificate, pem(generateKeyPairSync("ec", { namedCurve: "P-256" }))),
+    "tls: private key does not match public key",
+  );
+  assert.equal(
+    warned(certificate, pem(generateKeyPairSync("ed25519"))),
+    "tls: private key type does not match public key type",
+  );
+});

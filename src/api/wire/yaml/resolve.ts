@@ -1,0 +1,68 @@
+/**
+ * What a scalar means to upstream: the booleans of YAML 1.1, the numbers of Go (`0o400`, `0400`, `1_000`, but no
+ * `1:30`), and dates as text. Integers are bigints here, to tell them from floats.
+ */
+import { wrongBase64At } from "#kinds/base64.ts";
+import { standardTags } from "./document.ts";
+import type { YamlNode } from "./document.ts";
+import { yamlError } from "./source.ts";
+
+export type Scalar = string | bigint | number | boolean | null;
+
+export function resolveScalar({ type, text, tag }: YamlNode): Scalar {
+  if (tag === "") return type === "plain" ? resolvePlain(text) : text;
+  const wanted = tag.startsWith(standardTags) ? tag.slice(standardTags.length) : "";
+  if (wanted === "binary") {
+    if (wrongBase64At(text) !== undefined) throw yamlError("!!binary value contains invalid base64 data");
+    return Buffer.from(text, "base64").toString();
+  }
+  if (!["null", "bool", "int", "float", "timestamp"].includes(wanted)) return text;
+  const value = resolvePlain(text);
+  const found = tagsOfTypes[typeof value];
+  if (found === wanted || (wanted === "timestamp" && dateLike.test(text))) return value;
+  if (found === "int" && wanted === "float") return Number(value);
+  throw yamlError(`cannot decode !!${found} \`${text}\` as a !!${wanted}`);
+}
+
+export function resolvePlain(text: string): Scalar {
+  const word = words.get(text);
+  if (word !== undefined) return word;
+  if (!/^[-+\d]|^\.\d/.test(text) || (text.startsWith(".") && /\D_|_(?!\d)/.test(text))) return text;
+  const digits = text.replaceAll("_", "");
+  const integer = integerOf(digits);
+  if (integer !== undefined) return integer;
+  return /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i.test(digits) && Number.isFinite(Number(digits))
+    ? Number(digits)
+    : text;
+}
+
+export const dateLike = /^\d{4}-\d{1,2}-\d{1,2}([Tt ]|$)/;
+
+const tagsOfTypes: Readonly<Record<string, string>> = {
+  object: "null",
+  boolean: "bool",
+  bigint: "int",
+  number: "float",
+  string: "str",
+};
+
+const spellings: [Scalar, string][] = [
+  [true, "y Y yes Yes YES on On ON true True TRUE"],
+  [false, "n N no No NO off Off OFF false False FALSE"],
+  [null, "~ null Null NULL"],
+  [null, ""],
+  [Number.NaN, ".nan .NaN .NAN"],
+  [Infinity, ".inf .Inf .INF +.inf +.Inf +.INF"],
+  [-Infinity, "-.inf -.Inf -.INF"],
+];
+const words = new Map(
+  spellings.flatMap(([value, all]) => all.split(" ").map((word) => [word, value] as const)),
+);
+
+/** Only what fits into 64 bits. */
+function integerOf(text: string): bigint | undefined {
+  const [, sign, digits] = /^([-+]?)(0x[\da-f]+|0o[0-7]+|0b[01]+|0[0-7]*|[1-9]\d{0,19})$/i.exec(text) ?? [];
+  if (digits === undefined) return undefined;
+  const value = BigInt(digits.replace(/^0(?=\d)/, "0o")) * (sign === "-" ? -1n : 1n);
+  return value === (sign === "" ? BigInt.asUintN(64, value) : BigInt.asIntN(64, value)) ? value : undefined;
+}

@@ -1,0 +1,114 @@
+/** The characters of a YAML body, and a position in them. Knows encodings and lines, nothing of the grammar. */
+import { isUtf8 } from "node:buffer";
+
+/** What is wrong with a body, in the words of upstream's library. */
+export class YamlError extends Error {
+  override name = "YamlError";
+}
+
+/** Line 0 is not named. */
+export function yamlError(problem: string, line = 0): YamlError {
+  return new YamlError(`yaml: ${line === 0 ? "" : `line ${line}: `}${problem}`);
+}
+
+/** UTF-8, or UTF-16 behind its byte order mark, as Windows PowerShell writes files. */
+export function decodeText(bytes: Uint8Array): string {
+  const mark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
+  if (mark !== 0xfffe && mark !== 0xfeff) {
+    if (!isUtf8(bytes)) throw yamlError(utf8Problem(bytes));
+    return utf8.decode(bytes);
+  }
+  if (bytes.length % 2 === 1) throw yamlError("incomplete UTF-16 character");
+  const units = Buffer.from(bytes.subarray(2));
+  const text = (mark === 0xfeff ? units.swap16() : units).toString("utf16le");
+  if (!text.isWellFormed()) throw yamlError("invalid low surrogate area");
+  return text;
+}
+
+const utf8 = new TextDecoder();
+
+function utf8Problem(bytes: Uint8Array): string {
+  for (let at = 0; at < bytes.length; at++) {
+    const width = Math.clz32(~((bytes[at] ?? 0) << 24));
+    if (width === 1 || width > 4) return "invalid leading UTF-8 octet";
+    if (at + width > bytes.length) return "incomplete UTF-8 octet sequence";
+    for (let more = 1; more < width; more++)
+      if ((bytes[++at] ?? 0) >> 6 !== 2) return "invalid trailing UTF-8 octet";
+  }
+  return "invalid Unicode character";
+}
+
+export const blanks = /[ \t]*/y;
+export const restOfLine = /.*/y;
+
+/** Lines and columns count from 0. A line ends where `.` of a pattern stops: at LF, LS and PS. */
+export class Source {
+  offset = 0;
+  line = 0;
+  #lineStart = 0;
+  readonly #text: string;
+
+  constructor(text: string) {
+    if (/[^\t\n\r -~\u0085\u00a0-\ufffd]/.test(text)) throw yamlError("control characters are not allowed");
+    this.#text = text.replace(/\r\n?|\u0085/g, "\n");
+  }
+
+  get column(): number {
+    return this.offset - this.#lineStart;
+  }
+
+  /** "" behind the end. */
+  peek(ahead = 0): string {
+    return this.#text.charAt(this.offset + ahead);
+  }
+
+  /** Whether a blank, a line break or the end is there. */
+  isSeparation(ahead = 0): boolean {
+    return " \t\n\u2028\u2029".includes(this.peek(ahead));
+  }
+
+  isDocumentMarker(): boolean {
+    const startsWith = (marker: string): boolean => this.#text.startsWith(marker, this.offset);
+    return this.column === 0 && (startsWith("---") || startsWith("...")) && this.isSeparation(3);
+  }
+
+  /** Moves over what a sticky pattern matches here, which must be no line break. */
+  take(pattern: RegExp): string {
+    const start = (pattern.lastIndex = this.offset);
+    if (pattern.test(this.#text)) this.offset = pattern.lastIndex;
+    return this.#text.slice(start, this.offset);
+  }
+
+  /** Moves to the next match of a global pattern, which must match where the line ends. */
+  takeUntil(pattern: RegExp): string {
+    const start = (pattern.lastIndex = this.offset);
+    this.offset = pattern.exec(this.#text)?.index ?? this.#text.length;
+    return this.#text.slice(start, this.offset);
+  }
+
+  /** "" where there is none. */
+  takeBreak(): string {
+    const char = this.peek();
+    if (char !== "\n" && char !== "\u2028" && char !== "\u2029") return "";
+    this.offset++;
+    this.beginLine();
+    return char;
+  }
+
+  beginLine(): void {
+    this.#lineStart = this.offset;
+    this.line++;
+  }
+
+  /** Moves to the next line, over nothing but a comment. */
+  finishLine(): void {
+    this.take(blanks);
+    if (this.peek() === "#") this.take(restOfLine);
+    if (this.takeBreak() === "" && this.peek() !== "")
+      throw this.error("did not find expected comment or line break");
+  }
+
+  error(problem: string): YamlError {
+    return yamlError(problem, this.line === 0 ? 0 : this.line + 1);
+  }
+}
