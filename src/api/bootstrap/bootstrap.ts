@@ -51,19 +51,29 @@ export class Bootstrap {
     const namespace = object.metadata.namespace ?? "";
     const name = object.metadata.name ?? "";
     const { status } = object as { status?: unknown };
-    const known = resource.stored.cache.get(objectKey(resource.stored, namespace, name));
+    const { stored } = resource;
+    const find = () => stored.cache.get(objectKey(stored, namespace, name));
+    const known = find();
     if (known !== undefined && (status === undefined || known.decode()["status"] !== undefined)) return;
     const base = place.group === "" ? `/api/${place.version}` : `/apis/${place.group}/${place.version}`;
     const path =
       namespace === "" ? `${base}/${place.plural}` : `${base}/namespaces/${namespace}/${place.plural}`;
-    if (known === undefined && !(await this.#send("POST", path, "application/json", object))) return;
+    // The second to create a Service is told that its address is taken, not its name.
+    const isThere = (): boolean => find() !== undefined;
+    if (known === undefined && !(await this.#send("POST", path, "application/json", object, isThere))) return;
     // A status is not taken at creation: it is written as whoever observes the object would.
     if (status === undefined) return;
     await this.#send("PATCH", `${path}/${name}/status`, "application/merge-patch+json", { status });
   }
 
   /** False when somebody else was faster. */
-  async #send(method: string, path: string, contentType: string, body: unknown): Promise<boolean> {
+  async #send(
+    method: string,
+    path: string,
+    contentType: string,
+    body: unknown,
+    isDone?: () => boolean,
+  ): Promise<boolean> {
     const response = await this.#handler({
       method,
       path,
@@ -74,7 +84,7 @@ export class Bootstrap {
       user: serverUser,
     });
     if (response.status < 300) return true;
-    if (response.status === 409) return false;
+    if (response.status === 409 || isDone?.() === true) return false;
     const text = Buffer.from(response.body as Uint8Array).toString("utf8");
     this.#logger.warn("a bootstrap object could not be written", {
       method,

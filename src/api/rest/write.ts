@@ -2,6 +2,7 @@
  * Create and update of stored objects, in upstream's order: decode, defaults, field ownership, mutating
  * admission, the kind's strategy, validating admission, store.
  */
+import { StatusError } from "#base/errors.ts";
 import { normalizeObject } from "#kinds/decode.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import { invalidError } from "#kinds/field-error.ts";
@@ -11,6 +12,7 @@ import { creationErrors, dedupeOwnerReferences, validateMetadataUpdate } from "#
 import type { KubeObject } from "#kinds/object.ts";
 import { schemaNameOfKind } from "#kinds/protobuf.ts";
 import { findSchema } from "#kinds/schemas.ts";
+import { keepSpellings } from "#kinds/spellings.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
 import { newUid, randomSuffix } from "../api-core.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
@@ -39,6 +41,8 @@ import { managerOf, readWriteOptions, sentOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
 
 const generateAttempts = 8;
+/** How often others may create or delete an object under one request. */
+const overtakenMax = 32;
 const maxGeneratedBase = 58;
 
 export async function createObject(core: ApiCore, request: ResourceRequest): Promise<Answer> {
@@ -169,7 +173,7 @@ function prepareCreate(
   const duplicates = dedupeOwnerReferences(object);
   if (duplicates !== undefined) request.warnings.push(duplicates);
   throwIfInvalid(request.resource, object, undefined, creationErrors(object, kind), options);
-  request.warnings.push(...(kind.warnings?.(object, undefined) ?? []));
+  warnOf(request, object, undefined, options);
   kind.canonicalize?.(object);
 }
 
@@ -222,7 +226,10 @@ export interface ShownForm {
   keep(object: KubeObject, shown: KubeObject): void;
 }
 
-/** Runs an update (PUT, PATCH, apply) of an object or of one of its subresources. */
+/**
+ * Runs an update (PUT, PATCH, apply) of an object or of one of its subresources. One that may create begins anew when
+ * somebody else has created or deleted the object meanwhile.
+ */
 export async function applyUpdate(
   core: ApiCore,
   request: ResourceRequest,
@@ -231,18 +238,51 @@ export async function applyUpdate(
 ): Promise<Answer> {
   const { resource, info } = request;
   const place = placeOf(resource, request.namespace, info.name);
+  const warningsBefore = request.warnings.length;
+  let exists = (core.store.cached(place) ?? (await core.store.readNewest(place))) !== undefined;
+  for (let attempt = 1; ; attempt++) {
+    if (!exists) checkUid(request, source.uid, undefined, options.dryRun);
+    const creates: boolean = !exists && source.mayCreate;
+    try {
+      const entry = await (creates ? createByUpdate : updateStored)(core, request, options, source);
+      return { type: "entry", status: creates ? 201 : 200, resource, entry };
+    } catch (error) {
+      const isRefusal = error instanceof StatusError && error.code < 500;
+      if (!source.mayCreate || !isRefusal || attempt === overtakenMax) throw error;
+      exists = (await core.store.readNewest(place)) !== undefined;
+      // The one who was faster may also have taken the address, the port or the quota.
+      const isOvertaken = creates
+        ? exists || error.reason === "AlreadyExists"
+        : error.reason === "NotFound" && error.details?.name === info.name;
+      if (!isOvertaken) throw error;
+      request.warnings.length = warningsBefore;
+    }
+  }
+}
+
+async function createByUpdate(
+  core: ApiCore,
+  request: ResourceRequest,
+  options: WriteOptions,
+  source: UpdateSource,
+): Promise<Entry> {
+  const object = await source.produce(undefined);
+  requirePermissionToCreate(core, request);
+  object.metadata.name ??= request.info.name;
+  delete object.metadata.resourceVersion;
+  return storeNew(core, request, object, options, { track: source.tracks ?? true });
+}
+
+async function updateStored(
+  core: ApiCore,
+  request: ResourceRequest,
+  options: WriteOptions,
+  source: UpdateSource,
+): Promise<Entry> {
+  const { resource, info } = request;
+  const place = placeOf(resource, request.namespace, info.name);
   const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm };
   const warningsBefore = request.warnings.length;
-  const exists = (await readCurrent(core, request)) !== undefined;
-  if (!exists) checkUid(request, source.uid, undefined, options.dryRun);
-  if (!exists && source.mayCreate) {
-    const object = await source.produce(undefined);
-    requirePermissionToCreate(core, request);
-    object.metadata.name ??= info.name;
-    delete object.metadata.resourceVersion;
-    const entry = await storeNew(core, request, object, options, { track: source.tracks ?? true });
-    return { type: "entry", status: 201, resource, entry };
-  }
   const result = await core.store.update(place, control, async (current) => {
     request.warnings.length = warningsBefore;
     if (current === undefined) throw new Error("unreachable: an update without a current state");
@@ -251,7 +291,7 @@ export async function applyUpdate(
     const object = await source.produce(live);
     return decideUpdate(core, request, options, live, object, source);
   });
-  return { type: "entry", status: 200, resource, entry: result.entry };
+  return result.entry;
 }
 
 /** Whoever may update or patch may not for that reason create what isn't there. */
@@ -259,11 +299,6 @@ function requirePermissionToCreate(core: ApiCore, { user, info }: ResourceReques
   const attributes = { ...attributesOf(user, info), verb: "create" };
   const decision = core.authorizer.authorize(attributes);
   if (!decision.allowed) throw forbidden(attributes, decision.reason);
-}
-
-async function readCurrent(core: ApiCore, request: ResourceRequest): Promise<Entry | undefined> {
-  const place = placeOf(request.resource, request.namespace, request.info.name);
-  return core.store.cached(place) ?? core.store.readNewest(place);
 }
 
 async function decideUpdate(
@@ -278,6 +313,8 @@ async function decideUpdate(
   const { kind } = resource;
   const subresource = info.subresource === "" ? undefined : kind.subresources?.[info.subresource];
   checkVersion(request, object, live);
+  if (!resource.custom && info.subresource !== "status")
+    keepSpellings(object, live, findSchema(kind.schemaName));
   const givenVersion = object.metadata.resourceVersion ?? "";
   object.metadata.resourceVersion = live.metadata.resourceVersion ?? "";
   if (resource.conversion !== undefined) {
@@ -367,7 +404,7 @@ function prepareUpdate(
       : subresource.validateUpdate?.(object, live);
   errors.push(...(found ?? []));
   throwIfInvalid(request.resource, object, live, errors, options);
-  if (subresource === undefined) request.warnings.push(...(kind.warnings?.(object, live) ?? []));
+  if (subresource === undefined) warnOf(request, object, live, options);
   kind.canonicalize?.(object);
 }
 
@@ -398,6 +435,18 @@ function throwIfInvalid(
   // Upstream has one internal type of both kinds of events, of the core group.
   const group = resource.kind.kind === "Event" && !resource.custom ? "" : resource.kind.group;
   throw invalidError({ group, kind: resource.kind.kind, name: object.metadata.name ?? "" }, errors);
+}
+
+function warnOf(
+  { resource, warnings }: ResourceRequest,
+  object: KubeObject,
+  live: KubeObject | undefined,
+  { dryRun }: WriteOptions,
+): void {
+  const found = resource.kind.warnings?.(object, live) ?? [];
+  // As with errors: who is refused an address or a port is told nothing else.
+  if (found.length > 0) resource.companions?.(copyOf(object), live, dryRun);
+  warnings.push(...found);
 }
 
 /** A deletion that waited for finalizers takes place with the update that removes the last one. */

@@ -46,7 +46,10 @@ export interface CurrentState {
   entry: Entry;
 }
 
-const maxAttempts = 32;
+/** Each round has a winner: so many writers of one object at once all succeed. */
+const maxAttempts = 1000;
+/** Rounds that are lost although the object stays as it was: over what is written with it. */
+const maxStandstills = 32;
 
 /** Something that was to be reserved with a new object has just been taken: choose again. */
 export class ReservationTaken extends Error {
@@ -116,7 +119,7 @@ export class ObjectStore {
       current = await this.readNewest(place);
       isFresh = true;
     }
-    for (let attempt = 0; attempt < maxAttempts; attempt++) {
+    for (let attempt = 0, standstills = 0; attempt < maxAttempts && standstills < maxStandstills; attempt++) {
       if (current === undefined && control.mayCreate !== true) {
         throw notFoundError(place.groupResource, place.name);
       }
@@ -137,7 +140,9 @@ export class ObjectStore {
       }
       const written = await this.#write(place, key, current, decision, control, isFresh);
       if (written !== undefined) return { ...written, created: current === undefined };
+      const tried = current?.revision;
       current = await this.readNewest(place);
+      if (current?.revision === tried) standstills++;
       isFresh = true;
     }
     throw conflictError(place.groupResource, place.name, modifiedMessage);
