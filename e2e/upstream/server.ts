@@ -29,13 +29,20 @@ export class Server {
     this.#agent = new Agent({ keepAlive: true, maxSockets: atOnce, ...tls });
   }
 
-  async ask(method: string, path: string, body?: Json, type = "application/json"): Promise<Answer> {
-    const headers = { "content-type": type, accept: "application/json" };
+  /** Bytes are sent as they are. */
+  async ask(
+    method: string,
+    path: string,
+    body?: Json | Uint8Array,
+    type = "application/json",
+    accept = "application/json",
+  ): Promise<Answer> {
+    const headers = { "content-type": type, accept };
     const answer = await this.exchange(
       method,
       path,
       headers,
-      body === undefined ? undefined : JSON.stringify(body),
+      body === undefined || body instanceof Uint8Array ? body : JSON.stringify(body),
     );
     const text = answer.body.toString();
     let answered: Json = text;

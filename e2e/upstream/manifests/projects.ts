@@ -1,0 +1,93 @@
+/** Files of manifests, each taken as one project: YAML, or gzipped lines of JSON as in `../shared/golden/manifests`. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { parseAllDocuments } from "yaml";
+import type { Json } from "../mutations.ts";
+
+export type Manifest = {
+  apiVersion: string;
+  kind: string;
+  metadata?: { name?: string; namespace?: string };
+  spec?: Record<string, Json>;
+  status?: Json;
+};
+
+export type Definition = Manifest & {
+  spec?: {
+    group?: string;
+    scope?: string;
+    names?: { kind?: string; plural?: string };
+    versions?: { name: string; served: boolean }[];
+  };
+};
+
+export interface Project {
+  name: string;
+  objects: Manifest[];
+  /** The CRDs to store: the first of each kind among its objects, and other projects' for kinds that it only uses. */
+  definitions: Definition[];
+}
+
+const publicDirectory = join(import.meta.dirname, "../../../../shared/golden/manifests");
+
+/** None where that directory is not beside the checkout. */
+export function publicFiles(): string[] {
+  return existsSync(publicDirectory) ? filesIn(publicDirectory, ".jsonl.gz") : [];
+}
+
+/** Written for this comparison: columns, warnings and spellings that few projects have. */
+export function ownFiles(): string[] {
+  return filesIn(join(import.meta.dirname, "cases"), ".yaml");
+}
+
+export function readProjects(files: readonly string[]): Project[] {
+  const read = files.map((file) => ({ name: basename(file).split(".")[0]!, objects: readObjects(file) }));
+  const everyones = definitionsAmong(read.flatMap(({ objects }) => objects));
+  return read.map(({ name, objects }) => {
+    const own = definitionsAmong(objects);
+    const kinds = new Set([...own.keys(), ...objects.map(groupKindOf)]);
+    return {
+      name,
+      objects,
+      definitions: [...kinds].flatMap((each) => own.get(each) ?? everyones.get(each) ?? []),
+    };
+  });
+}
+
+/** Such as `Deployment.apps`, or `Pod.` */
+export function groupKindOf({ apiVersion, kind }: Manifest): string {
+  return `${kind}.${apiVersion.replace(/\/?[^/]*$/, "")}`;
+}
+
+export function definedKindOf({ spec }: Definition): string {
+  return `${spec?.names?.kind}.${spec?.group}`;
+}
+
+export function isDefinition(object: Manifest): object is Definition {
+  return object.kind === "CustomResourceDefinition" && object.apiVersion === "apiextensions.k8s.io/v1";
+}
+
+function definitionsAmong(objects: readonly Manifest[]): Map<string, Definition> {
+  const whole = objects.filter(isDefinition).filter(({ spec }) => spec?.versions !== undefined);
+  return new Map([...Map.groupBy(whole, definedKindOf)].map(([kind, [first]]) => [kind, first!]));
+}
+
+function filesIn(directory: string, ending: string): string[] {
+  const names = readdirSync(directory).filter((name) => name.endsWith(ending));
+  return names.toSorted().map((name) => join(directory, name));
+}
+
+function readObjects(file: string): Manifest[] {
+  const bytes = readFileSync(file);
+  const values: unknown[] = file.endsWith(".jsonl.gz")
+    ? gunzipSync(bytes)
+        .toString()
+        .trim()
+        .split("\n")
+        .map((line): unknown => JSON.parse(line))
+    : parseAllDocuments(bytes.toString(), { merge: true }).map((each): unknown => each.toJS());
+  return (values as ((Manifest & { items?: Manifest[] }) | null)[])
+    .flatMap((each) => (each?.kind === "List" ? (each.items ?? []) : (each ?? [])))
+    .filter(({ apiVersion, kind }) => typeof apiVersion === "string" && typeof kind === "string");
+}

@@ -1,0 +1,59 @@
+/** Has both servers read the same YAML texts, right and wrong, as a custom resource that may hold anything. */
+import { readable, unreadable } from "#api/wire/yaml/cases.test-suite.ts";
+import { SeededRandom } from "#sim/seeded-random.ts";
+import type { Both } from "../both.ts";
+import type { Server } from "../server.ts";
+import { differencesOf } from "./comparison.ts";
+import type { ManifestDifference } from "./comparison.ts";
+import { define } from "./installation.ts";
+import type { Answers } from "./installation.ts";
+
+const type = { apiVersion: "cases.example/v1", kind: "Text" };
+const head = `apiVersion: ${type.apiVersion}\nkind: ${type.kind}\nmetadata: {name: text}\n`;
+const openAPIV3Schema = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
+const definition = {
+  apiVersion: "apiextensions.k8s.io/v1",
+  kind: "CustomResourceDefinition",
+  metadata: { name: "texts.cases.example" },
+  spec: {
+    group: "cases.example",
+    scope: "Cluster",
+    names: { kind: type.kind, plural: "texts" },
+    versions: [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema } }],
+  },
+};
+const slips = [...Array.from(" \t\n-?:,[]{}#&*!|>'\"%\\.0_e"), "", "", ": ", "- ", "\n  ", "\n---\n"];
+
+/** The cases of the reader's own tests, and `count` of them with typing errors. */
+export async function compareYaml(both: Both, count: number): Promise<ManifestDifference[]> {
+  const cases = [...readable, ...unreadable].map(([text]) => text);
+  const random = new SeededRandom(1);
+  const changed = Array.from({ length: count }, (_, index) => mistyped(cases[index % cases.length]!, random));
+  const texts = [...cases, ...changed];
+  const objects = texts.map((text) => ({ ...type, metadata: { name: JSON.stringify(text) } }));
+  const answers = await Promise.all([answersOf(both.upstream, texts), answersOf(both.trivet, texts)]);
+  return differencesOf({ name: "yaml", objects, definitions: [] }, ...answers);
+}
+
+function mistyped(text: string, random: SeededRandom): string {
+  const start = text.indexOf("v:") + 2;
+  const at = start + random.integer(text.length - start + 1);
+  const changed =
+    text.slice(0, at) + slips[random.integer(slips.length)] + text.slice(at + random.integer(2));
+  return random.integer(2) === 0 ? changed : mistyped(changed, random);
+}
+
+async function answersOf(server: Server, texts: readonly string[]): Promise<Answers[]> {
+  await define(server, definition);
+  const path = `/apis/${type.apiVersion}/texts?dryRun=All&fieldManager=test`;
+  return Promise.all(
+    texts.map(async (text) => ({
+      create: await server.ask(
+        "POST",
+        path,
+        Buffer.from(text.replace("v:", `${head}v:`)),
+        "application/yaml",
+      ),
+    })),
+  );
+}
