@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 import type { Logger } from "#base/ports.ts";
 import type { AgentDialer } from "#api/options.ts";
 import type { ApiServer } from "#api/server.ts";
-import { policyTypeWarnings } from "#api/cel/policy-types.ts";
+import { policyTypeWarnings } from "#api/admission/policy-types.ts";
 import { createClient } from "#client/client.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";

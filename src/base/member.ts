@@ -9,3 +9,8 @@ export function setMember<T>(object: Record<string, T>, key: string, value: NoIn
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
   else object[key] = value;
 }
+
+/** The member's value, never an inherited one ("constructor" is an ordinary label). */
+export function own<T>(object: Record<string, T> | undefined, key: string): T | undefined {
+  return object !== undefined && Object.hasOwn(object, key) ? object[key] : undefined;
+}

@@ -28,7 +28,7 @@ export interface StrategyContext {
     extra?: Readonly<Record<string, readonly string[]>> | undefined;
   };
   /** Tells the client something while the object is prepared, even if it is refused afterwards. */
-  warn(text: string): void;
+  warn: (text: string) => void;
   /** The namespace of the request; undefined for cluster-scoped kinds. */
   namespace: string | undefined;
 }
@@ -70,7 +70,8 @@ export interface Subresource<T extends KubeObject = KubeObject> {
   prepareUpdate?(object: T, old: T, context: StrategyContext): void;
   /** As that of a kind. Default: as a change. */
   metadataChecks?: readonly MetadataCheck[];
-  validateUpdate?(object: T, old: T): FieldError[];
+  /** `warn` is told what is wrong and is let pass. */
+  validateUpdate?(object: T, old: T, warn?: (text: string) => void): FieldError[];
   /** As of the kind. Default: the spec, for `status`. */
   resetFields?: readonly string[];
   /** Whether upstream shows it as a table. Default: unless it can only be created. */
@@ -132,7 +133,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   prepareCreate?(object: T, context: StrategyContext): void;
   prepareUpdate?(object: T, old: T, context: StrategyContext): void;
   validate?(object: T): FieldError[];
-  validateUpdate?(object: T, old: T): FieldError[];
+  /** `warn` is told what is wrong and is let pass. */
+  validateUpdate?(object: T, old: T, warn?: (text: string) => void): FieldError[];
   warnings?(object: T, old: T | undefined): string[];
   canonicalize?(object: T): void;
   subresources?: Readonly<Record<string, Subresource<T>>>;

@@ -136,10 +136,6 @@ export function addQuantities(a: Quantity, b: Quantity): Quantity {
   return { nano: a.nano + b.nano, format: a.nano === 0n ? b.format : a.format };
 }
 
-export function subtractQuantities(a: Quantity, b: Quantity): Quantity {
-  return { nano: a.nano - b.nano, format: a.nano === 0n ? b.format : a.format };
-}
-
 /** The value as a whole number, rounded up (upstream's Value()). */
 export function quantityValue(quantity: string | number | Quantity): number {
   const { nano } = parseQuantity(quantity);

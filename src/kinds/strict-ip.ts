@@ -6,13 +6,18 @@ export function strictIpProblem(text: string): string | undefined {
   return problem === undefined ? undefined : `ParseAddr(${JSON.stringify(text)}): ${problem}`;
 }
 
-/** Of a prefix that the API accepts. */
 export function strictCidrProblem(text: string): string | undefined {
-  const [address = "", bits = ""] = text.split("/");
+  const slash = text.lastIndexOf("/");
+  const address = text.slice(0, slash);
   const problem =
-    strictIpProblem(address) ??
-    (/^(0|[1-9]\d*)$/.test(bits) ? undefined : `bad bits after slash: ${JSON.stringify(bits)}`);
+    slash < 0 ? "no '/'" : (strictIpProblem(address) ?? bitsProblem(address, text.slice(slash + 1)));
   return problem === undefined ? undefined : `netip.ParsePrefix(${JSON.stringify(text)}): ${problem}`;
+}
+
+function bitsProblem(address: string, bits: string): string | undefined {
+  if (address.includes("%")) return "IPv6 zones cannot be present in a prefix";
+  if (!/^(?:0|[1-9]\d{0,17})$/.test(bits)) return `bad bits after slash: ${JSON.stringify(bits)}`;
+  return Number(bits) > (address.includes(":") ? 128 : 32) ? "prefix length out of range" : undefined;
 }
 
 function addressProblem(text: string): string | undefined {

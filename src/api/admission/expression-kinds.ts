@@ -1,18 +1,27 @@
 /**
  * The kinds that carry CEL expressions, completed with what only this room can say of them: whether the
- * expressions compile. A condition that an update leaves as it was is not judged again.
+ * expressions compile. An update is not refused for what was wrong with the stored object already.
  */
 import type { AnyKind } from "#kinds/kind.ts";
-import { invalid } from "#kinds/field-error.ts";
+import { internal, invalid } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { expressionProblem } from "../cel/expression-errors.ts";
-import type { ExpressionPlace } from "../cel/expression-errors.ts";
+import { composedTypes, requestTypes } from "../cel/admission-types.ts";
+import type { VariableTypes } from "../cel/admission-types.ts";
+import { compile } from "../cel/compile.ts";
+import { dynType, fullName, typeText } from "../cel/language/types.ts";
+import { Failure } from "../cel/language/values.ts";
+import { environmentAt, newLevel, storedLevel } from "../cel/levels.ts";
+import { authorizerTypes } from "../cel/library/authorizer.ts";
 
-interface PlacedExpression extends ExpressionPlace {
+interface PlacedExpression {
   path: string;
   text: string;
-  isCondition?: true;
+  /** In an error, where that is not `text`. */
+  shown?: string;
+  variables: VariableTypes;
+  /** The types that its value may have. Undefined: any. */
+  types?: readonly string[];
 }
 
 type Collect = (object: KubeObject) => PlacedExpression[];
@@ -38,13 +47,34 @@ export function withExpressionErrors(base: AnyKind): AnyKind {
 }
 
 function errorsOf(expressions: readonly PlacedExpression[], old: readonly PlacedExpression[]): FieldError[] {
-  const known = new Set(old.filter((each) => each.isCondition === true).map((each) => each.text));
+  const stored = Map.groupBy(old, ({ text }) => text);
   return expressions.flatMap((each) => {
-    // Blank ones are missing, which the kind says itself.
-    if (each.text.trim() === "" || (each.isCondition === true && known.has(each.text))) return [];
-    const problem = expressionProblem(each.text, each);
-    return problem === undefined ? [] : [invalid(each.path, each.text, problem)];
+    const before = stored.get(each.text);
+    const error = errorOf(each, before === undefined ? newLevel : storedLevel);
+    if (error === undefined) return [];
+    return before?.some((was) => errorOf(was, storedLevel)?.message === error.message) === true
+      ? []
+      : [error];
   });
+}
+
+function errorOf(
+  { path, text, shown = text, variables, types }: PlacedExpression,
+  level: number,
+): FieldError | undefined {
+  // Blank ones are missing, which the kind says itself.
+  if (text.trim() === "") return undefined;
+  const compiled = compile(text, environmentAt(level, variables));
+  if (compiled instanceof Failure) return invalid(path, shown, `compilation failed: ${compiled.message}`);
+  const found = typeText(compiled.type, fullName);
+  if (types?.includes(found) === false) {
+    const wanted = types.length === 1 ? types.join() : `one of [${types.join(" ")}]`;
+    return invalid(path, shown, `must evaluate to ${wanted} but got ${found}`);
+  }
+  const { program } = compiled;
+  return program instanceof Failure
+    ? internal(path, `program instantiation failed: ${program.message}`)
+    : undefined;
 }
 
 interface Condition {
@@ -52,19 +82,18 @@ interface Condition {
   expression?: string;
 }
 
-const requestVariables = ["object", "oldObject", "request", "authorizer", "namespaceObject"];
+const requestVariables = { ...requestTypes, ...authorizerTypes };
 
 function ofConditions(
   conditions: readonly Condition[],
   path: string,
-  variables: string[],
+  variables: VariableTypes,
 ): PlacedExpression[] {
   return conditions.map(({ expression = "" }, index) => ({
     path: `${path}[${index}].expression`,
-    text: expression,
+    text: expression.trim(),
     variables,
     types: ["bool"],
-    isCondition: true,
   }));
 }
 
@@ -85,32 +114,26 @@ interface PolicySpec {
 
 function ofPolicy(object: KubeObject): PlacedExpression[] {
   const spec = (object["spec"] ?? {}) as PolicySpec;
-  const params = spec.paramKind === undefined ? [] : ["params"];
-  const outer = [...requestVariables, ...params];
+  const plain = { ...requestTypes, ...(spec.paramKind !== undefined && { params: dynType }) };
+  const outer = { ...plain, ...authorizerTypes };
   const found = ofConditions(spec.matchConditions ?? [], "spec.matchConditions", outer);
-  // An expression may use the variables before it. Those without a name or an expression are none.
-  const isUsable = ({ name = "", expression = "" }: Condition): boolean =>
-    /^[_a-zA-Z]\w*$/.test(name) && expression.trim() !== "";
-  const namesOf = (given: readonly Condition[]): string[] =>
-    given.filter(isUsable).map(({ name = "" }) => name);
-  const composed = namesOf(spec.variables ?? []);
-  const variables = (spec.variables ?? []).length === 0 ? outer : [...outer, "variables"];
-  for (const [index, { expression = "" }] of (spec.variables ?? []).entries())
+  const declared = spec.variables ?? [];
+  const composed = declared.length === 0 ? [] : composedTypes(outer, declared);
+  for (const [index, { expression = "" }] of declared.entries())
     found.push({
       path: `spec.variables[${index}].expression`,
       text: expression,
-      variables,
-      composed: namesOf((spec.variables ?? []).slice(0, index)),
+      variables: { ...outer, ...composed[index] },
     });
+  const variables = { ...outer, ...composed.at(-1) };
   for (const [index, { expression = "", messageExpression = "" }] of (spec.validations ?? []).entries()) {
     const path = `spec.validations[${index}]`;
     found.push(
-      { path: `${path}.expression`, text: expression, variables, composed, types: ["bool"] },
+      { path: `${path}.expression`, text: expression, variables, types: ["bool"] },
       {
         path: `${path}.messageExpression`,
         text: messageExpression,
-        variables: variables.filter((name) => name !== "authorizer"),
-        composed,
+        variables: { ...plain, ...composed.at(-1) },
         types: ["string"],
       },
     );
@@ -118,10 +141,10 @@ function ofPolicy(object: KubeObject): PlacedExpression[] {
   for (const [index, { valueExpression = "" }] of (spec.auditAnnotations ?? []).entries())
     found.push({
       path: `spec.auditAnnotations[${index}].valueExpression`,
-      text: valueExpression,
+      text: valueExpression.trim(),
+      shown: valueExpression,
       variables,
-      composed,
-      types: ["string", "null"],
+      types: ["string", "null_type"],
     });
   return found;
 }

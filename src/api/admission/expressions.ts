@@ -5,52 +5,43 @@
 import type { HttpUser } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
-import { CostMeter, meter, metered } from "../cel/cost-meter.ts";
-import { CelCompileError, compileExpression, firstLine } from "../cel/environment.ts";
-import { CelAuthorizer } from "../cel/library-authorizer.ts";
-import type { AccessQuestion } from "../cel/library-authorizer.ts";
-import { toCel } from "../cel/values.ts";
+import { requestTypes } from "../cel/admission-types.ts";
+import { compileStored } from "../cel/compile.ts";
+import { fromJson } from "../cel/json-values.ts";
+import type { Program } from "../cel/language/program.ts";
+import type { Outcome, Variables } from "../cel/language/steps.ts";
+import { dynType } from "../cel/language/types.ts";
+import { Failure } from "../cel/language/values.ts";
+import { authorizerTypes, authorizerVariables } from "../cel/library/authorizer.ts";
+import type { AccessQuestion } from "../cel/library/authorizer.ts";
+import { outOfBudget } from "../cel/rule.ts";
+import type { Budget } from "../cel/rule.ts";
 import type { Resource } from "../registry.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-const variableNames = [
-  "object",
-  "oldObject",
-  "request",
-  "authorizer",
-  "params",
-  "namespaceObject",
-  "variables",
-];
+const variableTypes = { ...requestTypes, ...authorizerTypes, params: dynType, variables: dynType };
 
-const compiled = new Map<string, ReturnType<typeof compileExpression> | CelCompileError>();
-const compiledMax = 2_000;
+const programs = new Map<string, Program>();
+const programsMax = 2_000;
 
-/** What one expression may cost, and the conditions of one webhook or policy together. */
-const callCostMax = 1_000_000;
-const conditionsCostMax = 2_500_000;
+/** What the conditions of one webhook or policy may cost together. */
+const conditionsBudget = 2_500_000;
 
-/** Throws what is wrong with the expression or with its evaluation. `cost` counts what it takes. */
-export function evaluate(
-  text: string,
-  context: Record<string, unknown>,
-  cost = new CostMeter(callCostMax),
-): unknown {
-  let expression = compiled.get(text);
-  if (expression === undefined) {
-    try {
-      expression = compileExpression(text, variableNames);
-      meter(expression.root);
-    } catch (error) {
-      if (!(error instanceof CelCompileError)) throw error;
-      expression = error;
-    }
-    if (compiled.size >= compiledMax) compiled.clear();
-    compiled.set(text, expression);
+/** Takes what it costs from the budget. */
+export function evaluate(text: string, context: Variables, budget: Budget): Outcome {
+  if (budget.left < 0) return new Failure(outOfBudget);
+  let program = programs.get(text);
+  if (program === undefined) {
+    if (programs.size >= programsMax) programs.clear();
+    programs.set(text, (program = compileStored(text, variableTypes).program));
   }
-  if (expression instanceof CelCompileError) throw expression;
-  const ready = expression;
-  return metered(cost, () => ready.evaluate(context));
+  const { outcome, cost } = program(context);
+  budget.left -= cost;
+  return outcome;
+}
+
+export function failureText(expression: string, { message }: Failure): string {
+  return `expression '${expression}' resulted in error: ${message}`;
 }
 
 /** The objects of a request in the version that a rule has asked for. */
@@ -63,38 +54,37 @@ export interface MatchedRequest {
 }
 
 /** `object`, `oldObject`, `request` and `authorizer`. */
-export function requestContext(matched: MatchedRequest, authorizer: Authorizer): Record<string, unknown> {
-  const { object, old, request } = matched;
+export function requestContext(matched: MatchedRequest, authorizer: Authorizer): Variables {
   return {
-    object: object === undefined ? null : toCel(object),
-    oldObject: old === undefined ? null : toCel(old),
-    request: toCel(requestVariable(matched)),
-    authorizer: authorizerOf(request, authorizer),
+    object: fromJson(matched.object),
+    oldObject: fromJson(matched.old),
+    request: fromJson(requestVariable(matched)),
+    namespaceObject: null,
+    ...authorizerOf(matched.request, authorizer),
   };
 }
 
-/** Whether all conditions hold. One that is false decides, also where others fail; else the failures are thrown. */
-export function conditionsHold(
-  conditions: readonly { expression?: string }[],
-  context: Record<string, unknown>,
-): boolean {
-  const errors: string[] = [];
-  let spent = 0;
+type Conditions = readonly { expression?: string }[];
+
+/** Whether all conditions hold. One that is false decides, also where others fail. */
+export function matchConditions(conditions: Conditions, context: Variables): boolean | Failure {
+  const budget = { left: conditionsBudget };
+  const failures = new Set<string>();
   for (const { expression = "" } of conditions) {
-    const cost = new CostMeter(callCostMax);
-    try {
-      if (evaluate(expression, context, cost) === false) return false;
-    } catch (error) {
-      errors.push(`expression '${expression}' resulted in error: ${firstLine(error)}`);
-    }
-    spent += cost.spent;
-    if (spent > conditionsCostMax)
-      throw new Error(
-        "validation failed due to running out of cost budget, no further validation rules will be run",
-      );
+    const outcome = evaluate(expression, context, budget);
+    if (budget.left < 0) return new Failure(outOfBudget);
+    if (outcome === false) return false;
+    if (outcome instanceof Failure) failures.add(failureText(expression, outcome));
   }
-  if (errors.length > 0) throw new Error(errors.length === 1 ? errors.join("") : `[${errors.join(", ")}]`);
-  return true;
+  const all = [...failures].join(", ");
+  return failures.size === 0 || new Failure(failures.size === 1 ? all : `[${all}]`);
+}
+
+/** As `matchConditions`, but throws the failure. */
+export function conditionsHold(conditions: Conditions, context: Variables): boolean {
+  const matches = matchConditions(conditions, context);
+  if (matches instanceof Failure) throw new Error(matches.message);
+  return matches;
 }
 
 /** What reviews and expressions both say of a request. */
@@ -141,7 +131,7 @@ function userInfo({ name, groups, uid, extra }: HttpUser): Record<string, unknow
   };
 }
 
-function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): CelAuthorizer {
+function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): Variables {
   const { kind } = request.resource;
   const ask = (question: AccessQuestion): { allowed: boolean; reason: string } =>
     authorizer.authorize({
@@ -156,7 +146,7 @@ function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): CelAut
       name: question.name ?? "",
       path: question.path ?? "",
     });
-  return new CelAuthorizer(ask, {
+  return authorizerVariables(ask, {
     group: kind.group,
     resource: kind.plural,
     subresource: request.subresource,

@@ -9,24 +9,22 @@ import type { LabelSelector } from "#kinds/label-selector.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { MatchResources } from "#kinds/admissionregistration/policy-rules.ts";
 import type { Authorizer } from "#api/auth/authorizer.ts";
-import { firstLine } from "#api/cel/environment.ts";
-import { toCel } from "#api/cel/values.ts";
+import { fromJson } from "#api/cel/json-values.ts";
 import type { Entry } from "#api/cache/entry.ts";
 import { objectKey } from "#api/registry.ts";
 import type { Resource, ResourceRegistry } from "#api/registry.ts";
 import { objectAs } from "#api/rest/versions.ts";
 import { qualified } from "#api/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { conditionsHold, evaluate, requestContext } from "./expressions.ts";
+import { requestContext } from "./expressions.ts";
+import { verdictsOf } from "./policy-evaluation.ts";
+import type { PolicyExpressions, Verdict } from "./policy-evaluation.ts";
 import { equivalentsOf, isExempt, namespaceOf, ruleMatches, selectorsMatch } from "./request-match.ts";
 
 interface Policy extends KubeObject {
-  spec: {
+  spec: PolicyExpressions & {
     paramKind?: { apiVersion?: string; kind?: string };
     matchConstraints?: MatchResources;
-    matchConditions?: { name: string; expression: string }[];
-    variables?: { name: string; expression: string }[];
-    validations?: { expression: string; message?: string; messageExpression?: string; reason?: string }[];
     failurePolicy?: "Fail" | "Ignore";
   };
 }
@@ -43,11 +41,6 @@ interface Binding extends KubeObject {
     matchResources?: MatchResources;
     validationActions?: ("Deny" | "Warn" | "Audit")[];
   };
-}
-
-interface Verdict {
-  message: string;
-  reason: string;
 }
 
 interface Access {
@@ -152,19 +145,6 @@ async function judge(
       ? object
       : objectAs(request.resource, resource, object);
   const [object, old] = [await inVersion(request.object), await inVersion(request.old)];
-  const namespace = namespaceOf(registry, request);
-  const base = {
-    ...requestContext({ request, resource, object, old }, authorizer),
-    namespaceObject: namespace === undefined ? null : toCel(namespace),
-    params: null as unknown,
-  };
-  try {
-    if (!conditionsHold(spec.matchConditions ?? [], withVariables(base, policy))) return [];
-  } catch (error) {
-    return fails
-      ? [{ message: `failed to evaluate match conditions: ${firstLine(error)}`, reason: "Invalid" }]
-      : [];
-  }
   const params = paramsOf(registry, policy, binding, request);
   if (params === "missing") {
     const denies = binding.spec.paramRef?.parameterNotFoundAction === "Deny" && fails;
@@ -178,64 +158,13 @@ async function judge(
         ]
       : [];
   }
-  return params.flatMap((each) =>
-    failures(
-      policy,
-      withVariables({ ...base, params: each === undefined ? null : toCel(each) }, policy),
-      fails,
-    ),
-  );
-}
-
-function failures(policy: Policy, context: Record<string, unknown>, fails: boolean): Verdict[] {
-  const result: Verdict[] = [];
-  for (const validation of policy.spec.validations ?? []) {
-    const { expression, message, messageExpression, reason = "Invalid" } = validation;
-    try {
-      if (evaluate(expression, context) === true) continue;
-    } catch (error) {
-      if (fails)
-        result.push({
-          message: `expression '${expression}' resulted in error: ${firstLine(error)}`,
-          reason: "Invalid",
-        });
-      continue;
-    }
-    result.push({
-      message:
-        madeMessage(messageExpression, context) ??
-        (message === undefined || message === ""
-          ? `failed expression: ${expression.trim()}`
-          : message.trim()),
-      reason,
-    });
-  }
-  return result;
-}
-
-/** Undefined where the expression does not give a usable text: the fixed message is used then. */
-function madeMessage(expression: string | undefined, context: Record<string, unknown>): string | undefined {
-  if (expression === undefined || expression === "") return undefined;
-  try {
-    const text = evaluate(expression, context);
-    return typeof text === "string" && text.trim() !== "" ? text.trim() : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** The context with the policy's variables, each evaluated when it is first used. */
-function withVariables(base: Record<string, unknown>, policy: Policy): Record<string, unknown> {
-  const variables: Record<string, unknown> = {};
-  const context = { ...base, variables };
-  for (const { name, expression } of policy.spec.variables ?? []) {
-    let value: { known: unknown } | undefined;
-    Object.defineProperty(variables, name, {
-      enumerable: true,
-      get: () => (value ??= { known: evaluate(expression, context) }).known,
-    });
-  }
-  return context;
+  const context = {
+    ...requestContext({ request, resource, object, old }, authorizer),
+    namespaceObject: fromJson(namespaceOf(registry, request)),
+  };
+  return params
+    .flatMap((each) => verdictsOf(spec, { ...context, params: fromJson(each) }))
+    .filter(({ isError }) => fails || isError !== true);
 }
 
 /** In which version the request is meant; undefined where it is not. Without rules every resource is. */

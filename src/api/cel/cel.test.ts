@@ -1,13 +1,12 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
 import type { Schema } from "#kinds/schema.ts";
-import { CelCompileError, compileExpression } from "./environment.ts";
+import { compile } from "./compile.ts";
+import { evaluate } from "./evaluate.test-suite.ts";
+import { escapeName } from "./field-names.ts";
+import { Failure } from "./language/values.ts";
+import { environmentAt, newLevel } from "./levels.ts";
 import { RuleSet } from "./rule-set.ts";
-import { escapeName, toCel } from "./values.ts";
-
-function evaluate(text: string, self?: unknown): unknown {
-  return compileExpression(text, ["self"]).evaluate({ self: toCel(self) });
-}
 
 test("Kubernetes's libraries", () => {
   const truths = [
@@ -22,7 +21,7 @@ test("Kubernetes's libraries", () => {
     "['a', 'b'].indexOf('b') == 1",
     `strings.quote('a "b"\\n') == '"a \\\\"b\\\\"\\\\n"'`,
     `'%s %s'.format([[1, 'a', 1.5, null], {'b': 1, 'a': [true]}]) == '[1, "a", 1.500000, null] {"a":[true], "b":1}'`,
-    "'%f %.1f %e'.format([1234.5, 0.25, 1234.5]) == '1,234.500000 0.3 1.234500 × 10⁰³'",
+    "'%f %.1f %e'.format([1234.5, 0.25, 1234.5]) == '1,234.500000 0.2 1.234500 × 10⁰³'",
     `'%s %s'.format([duration('90m'), [duration('500ms')]]) == '5400s [duration("0.5s")]'`,
     "string(timestamp('2020-01-01T00:00:00.5Z')) == '2020-01-01T00:00:00.5Z' && int(timestamp('1970-01-01T00:01:00Z')) == 60",
     "[duration('1m'), duration('2m')].sum() == duration('180s') && string(duration('-1500ms')) == '-1.5s'",
@@ -46,15 +45,35 @@ test("Kubernetes's libraries", () => {
     "{?'a': optional.of(1), ?'b': optional.none(), 'c': 3} == {'a': 1, 'c': 3} && '[?]' + \"{?,?'\" == \"[?]{?,?'\"",
     "['a', 'b'][?1].orValue('c') == 'b' && 1 in [?optional.of(1)] && [true ? 1 : 2, ?optional.of(3)].size() == 2",
     "b'é'.size() == 2 && b'é' == b'\\303\\251' && 'é'.size() == 1",
-    "timestamp('2020-01-01T00:00:00.123456789+01:00') == timestamp('2019-12-31T23:00:00.123Z') && timestamp(1) < timestamp(timestamp(2))",
+    "timestamp('2020-01-01T00:00:00.123456789+01:00') == timestamp('2019-12-31T23:00:00.123456789Z') && timestamp(1) < timestamp(timestamp(2))",
     "quantity('1500m').add(quantity('500m')).compareTo(quantity('2')) == 0",
   ];
   for (const text of truths) assert.equal(evaluate(text), true, text);
 });
 
-test("expressions that can't be compiled say why", () => {
-  assert.throws(() => compileExpression("nothing > 1", ["self"]), CelCompileError);
-  assert.throws(() => compileExpression("self >", ["self"]), CelCompileError);
+test("expressions that would take all stack, memory or time are refused", () => {
+  const cases: [string, RegExp][] = [
+    ["[".repeat(50_000), /recursion limit exceeded/],
+    [`a${".b".repeat(40_000)}`, /max recursion depth/],
+    [`1${"+1".repeat(40_000)}`, /max recursion depth/],
+    [`'${"a".repeat(100_000)}'`, /code point size exceeds limit/],
+    ["* ".repeat(40_000), /recovery attempt limit/],
+    ["$".repeat(90_000), /more errors were truncated$/],
+    [`optional.of(1)${".optMap(x, x)".repeat(40)}`, /max recursion depth/],
+    [`[1]${".map(x, {x: x})".repeat(40)}`, /types of the expression are too large/],
+  ];
+  for (const [text, why] of cases) {
+    const compiled = compile(text, environmentAt(newLevel, {}));
+    assert.ok(compiled instanceof Failure);
+    assert.match(compiled.message, why);
+  }
+});
+
+test("a value that doubles at no cost fails before it fills the memory", () => {
+  assert.deepEqual(
+    evaluate(`[dyn('a')]${".map(x, x + x)".repeat(40)}`),
+    new Failure("the result is too large"),
+  );
 });
 
 test("names that CEL can't write are escaped", () => {

@@ -3,12 +3,13 @@ import { test } from "node:test";
 import assert from "node:assert/strict";
 import type { Schema } from "#kinds/schema.ts";
 import { declaredType } from "./declared-type.ts";
-import { TypedExpressions } from "./typed-expressions.ts";
+import { newLevel } from "./levels.ts";
+import { checkRule } from "./rule-check.ts";
 
 function costOf(schema: Schema, rule: string): number {
   const type = declaredType(schema);
   assert.ok(type !== undefined);
-  const { problem, cost } = new TypedExpressions(type).check(rule, false);
+  const { problem, cost } = checkRule({ rule }, "rule", type, newLevel);
   assert.equal(problem, undefined, rule);
   return cost;
 }

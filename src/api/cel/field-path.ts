@@ -1,12 +1,12 @@
 /** The fieldPath of a rule: ".name" and "['name']" steps to a field below the one that has the rule. */
+import { own } from "#base/member.ts";
 import type { Schema } from "#kinds/schema.ts";
-import { own } from "#api/patch/json.ts";
 
-const step = /^(?:\.([A-Za-z_][A-Za-z0-9_-]*)|\['((?:[^'\\]|\\.)*)'\])/;
+const step = /^(?:\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\])/;
 
 /** As the end of an error's field: ".name" for a property, "[name]" for an entry. Undefined: there is no such field. */
 export function resolveFieldPath(path: string, schema: Schema): string | undefined {
-  let rest = path.trim();
+  let rest = path;
   let current: Schema | undefined = schema;
   let resolved = "";
   while (rest !== "") {

@@ -1,41 +1,47 @@
 /**
- * The x-kubernetes-validations of a schema: compiled once, evaluated for each object. Rules that name
- * oldSelf are about transitions: they run only where there is an old value to compare with.
+ * The x-kubernetes-validations of a schema, evaluated for each object. Rules that name oldSelf are about transitions:
+ * they run only where there is an old value. The others only warn of a value that an update leaves as it was.
  */
+import { own } from "#base/member.ts";
 import { duplicate, forbidden, invalid, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
-import { equalJson, isObject, own } from "#api/patch/json.ts";
-import { CostExceeded, CostMeter, meter, metered } from "./cost-meter.ts";
-import { CelCompileError, compileExpression, firstLine } from "./environment.ts";
-import type { Expression } from "./environment.ts";
+import { declaredType } from "./declared-type.ts";
 import { resolveFieldPath } from "./field-path.ts";
-import { optionalOf } from "./optional.ts";
-import { names } from "./syntax-tree.ts";
-import { toCel } from "./values.ts";
+import { fromJson } from "./json-values.ts";
+import { equal } from "./language/comparison.ts";
+import { attempt } from "./language/values.ts";
+import { compileRule, evaluateRule, objectBudget } from "./rule.ts";
+import type { Budget, Rule, SchemaRule } from "./rule.ts";
 
-type SchemaRule = NonNullable<Schema["x-kubernetes-validations"]>[number];
+type JsonObject = Readonly<Record<string, unknown>>;
 
-interface Rule {
-  source: SchemaRule;
-  isTransition: boolean;
-  expression: Expression | CelCompileError;
-  message: Expression | undefined;
+/** A part of the object. */
+interface Place {
+  schema: Schema;
+  path: string;
+  value: unknown;
+  /** Its counterpart before the update, if it has one. */
+  old: unknown;
+  outer: Place | undefined;
+  isUnchanged?: boolean;
 }
 
-const variables = ["self", "oldSelf"];
-
-/** What the rules of one object may cost together, and what one of them may. */
-const costBudget = 10_000_000;
-const callCostMax = 1_000_000;
-const messageBytesMax = 5 * 1024;
+interface Validation extends Budget {
+  errors: FieldError[];
+  warn: ((text: string) => void) | undefined;
+}
 
 export class RuleSet {
   readonly #schema: Schema;
-  readonly #rules = new Map<Schema, Rule[]>();
+  readonly #isWhole: boolean;
+  /** The schemas that have rules or lead to some. Their own are compiled when the first value comes. */
+  readonly #rules = new Map<Schema, Rule[] | undefined>();
 
-  constructor(schema: Schema) {
+  /** `isWhole`: the values are objects with a kind and metadata. */
+  constructor(schema: Schema, isWhole = true) {
     this.#schema = schema;
+    this.#isWhole = isWhole;
     this.#collect(schema);
   }
 
@@ -43,207 +49,116 @@ export class RuleSet {
     return this.#rules.size === 0;
   }
 
-  validate(value: unknown, old: unknown): FieldError[] {
-    const validation: Validation = { errors: [], budget: costBudget };
-    this.#visit(value, old, this.#schema, "", validation);
+  /** The texts of all rules and message expressions. */
+  expressions(): string[] {
+    const sources = [...this.#rules.keys()].flatMap((schema) => schema["x-kubernetes-validations"] ?? []);
+    return sources.flatMap(({ rule, messageExpression }) =>
+      messageExpression ? [rule, messageExpression] : [rule],
+    );
+  }
+
+  validate(value: unknown, old: unknown, warn?: (text: string) => void): FieldError[] {
+    const validation: Validation = { errors: [], left: objectBudget, warn };
+    this.#visit({ schema: this.#schema, path: "", value, old, outer: undefined }, validation);
     return validation.errors;
   }
 
-  #collect(schema: Schema): void {
-    const rules = schema["x-kubernetes-validations"];
-    if (rules !== undefined && rules.length > 0) this.#rules.set(schema, rules.map(compileRule));
-    for (const property of Object.values(schema.properties ?? {})) this.#collect(property);
-    if (schema.items !== undefined) this.#collect(schema.items);
-    if (typeof schema.additionalProperties === "object") this.#collect(schema.additionalProperties);
+  #collect(schema: Schema): boolean {
+    const parts = [...Object.values(schema.properties ?? {}), schema.items, schema.additionalProperties];
+    const withRules = parts.filter((part) => typeof part === "object" && this.#collect(part));
+    if (withRules.length + (schema["x-kubernetes-validations"]?.length ?? 0) > 0)
+      this.#rules.set(schema, undefined);
+    return this.#rules.has(schema);
   }
 
-  #visit(value: unknown, old: unknown, schema: Schema, path: string, validation: Validation): void {
-    if (value === undefined || value === null || validation.budget < 0) return;
-    const rules = this.#rules.get(schema);
-    if (rules !== undefined) evaluateRules(rules, value, old, schema, path, validation);
+  #visit(outer: Place, validation: Validation): void {
+    const { schema, path, value, old } = outer;
+    if (value === undefined || value === null || validation.left < 0) return;
+    if (schema["x-kubernetes-validations"] !== undefined) this.#evaluate(outer, validation);
     if (Array.isArray(value)) {
       const { items } = schema;
-      if (items !== undefined)
-        for (const [index, each] of value.entries())
-          this.#visit(each, correlate(each, old, schema), items, `${path}[${index}]`, validation);
-    } else if (isObject(value)) {
-      const isCorrelatable = schema["x-kubernetes-map-type"] !== "atomic";
-      for (const key of Object.keys(value)) {
+      if (items === undefined || !this.#rules.has(items)) return;
+      const counterpart = correlation(old, schema);
+      for (const [index, each] of value.entries())
+        this.#visit(
+          { schema: items, path: `${path}[${index}]`, value: each, old: counterpart?.(each), outer },
+          validation,
+        );
+    } else if (typeof value === "object")
+      for (const [key, each] of Object.entries(value)) {
         const property = own(schema.properties, key);
-        const before = isCorrelatable && isObject(old) ? own(old, key) : undefined;
-        if (property !== undefined)
-          this.#visit(value[key], before, property, path === "" ? key : `${path}.${key}`, validation);
-        else if (typeof schema.additionalProperties === "object")
-          this.#visit(value[key], before, schema.additionalProperties, `${path}[${key}]`, validation);
+        const part = property ?? schema.additionalProperties;
+        if (typeof part !== "object" || !this.#rules.has(part)) continue;
+        const below = property === undefined ? `${path}[${key}]` : joined(path, key);
+        this.#visit({ schema: part, path: below, value: each, old: memberOf(old, key), outer }, validation);
       }
+  }
+
+  #evaluate(place: Place, validation: Validation): void {
+    const { schema, path, value, old } = place;
+    const isWhole = place.outer === undefined ? this.#isWhole : undefined;
+    const rules = this.#rulesOf(schema, isWhole);
+    const hasOld = old !== undefined && old !== null && rules.some((rule) => rule.isTransition);
+    const read = (json: unknown) => attempt(() => fromJson(json, schema, isWhole));
+    const variables = { self: read(value), oldSelf: hasOld ? read(old) : undefined };
+    for (const rule of rules) {
+      if (validation.left < 0) return;
+      if (rule.isTransition && !hasOld && rule.source.optionalOldSelf !== true) continue;
+      const verdict = evaluateRule(rule, variables, validation);
+      if (verdict === undefined) continue;
+      const error =
+        "error" in verdict
+          ? invalid(path || "<nil>", schema.type ?? "", verdict.error)
+          : refusal(rule.source, place, verdict.refusal);
+      if ("error" in verdict || rule.isTransition || !isUnchanged(place)) validation.errors.push(error);
+      else validation.warn?.(`${error.field}: ${error.message}`);
     }
   }
-}
 
-interface Validation {
-  errors: FieldError[];
-  /** What may still be spent. Below zero: nothing more is evaluated. */
-  budget: number;
-}
-
-function compileRule(source: SchemaRule): Rule {
-  const expression = compiled(source.rule, source);
-  return {
-    source,
-    isTransition: !(expression instanceof CelCompileError) && names(expression.root, "oldSelf"),
-    expression,
-    message: messageOf(source),
-  };
-}
-
-function compiled(text: string, { optionalOldSelf }: SchemaRule): Expression | CelCompileError {
-  try {
-    const expression = compileExpression(text, variables, optionalOldSelf === true ? "oldSelf" : "");
-    meter(expression.root);
-    return expression;
-  } catch (error) {
-    if (error instanceof CelCompileError) return error;
-    throw error;
-  }
-}
-
-function messageOf(source: SchemaRule): Expression | undefined {
-  if (source.messageExpression === undefined) return undefined;
-  const expression = compiled(source.messageExpression, source);
-  return expression instanceof CelCompileError ? undefined : expression;
-}
-
-function evaluateRules(
-  rules: readonly Rule[],
-  value: unknown,
-  old: unknown,
-  schema: Schema,
-  path: string,
-  validation: Validation,
-): void {
-  const field = path === "" ? "<nil>" : path;
-  const type = schema.type ?? "object";
-  const self = toCel(value, schema);
-  const before = old === undefined ? undefined : toCel(old, schema);
-  for (const rule of rules) {
-    if (rule.isTransition && old === undefined && rule.source.optionalOldSelf !== true) continue;
-    // What did not change is not judged again, unless the change itself is the matter.
-    if (!rule.isTransition && old !== undefined && equalJson(value, old)) continue;
-    if (rule.expression instanceof CelCompileError) {
-      validation.errors.push(invalid(field, type, `rule compile error: ${rule.expression.message}`));
-      continue;
+  #rulesOf(schema: Schema, isWhole: boolean | undefined): Rule[] {
+    let rules = this.#rules.get(schema);
+    if (rules === undefined) {
+      const self = declaredType(schema, isWhole);
+      rules = (schema["x-kubernetes-validations"] ?? []).map((source) => compileRule(source, self));
+      this.#rules.set(schema, rules);
     }
-    const oldSelf = rule.source.optionalOldSelf === true ? optionalOf(before) : before;
-    const context = { self, ...(oldSelf === undefined ? {} : { oldSelf }) };
-    evaluateRule(rule, rule.expression, field, schema, context, validation);
-    if (validation.budget < 0) return;
+    return rules;
   }
 }
 
-function evaluateRule(
-  rule: Rule,
-  expression: Expression,
-  field: string,
-  schema: Schema,
-  context: Record<string, unknown>,
-  validation: Validation,
-): void {
-  const { errors } = validation;
-  const type = schema.type ?? "object";
-  const cost = new CostMeter(callCostMax);
-  try {
-    const isHeld = metered(cost, () => expression.evaluate(context)) === true;
-    if (!isWithinBudget(validation, cost, field, type)) return;
-    if (!isHeld) errors.push(failure(rule, field, schema, type, context, validation));
-  } catch (error) {
-    if (!isWithinBudget(validation, cost, field, type)) return;
-    const text = rule.source.message?.trim() ?? rule.source.rule.trim();
-    const said = firstLine(error);
-    if (error instanceof CostExceeded) {
-      validation.budget = -1;
-      errors.push(
-        invalid(
-          field,
-          type,
-          `'${said}': no further validation rules will be run due to call cost exceeds limit for rule: ${text}`,
-        ),
-      );
-    } else if (said.startsWith("no such overload"))
-      errors.push(
-        invalid(
-          field,
-          type,
-          `'${said}': call arguments did not match a supported operator, function or macro signature for rule: ${text}`,
-        ),
-      );
-    else errors.push(invalid(field, type, `${said} evaluating rule: ${text}`));
-  }
+function refusal({ fieldPath, reason }: SchemaRule, { schema, path }: Place, detail: string): FieldError {
+  const below = resolveFieldPath(fieldPath?.trim() ?? "", schema)?.replace(/^\./, "");
+  const field = (below === undefined ? path : joined(path, below)) || "<nil>";
+  if (reason === "FieldValueForbidden") return forbidden(field, detail);
+  if (reason === "FieldValueRequired") return required(field, detail);
+  return reason === "FieldValueDuplicate"
+    ? duplicate(field, schema.type ?? "")
+    : invalid(field, schema.type ?? "", detail);
 }
 
-function isWithinBudget(validation: Validation, cost: CostMeter, field: string, type: string): boolean {
-  validation.budget -= cost.spent;
-  if (validation.budget >= 0) return true;
-  validation.errors.push(
-    invalid(
-      field,
-      type,
-      "validation failed due to running out of cost budget, no further validation rules will be run",
-    ),
-  );
-  return false;
+/** A part without a counterpart is unchanged if what it lies in is. The whole object never is, as upstream has it. */
+function isUnchanged(place: Place): boolean {
+  const { schema, value, old, outer } = place;
+  if (outer === undefined) return false;
+  if (old === undefined) return isUnchanged(outer);
+  return (place.isUnchanged ??=
+    equal(fromJson(value), fromJson(old)) ||
+    attempt(() => equal(fromJson(value, schema), fromJson(old, schema))) === true);
 }
 
-function failure(
-  rule: Rule,
-  at: string,
-  schema: Schema,
-  type: string,
-  context: Record<string, unknown>,
-  validation: Validation,
-): FieldError {
-  const { source } = rule;
-  const below = source.fieldPath === undefined ? undefined : resolveFieldPath(source.fieldPath, schema);
-  const field = below === undefined ? at : at === "<nil>" ? below.replace(/^\./, "") : at + below;
-  const detail = messageText(rule, context, validation);
-  switch (source.reason) {
-    case "FieldValueForbidden":
-      return forbidden(field, detail);
-    case "FieldValueRequired":
-      return required(field, detail);
-    case "FieldValueDuplicate":
-      return duplicate(field, type);
-    default:
-      return invalid(field, type, detail);
-  }
+/** Only the elements of a list that is a map have counterparts: those with the same keys. */
+function correlation(old: unknown, schema: Schema): ((element: unknown) => unknown) | undefined {
+  if (schema["x-kubernetes-list-type"] !== "map" || !Array.isArray(old)) return undefined;
+  const keysOf = (element: unknown) =>
+    JSON.stringify(schema["x-kubernetes-list-map-keys"]?.map((key) => memberOf(element, key)));
+  const byKeys = Map.groupBy(old as unknown[], keysOf);
+  return (element) => byKeys.get(keysOf(element))?.[0];
 }
 
-function messageText(
-  { source, message }: Rule,
-  context: Record<string, unknown>,
-  validation: Validation,
-): string {
-  if (message !== undefined) {
-    const cost = new CostMeter(Math.min(callCostMax, validation.budget));
-    try {
-      const made = metered(cost, () => message.evaluate(context));
-      const text = typeof made === "string" ? made.trim() : "";
-      if (text !== "" && !text.includes("\n") && Buffer.byteLength(text) <= messageBytesMax) return text;
-    } catch {
-      // A message that can't be made gives way to the fixed one, as upstream has it.
-    } finally {
-      validation.budget -= cost.spent;
-    }
-  }
-  return source.message === undefined || source.message === ""
-    ? `failed rule: ${source.rule.trim()}`
-    : source.message.trim();
+function memberOf(json: unknown, key: string): unknown {
+  return typeof json === "object" && json !== null ? own(json as JsonObject, key) : undefined;
 }
 
-function correlate(element: unknown, old: unknown, schema: Schema): unknown {
-  const keys = schema["x-kubernetes-list-map-keys"];
-  if (schema["x-kubernetes-list-type"] !== "map" || keys === undefined) return undefined;
-  if (!Array.isArray(old) || !isObject(element)) return undefined;
-  return old.find(
-    (each) => isObject(each) && keys.every((key) => equalJson(each[key], element[key])),
-  ) as unknown;
+function joined(path: string, name: string): string {
+  return path === "" ? name : `${path}.${name}`;
 }

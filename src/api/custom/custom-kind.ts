@@ -36,8 +36,8 @@ export function customKind(crd: CustomResourceDefinition, version: CustomVersion
   const rules = new RuleSet(schema);
   const hasStatus = version.subresources?.status !== undefined;
   const scale = version.subresources?.scale;
-  const check = (object: KubeObject, old: KubeObject | undefined) =>
-    validate(object, old, schema, rules, version);
+  const check = (object: KubeObject, old: KubeObject | undefined, warn?: (text: string) => void) =>
+    validate(object, old, schema, rules, version, warn);
   const kind: AnyKind = {
     group,
     version: version.name,
@@ -178,6 +178,7 @@ function validate(
   schema: Schema,
   rules: RuleSet,
   version: CustomVersion,
+  warn?: (text: string) => void,
 ): FieldError[] {
   const errors = validateValue(object, schema, "", old);
   errors.push(...validateScale(object, version));
@@ -193,7 +194,7 @@ function validate(
     );
     return errors;
   }
-  return [...errors, ...rules.validate(object, old)];
+  return [...errors, ...rules.validate(object, old, warn)];
 }
 
 function validateScale(object: KubeObject, version: CustomVersion): FieldError[] {

@@ -54,7 +54,9 @@ function valueErrors(schema: Schema, path: string): FieldError[] {
   const found = validateEmbedded(value, schema, path);
   if (found.length > 0) return found;
   const errors = validateValue(value, schema);
-  if (errors.length === 0) errors.push(...new RuleSet(schema).validate(value, undefined));
+  // A default is there when an object is made, and stays when it is updated.
+  const rules = new RuleSet(schema, isEmbedded(schema));
+  for (const old of [undefined, value]) if (errors.length === 0) errors.push(...rules.validate(value, old));
   return errors.map((error) => {
     const isAll = error.field === "" || error.field === "<nil>";
     return { ...error, field: isAll ? path : `${path}.${error.field}` };

@@ -5,6 +5,7 @@ import type { FieldError } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { dns1035LabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
 import { reviewVersionErrors, webhookClientErrors } from "#kinds/admissionregistration/webhooks.ts";
+import { RuleSet } from "#api/cel/rule-set.ts";
 import { equalJson } from "#api/patch/json.ts";
 import { approvalAnnotation, approvalOf } from "./approval.ts";
 import type { CustomNames, CustomResourceDefinition, CustomVersion } from "./definition.ts";
@@ -37,11 +38,10 @@ export function validateDefinition(
   for (const [index, version] of (spec.versions ?? []).entries())
     if (version.schema?.openAPIV3Schema === undefined)
       errors.push(required(`spec.versions[${index}].schema.openAPIV3Schema`, "schemas are required"));
-  const isStored: IsStored = (schema) =>
-    old?.spec.versions.some((each) => equalJson(each.schema?.openAPIV3Schema, schema)) === true;
-  errors.push(...validateVersions(spec.versions ?? [], Array.isArray(spec.versions), isStored));
+  const judge = schemaJudge(old);
+  errors.push(...validateVersions(spec.versions ?? [], Array.isArray(spec.versions), judge));
   errors.push(...missingNames(names), ...validateNames(names, "spec.names"));
-  errors.push(...validateHoisted(spec.versions ?? [], isStored));
+  errors.push(...validateHoisted(spec.versions ?? [], judge));
   errors.push(...validateConversion(spec.conversion ?? { strategy: "None" }));
   errors.push(...validateApproval(crd, old));
   if (crd.status !== undefined)
@@ -155,12 +155,22 @@ function validateGroup(group: string): FieldError[] {
     : [invalid("spec.group", group, "should be a domain with at least one dot")];
 }
 
-type IsStored = (schema: Schema) => boolean;
+type SchemaJudge = (version: CustomVersion, path: string) => FieldError[];
+
+function schemaJudge(old: CustomResourceDefinition | undefined): SchemaJudge {
+  const stored = (old?.spec.versions ?? []).flatMap((each) => each.schema?.openAPIV3Schema ?? []);
+  return (version, path) => {
+    const schema = version.schema?.openAPIV3Schema;
+    if (schema === undefined || stored.some((each) => equalJson(each, schema))) return [];
+    const expressions = new Set(stored.flatMap((each) => new RuleSet(each).expressions()));
+    return validateDefinitionSchema(schema, path, version.subresources?.status !== undefined, expressions);
+  };
+}
 
 function validateVersions(
   versions: readonly CustomVersion[],
   isGiven: boolean,
-  isStored: IsStored,
+  judge: SchemaJudge,
 ): FieldError[] {
   const errors: FieldError[] = [];
   for (const [index, version] of versions.entries()) {
@@ -169,19 +179,8 @@ function validateVersions(
     if (problems.length > 0) errors.push(invalid(`${path}.name`, version.name ?? "", problems.join(",")));
     for (const problem of warningProblems(version))
       errors.push(invalid(`${path}.deprecationWarning`, version.deprecationWarning, problem));
-    const schema = version.schema?.openAPIV3Schema;
-    if (
-      schema !== undefined &&
-      !hoists(versions, (each) => each.schema?.openAPIV3Schema) &&
-      !isStored(schema)
-    )
-      errors.push(
-        ...validateDefinitionSchema(
-          schema,
-          `${path}.schema.openAPIV3Schema`,
-          version.subresources?.status !== undefined,
-        ),
-      );
+    if (!hoists(versions, (each) => each.schema?.openAPIV3Schema))
+      errors.push(...judge(version, `${path}.schema.openAPIV3Schema`));
     if (!hoists(versions, (each) => each.subresources))
       errors.push(...validateSubresources(version, `${path}.subresources`));
     if (!hoists(versions, (each) => each.additionalPrinterColumns))
@@ -228,22 +227,15 @@ function warningProblems({ deprecated, deprecationWarning: warning }: CustomVers
 }
 
 /** What all versions have alike stands at the top in upstream's internal form, and so in its paths. */
-function validateHoisted(versions: readonly CustomVersion[], isStored: IsStored): FieldError[] {
+function validateHoisted(versions: readonly CustomVersion[], judge: SchemaJudge): FieldError[] {
   const [first] = versions;
   if (first === undefined) return [];
   const errors: FieldError[] = [];
   // Upstream's internal form repeats the name of the first version.
   const problems = (first.name ?? "") === "" ? [] : dns1035LabelErrors(first.name);
   if (problems.length > 0) errors.push(invalid("spec.version", first.name, problems.join(",")));
-  const schema = first.schema?.openAPIV3Schema;
-  if (schema !== undefined && hoists(versions, (each) => each.schema?.openAPIV3Schema) && !isStored(schema))
-    errors.push(
-      ...validateDefinitionSchema(
-        schema,
-        "spec.validation.openAPIV3Schema",
-        first.subresources?.status !== undefined,
-      ),
-    );
+  if (hoists(versions, (each) => each.schema?.openAPIV3Schema))
+    errors.push(...judge(first, "spec.validation.openAPIV3Schema"));
   if (hoists(versions, (each) => each.subresources))
     errors.push(...validateSubresources(first, "spec.subresources"));
   if (hoists(versions, (each) => each.additionalPrinterColumns))

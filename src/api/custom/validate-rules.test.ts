@@ -230,7 +230,7 @@ test("optional oldSelf, atomic maps, durations", () => {
   const granular = rules({ type: "object", properties: { a: fixed } });
   assert.equal(granular({ a: "x" }, { a: "y" }).length, 1);
   const atomic = rules({ type: "object", "x-kubernetes-map-type": "atomic", properties: { a: fixed } });
-  assert.equal(atomic({ a: "x" }, { a: "y" }).length, 0);
+  assert.equal(atomic({ a: "x" }, { a: "y" }).length, 1);
   const duration = rules({
     type: "string",
     format: "duration",

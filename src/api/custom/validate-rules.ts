@@ -8,10 +8,11 @@ import type { Schema } from "#kinds/schema.ts";
 import { cardinalityOf, declaredType } from "#api/cel/declared-type.ts";
 import type { DeclaredType } from "#api/cel/declared-type.ts";
 import { resolveFieldPath } from "#api/cel/field-path.ts";
-import { TypedExpressions } from "#api/cel/typed-expressions.ts";
+import { newLevel, storedLevel } from "#api/cel/levels.ts";
+import { checkRule } from "#api/cel/rule-check.ts";
+import type { SchemaRule as Rule } from "#api/cel/rule.ts";
+import { goQuote } from "#api/cel/go/texts.ts";
 import { isObject } from "#api/patch/json.ts";
-
-type Rule = NonNullable<Schema["x-kubernetes-validations"]>[number];
 
 /** Upstream's limits for one expression and for a whole schema. */
 const expressionCostMax = 10_000_000;
@@ -65,14 +66,15 @@ function hasNewline(text: string): boolean {
 
 /**
  * The expressions of a schema with which a structural one can be made. `path` is where it stands; those at and above a part
- * that `isWrong` are not looked at.
+ * that `isWrong` are not looked at. `stored`: the expressions that the CRD had before.
  */
 export function validateRules(
   schema: Schema,
   path: string,
   isWrong: (path: string) => boolean,
+  stored: ReadonlySet<string>,
 ): FieldError[] {
-  const checker = new RuleChecker(isWrong);
+  const checker = new RuleChecker(isWrong, stored);
   const place = {
     cardinality: 1,
     uncorrelatable: undefined,
@@ -103,8 +105,10 @@ class RuleChecker {
   readonly errors: FieldError[] = [];
   readonly #costs: { path: string; cost: number }[] = [];
   readonly #isWrong: (path: string) => boolean;
+  readonly #stored: ReadonlySet<string>;
 
-  constructor(isWrong: (path: string) => boolean) {
+  constructor(isWrong: (path: string) => boolean, stored: ReadonlySet<string>) {
+    this.#stored = stored;
     this.#isWrong = isWrong;
   }
 
@@ -160,33 +164,24 @@ class RuleChecker {
       this.errors.push(internal(`${path}.x-kubernetes-validations`, why));
       return;
     }
-    const expressions = new TypedExpressions(type);
     for (const [index, rule] of rules.entries())
-      this.#checkRule(rule, expressions, type, `${path}.x-kubernetes-validations[${index}]`, place);
+      this.#checkRule(rule, type, `${path}.x-kubernetes-validations[${index}]`, place);
   }
 
-  #checkRule(rule: Rule, expressions: TypedExpressions, type: DeclaredType, at: string, place: Place): void {
+  #checkRule(rule: Rule, type: DeclaredType, at: string, place: Place): void {
     const { errors } = this;
-    const isOptional = rule.optionalOldSelf === true;
-    const checked = expressions.check(rule.rule, isOptional);
+    const check = (part: "rule" | "messageExpression") =>
+      checkRule(rule, part, type, this.#stored.has(rule[part] ?? "") ? storedLevel : newLevel);
+    const checked = check("rule");
     this.#observe(`${at}.rule`, checked.cost * (place.cardinality ?? cardinalityOf(type)), "rule");
     if (checked.problem !== undefined) errors.push(invalid(`${at}.rule`, goRule(rule), checked.problem));
-    else if (checked.type !== "bool" && checked.type !== "dyn")
-      errors.push(invalid(`${at}.rule`, goRule(rule), "cel expression must evaluate to a bool"));
-    if (
-      checked.problem === undefined &&
-      rule.messageExpression !== undefined &&
-      rule.messageExpression !== ""
-    ) {
-      const message = expressions.check(rule.messageExpression, isOptional);
+    else if (rule.messageExpression !== undefined && rule.messageExpression !== "") {
+      const message = check("messageExpression");
       const field = `${at}.messageExpression`;
-      if (message.problem !== undefined)
-        errors.push(invalid(field, goRule(rule), `messageExpression ${message.problem}`));
-      else if (message.type !== "string" && message.type !== "dyn")
-        errors.push(invalid(field, goRule(rule), "messageExpression must evaluate to a string"));
+      if (message.problem !== undefined) errors.push(invalid(field, goRule(rule), message.problem));
       else this.#observe(field, message.cost, "messageExpression");
     }
-    if (checked.problem === undefined && checked.usesOldSelf) {
+    if (checked.usesOldSelf) {
       if (place.uncorrelatable !== undefined)
         errors.push(
           invalid(
@@ -237,7 +232,7 @@ function excess(what: string, cost: number, limit: number): string {
 
 /** As Go prints upstream's internal type of a rule. */
 function goRule(rule: Rule): { goSyntax: string } {
-  const text = (value: string | undefined) => JSON.stringify(value ?? "");
+  const text = (value: string | undefined) => goQuote(value ?? "");
   const pointer = (type: string, value: unknown) =>
     `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;
   return {

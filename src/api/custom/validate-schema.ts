@@ -13,8 +13,16 @@ import { listTypeErrors, mapTypeErrors } from "./validate-list-type.ts";
 import { validateRules, validateRuleTexts } from "./validate-rules.ts";
 import { structuralErrors } from "./validate-structural.ts";
 
-/** `path` is where the schema stands, for the fields of errors; `hasStatus`: the status is a subresource. */
-export function validateDefinitionSchema(schema: Schema, path: string, hasStatus: boolean): FieldError[] {
+/**
+ * `path` is where the schema stands, for the fields of errors; `hasStatus`: the status is a subresource; `stored`: the
+ * CEL expressions that the CRD had before.
+ */
+export function validateDefinitionSchema(
+  schema: Schema,
+  path: string,
+  hasStatus: boolean,
+  stored: ReadonlySet<string> = new Set(),
+): FieldError[] {
   const errors: FieldError[] = hasStatus ? besideStatusErrors(schema, path) : [];
   if (schema.nullable === true)
     errors.push(forbidden(`${path}.nullable`, "nullable cannot be true at the root"));
@@ -29,7 +37,9 @@ export function validateDefinitionSchema(schema: Schema, path: string, hasStatus
   if (structural.length === 0) structural.push(...defaultErrors(schema, path));
   errors.push(...structural, ...keywords);
   if (structural.length === 0)
-    errors.push(...validateRules(schema, path, (at) => keywords.some(({ field }) => field.startsWith(at))));
+    errors.push(
+      ...validateRules(schema, path, (at) => keywords.some(({ field }) => field.startsWith(at)), stored),
+    );
   return errors;
 }
 

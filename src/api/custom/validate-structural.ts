@@ -3,7 +3,7 @@
  * so that unknown fields can be told from known ones (k8s.io/apiextensions-apiserver, schema.ValidateStructural).
  */
 import { forbidden, invalid, required } from "#kinds/field-error.ts";
-import { goPattern } from "../cel/go-pattern.ts";
+import { patternProblem } from "../cel/go-pattern.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { equalJson, isObject } from "#api/patch/json.ts";
@@ -192,23 +192,4 @@ function checkDeclared(
     const place = `properties[${name}]`;
     checkDeclared(property, schema.properties?.[name], `${path}.${place}`, `${at}.${place}`, errors);
   }
-}
-
-function patternProblem(pattern: string): string | undefined {
-  try {
-    goPattern(pattern);
-    return undefined;
-  } catch (error) {
-    return goRegexpError(error, pattern);
-  }
-}
-
-/** Go's words for the commonest mistakes in a pattern. */
-function goRegexpError(error: unknown, pattern: string): string {
-  const text = error instanceof Error ? error.message : String(error);
-  if (text.includes("Unterminated group")) return `missing closing ): \`${pattern}\``;
-  if (text.includes("Unmatched ')'")) return `unexpected ): \`${pattern}\``;
-  if (text.includes("Nothing to repeat"))
-    return `missing argument to repetition operator: \`${/[*+?]/.exec(pattern)?.[0] ?? ""}\``;
-  return text.replace(/^Invalid regular expression: /, "");
 }

@@ -8,10 +8,7 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** The member's value, never an inherited one ("constructor" is an ordinary label). */
-export function own<T>(object: Record<string, T> | undefined, key: string): T | undefined {
-  return object !== undefined && Object.hasOwn(object, key) ? object[key] : undefined;
-}
+export { own } from "#base/member.ts";
 
 /** The same object with its members in the order of their keys, as Go writes maps. */
 export function sortedByKey(object: JsonObject): JsonObject {

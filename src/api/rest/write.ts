@@ -400,8 +400,8 @@ function prepareUpdate(
   const errors = validateMetadataUpdate(object, live, kind, subresource);
   const found =
     subresource === undefined
-      ? kind.validateUpdate?.(object, live)
-      : subresource.validateUpdate?.(object, live);
+      ? kind.validateUpdate?.(object, live, context.warn)
+      : subresource.validateUpdate?.(object, live, context.warn);
   errors.push(...(found ?? []));
   throwIfInvalid(request.resource, object, live, errors, options);
   if (subresource === undefined) warnOf(request, object, live, options);

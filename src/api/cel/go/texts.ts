@@ -1,0 +1,56 @@
+/** Strings and numbers as Go's strconv writes and reads them. */
+
+/** %q. */
+export function goQuote(text: string): string {
+  return `"${text.replaceAll(/["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, escapeOf)}"`;
+}
+
+export function escapeOf(character: string): string {
+  const code = character.codePointAt(0) ?? 0;
+  if (character === '"' || character === "\\") return `\\${character}`;
+  if (code >= 7 && code <= 13) return `\\${"abtnvfr"[code - 7]}`;
+  const [letter, digits] = code < 0x80 ? ["x", 2] : code <= 0xffff ? ["u", 4] : ["U", 8];
+  return `\\${letter}${code.toString(16).padStart(digits, "0")}`;
+}
+
+/** %g: with an exponent where that is below -4, or 6 and more. */
+export function doubleText(value: number): string {
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
+  if (Object.is(value, -0)) return "-0";
+  const [mantissa = "", exponent = ""] = value.toExponential().split("e");
+  if (Number(exponent) >= -4 && Number(exponent) < 6) return String(value);
+  return `${mantissa}e${exponent.charAt(0)}${exponent.slice(1).padStart(2, "0")}`;
+}
+
+/** %.Nf of a finite number: exact, with halves rounded to the even digit. */
+export function fixedText(value: number, precision: number): string {
+  let [whole, divisor] = [Math.abs(value), 1n];
+  for (; !Number.isInteger(whole); whole *= 2) divisor *= 2n;
+  const scaled = BigInt(whole) * 10n ** BigInt(precision);
+  const [below, twiceRest] = [scaled / divisor, 2n * (scaled % divisor)];
+  const roundsUp = twiceRest > divisor || (twiceRest === divisor && below % 2n === 1n);
+  const digits = String(roundsUp ? below + 1n : below).padStart(precision + 1, "0");
+  return (
+    (value < 0 ? "-" : "") +
+    (precision === 0 ? digits : `${digits.slice(0, -precision)}.${digits.slice(-precision)}`)
+  );
+}
+
+export function parseDouble(text: string): number | undefined {
+  const sign = text.startsWith("-") ? -1 : 1;
+  if (/^nan$/i.test(text)) return NaN;
+  if (/^[+-]?inf(?:inity)?$/i.test(text)) return sign * Infinity;
+  const [, whole, fraction = "", power] = /^[+-]?0x([\da-f]*)(?:\.([\da-f]*))?p([+-]?\d+)$/i.exec(text) ?? [];
+  if (whole === undefined && !/^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text)) return undefined;
+  const value =
+    whole === undefined
+      ? Number(text)
+      : sign * Number.parseInt(whole + fraction, 16) * 2 ** (Number(power) - 4 * fraction.length);
+  return Number.isFinite(value) ? value : undefined;
+}
+
+/** Undefined also for more digits than 64 bits can have. */
+export function parseWhole(text: string): bigint | undefined {
+  const [, sign, digits] = /^([+-]?)0*(\d{1,20})$/.exec(text) ?? [];
+  return digits === undefined ? undefined : BigInt(sign + digits);
+}

@@ -1,0 +1,93 @@
+/** Timestamps and durations as text, to the nanosecond: as Go's package time has them, and as schemas allow them. */
+import { normalizeTime } from "#kinds/time.ts";
+import { Duration, Timestamp, earliestNs, fitsInt, secondNs } from "../language/values.ts";
+import { parseWhole } from "./texts.ts";
+
+export const millisecondNs = 1_000_000n;
+export const minuteNs = 60n * secondNs;
+export const hourNs = 60n * minuteNs;
+
+/** With Go's names for each, and those that only schemas take. */
+const units: readonly [ns: bigint, go: readonly string[], others: RegExp][] = [
+  [1n, ["ns"], /^nano/],
+  [1_000n, ["us", "µs", "μs"], /^micro/],
+  [millisecondNs, ["ms"], /^milli/],
+  [secondNs, ["s"], /^sec/],
+  [minuteNs, ["m"], /^min/],
+  [hourNs, ["h"], /^hr$|^hour/],
+  [24n * hourNs, [], /^d$|^day/],
+  [168n * hourNs, [], /^wk?$|^week/],
+];
+
+/** "1h30m", "-1.5s". */
+export function parseDuration(text: string): Duration | undefined {
+  const size = text.replace(/^[+-]/, "");
+  if (size === "0") return new Duration(0n);
+  let [ns, read] = [0n, 0];
+  for (const [part, digits = "", fraction = "", name = ""] of size.matchAll(/(\d*)(?:\.(\d*))?([^\d.]+)/gy)) {
+    const unit = units.find(([, names]) => names.includes(name))?.[0];
+    const whole = parseWhole(`0${digits}`);
+    if (unit === undefined || whole === undefined || digits + fraction === "") return undefined;
+    ns += whole * unit + (BigInt(fraction.slice(0, 18).padEnd(18, "0")) * unit) / 10n ** 18n;
+    read += part.length;
+  }
+  if (text.startsWith("-")) ns = -ns;
+  return read > 0 && read === size.length && fitsInt(ns) ? new Duration(ns) : undefined;
+}
+
+/** Of `format: duration`: also "1w" and "3 days". */
+export function parseSchemaDuration(text: string): Duration | undefined {
+  const plain = parseDuration(text);
+  if (plain !== undefined) return plain;
+  let ns: bigint | undefined;
+  for (const [, digits = "", name = ""] of text.toLowerCase().matchAll(/(?<!\d)(\d{1,19})\s*([a-zµ]+)/g)) {
+    const unit = units.find(([, names, others]) => names.includes(name) || others.test(name))?.[0];
+    if (unit !== undefined) ns = (ns ?? 0n) + BigInt(digits) * unit;
+  }
+  return ns === undefined ? undefined : new Duration(BigInt.asIntN(64, ns));
+}
+
+/** RFC 3339. Fails outside of the years that timestamps have. */
+export function parseTimestamp(text: string): Timestamp | undefined {
+  const [, local, fraction = "", zone = ""] = /^(.{18,19}?)(?:[.,](\d+))?(Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
+  const read = normalizeTime(`${local}Z`, "date-time");
+  if ("error" in read || "error" in normalizeTime(text, "date-time")) return undefined;
+  const offsetMinutes =
+    (zone.startsWith("-") ? -1 : 1) * (Number(zone.slice(1, 3)) * 60 + Number(zone.slice(4)));
+  const ms = Date.parse(read.value) - offsetMinutes * 60_000;
+  return new Timestamp(
+    BigInt(ms) * millisecondNs + BigInt(fraction.slice(0, 9).padEnd(9, "0")),
+    offsetMinutes,
+  );
+}
+
+/** Of `format: date-time`: also without a zone, or without the colon in it. */
+export function parseSchemaTimestamp(text: string): Timestamp | undefined {
+  const usual = text
+    .toUpperCase()
+    .replace(" ", "T")
+    .replace(/([+-]\d\d)(\d\d)$/, "$1:$2");
+  return parseTimestamp(usual) ?? parseTimestamp(`${usual}Z`);
+}
+
+/** Since 1970, rounded down. */
+export function millisecondsOf({ ns }: Timestamp): number {
+  return Number((ns - earliestNs) / millisecondNs + earliestNs / millisecondNs);
+}
+
+export function timestampText(time: Timestamp): string {
+  const offsetMs = time.offsetMinutes * 60_000;
+  const local = new Date(millisecondsOf(time) + offsetMs).toISOString().slice(0, -5);
+  const zone = (offsetMs < 0 ? "-" : "+") + new Date(Math.abs(offsetMs)).toISOString().slice(11, 16);
+  return local + fractionText(time.ns - earliestNs) + (offsetMs === 0 ? "Z" : zone);
+}
+
+/** In seconds: "5400s", "0.5s". */
+export function durationText({ ns }: Duration): string {
+  const size = ns < 0n ? -ns : ns;
+  return `${ns < 0n ? "-" : ""}${size / secondNs}${fractionText(size)}s`;
+}
+
+function fractionText(ns: bigint): string {
+  return `.${String(ns % secondNs).padStart(9, "0")}`.replace(/\.?0*$/, "");
+}

@@ -1,0 +1,138 @@
+/** JSON as expressions see it. Only what they read is converted, and only once. */
+import { own } from "#base/member.ts";
+import type { Schema } from "#kinds/schema.ts";
+import { propertiesOf } from "./declared-type.ts";
+import { escapeName, unescapeName } from "./field-names.ts";
+import { parseSchemaDuration, parseSchemaTimestamp, parseTimestamp } from "./go/times.ts";
+import { noSuchOverload } from "./language/functions.ts";
+import { entriesOf, fail, fitsInt, isList, isMapping } from "./language/values.ts";
+import type { List, Mapping, Value } from "./language/values.ts";
+
+type JsonObject = Readonly<Record<string, unknown>>;
+
+/**
+ * With a schema, values have its types, and fail where they can't; without, each number is what it looks like.
+ * `isWhole`: it has a kind and metadata. The JSON must not change while the value is in use.
+ */
+export function fromJson(json: unknown, schema?: Schema, isWhole?: boolean): Value {
+  if (typeof json === "string") return schema?.format === undefined ? json : formatted(json, schema.format);
+  if (typeof json === "boolean") return json;
+  if (typeof json === "number")
+    return schema?.type !== "number" && Number.isInteger(json) ? integer(json, schema) : json;
+  if (json === null || json === undefined) return null;
+  if (Array.isArray(json)) return listOf(json, schema);
+  const values = schema?.additionalProperties;
+  if (typeof values === "object") return new JsonMap(json as JsonObject, () => values);
+  return schema?.type === undefined
+    ? new JsonMap(json as JsonObject)
+    : new JsonFields(json as JsonObject, propertiesOf(schema, isWhole));
+}
+
+/** The greatest int has been rounded up when the JSON was read. */
+function integer(json: number, schema: Schema | undefined): bigint | number {
+  const whole = BigInt(json) - (json === 2 ** 63 ? 1n : 0n);
+  return schema?.type === "integer" || fitsInt(whole) ? whole : json;
+}
+
+function formatted(text: string, format: string): Value {
+  const refuse = () => fail(`Invalid ${format} formatted string ${text}`);
+  if (format === "duration") return parseSchemaDuration(text) ?? refuse();
+  if (format === "date") return parseTimestamp(`${text}T00:00:00Z`) ?? refuse();
+  if (format === "date-time") return parseSchemaTimestamp(text) ?? refuse();
+  try {
+    return format === "byte" ? Uint8Array.fromBase64(text) : text;
+  } catch {
+    return refuse();
+  }
+}
+
+function listOf(json: readonly unknown[], schema: Schema | undefined): List {
+  const list = json.map((each) => fromJson(each, schema?.items));
+  return schema === undefined
+    ? list
+    : Object.assign(list, { hasSchema: true, identity: identityFor(schema) });
+}
+
+function identityFor(schema: Schema): List["identity"] {
+  const type = schema["x-kubernetes-list-type"];
+  if (type !== "map") return type === "set" ? identityOf : undefined;
+  const keys = schema["x-kubernetes-list-map-keys"] ?? [];
+  return (element) =>
+    identityOf(isMapping(element) ? keys.map((key) => element.get(escapeName(key) ?? key) ?? null) : element);
+}
+
+/** A text that equal values of the types of fields share. */
+function identityOf(value: Value): string {
+  if (typeof value === "string") return JSON.stringify(value);
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return String(value);
+  if (isList(value)) return `[${value.map(identityOf).join()}]`;
+  return isMapping(value)
+    ? entriesOf(value.whole?.() ?? value)
+        .map(identityOf)
+        .toSorted()
+        .join()
+    : String(value.key);
+}
+
+class JsonMap implements Mapping {
+  readonly typeName = "map";
+  readonly #json: JsonObject;
+  readonly #schemaOf: ((key: string) => Schema | undefined) | undefined;
+  #keys: string[] | undefined;
+  #converted: Map<string, Value> | undefined;
+
+  constructor(json: JsonObject, schemaOf?: (key: string) => Schema | undefined) {
+    this.#json = json;
+    this.#schemaOf = schemaOf;
+  }
+
+  get hasSchema(): boolean {
+    return this.#schemaOf !== undefined;
+  }
+
+  get size(): number {
+    return this.keys().length;
+  }
+
+  keys(): string[] {
+    return (this.#keys ??= Object.keys(this.#json).filter((key) => this.#json[key] !== undefined));
+  }
+
+  get(key: Value): Value | undefined {
+    if (typeof key !== "string") return this.hasSchema ? fail(noSuchOverload) : undefined;
+    if (!Object.hasOwn(this.#json, key) || this.#json[key] === undefined) return undefined;
+    const value = this.#converted?.get(key) ?? fromJson(this.#json[key], this.#schemaOf?.(key));
+    if (typeof value === "object") (this.#converted ??= new Map()).set(key, value);
+    return value;
+  }
+}
+
+/** An object: only its declared fields can be read, by their escaped names, and one that is null is not there. */
+class JsonFields implements Mapping {
+  readonly typeName = "map";
+  readonly hasSchema = true;
+  readonly #all: JsonMap;
+  readonly #properties: Readonly<Record<string, Schema>>;
+
+  constructor(json: JsonObject, properties: Readonly<Record<string, Schema>>) {
+    this.#all = new JsonMap(json, (key) => own(properties, key));
+    this.#properties = properties;
+  }
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  keys(): string[] {
+    return this.#all.keys().map((key) => escapeName(key) ?? key);
+  }
+
+  get(key: Value): Value | undefined {
+    const name = typeof key === "string" ? unescapeName(key) : fail(noSuchOverload);
+    return Object.hasOwn(this.#properties, name) ? (this.#all.get(name) ?? undefined) : undefined;
+  }
+
+  whole(): Mapping {
+    return this.#all;
+  }
+}

@@ -1,0 +1,241 @@
+/** Turns a tree into steps that evaluate it. What is constant is computed here, once, and costs nothing later. */
+import type { Checked } from "./checker.ts";
+import { includes } from "./comparison.ts";
+import type { Environment } from "./environment.ts";
+import { makingCosts } from "./functions.ts";
+import {
+  CostExceeded,
+  callStep,
+  checkKey,
+  conditionalStep,
+  constantStep,
+  fallbackStep,
+  isKey,
+  logicalStep,
+  loopStep,
+  partStep,
+  spend,
+  strictStep,
+} from "./steps.ts";
+import type { Outcome, Run, Step, Variables } from "./steps.ts";
+import { accumulated } from "./syntax-tree.ts";
+import type { Call, Element, ListNode, Loop, MapNode, Message, Node } from "./syntax-tree.ts";
+import { Failure, MadeMap, Optional, attempt, fail, isList, typeNameOf } from "./values.ts";
+import type { List, Value } from "./values.ts";
+
+export type Program = (variables: Variables) => { outcome: Outcome; cost: number };
+
+/** The outcome of an evaluation that was ended for its cost. */
+export const tooExpensive = new Failure("operation cancelled: actual cost limit exceeded");
+
+/** A Failure where a constant part fails. Without `checked`, all is decided by the values when it runs. */
+export function makeProgram(root: Node, environment: Environment, checked?: Checked): Program | Failure {
+  const step = attempt(() => new Planner(environment, checked).plan(root));
+  return step instanceof Failure ? step : programOf(step);
+}
+
+function programOf(step: Step): Program {
+  return (variables) => {
+    const run: Run = { variables, slots: [], spent: 0, rounds: 0 };
+    try {
+      return { outcome: step(run), cost: run.spent };
+    } catch (error) {
+      if (!(error instanceof CostExceeded)) throw error;
+      return { outcome: tooExpensive, cost: run.spent };
+    }
+  };
+}
+
+class Planner {
+  readonly #environment: Environment;
+  readonly #checked: Checked | undefined;
+  /** The names in the slots. */
+  readonly #locals: string[] = [];
+
+  constructor(environment: Environment, checked: Checked | undefined) {
+    this.#environment = environment;
+    this.#checked = checked;
+  }
+
+  /** `startCost`: of a path like `a.b[0]`, beside its parts. Upstream leaves it out for indexes and in branches. */
+  plan(node: Node, startCost = 1): Step {
+    switch (node.kind) {
+      case "literal":
+        return constantStep(node.value);
+      case "name":
+        return this.#name(node.name, startCost);
+      case "select":
+        return partStep(
+          this.#owner(node.operand, node.mode === "presence" ? 1 : startCost),
+          constantStep(node.field),
+          node.mode,
+        );
+      case "call":
+        return isIndex(node) ? this.#index(node, startCost) : this.#call(node);
+      case "loop":
+        return this.#loop(node);
+      default:
+        return this.#aggregate(node);
+    }
+  }
+
+  #name(name: string, cost: number): Step {
+    const slot = this.#locals.lastIndexOf(name);
+    if (slot >= 0) return charged(cost, slotStep(slot));
+    const constant = this.#environment.constants.get(name);
+    if (constant === undefined) return charged(cost, variableStep(name));
+    return constantStep(constant.value ?? fail(`reference to undefined type: ${name}`));
+  }
+
+  #owner(node: Node, startCost: number): Step {
+    const isPath =
+      node.kind === "name" ||
+      node.kind === "select" ||
+      (node.kind === "call" && (isIndex(node) || node.name === "_?_:_"));
+    return isPath ? this.plan(node, startCost) : charged(startCost, this.plan(node));
+  }
+
+  #index({ name, args }: Call, startCost: number): Step {
+    const key = this.plan(args[1]!, 0);
+    if (key.constant !== undefined) checkKey(key.constant);
+    return partStep(this.#owner(args[0]!, startCost), key, name === "_[_]" ? "value" : "optional");
+  }
+
+  #call(node: Call): Step {
+    const { name } = node;
+    const args = node.args.map((each, index) => this.plan(each, name === "_?_:_" && index > 0 ? 0 : 1));
+    const [first, second, third] = args as [Step, Step, Step];
+    if (name === "_&&_" || name === "_||_") return logicalStep(args, name === "_||_");
+    if (name === "_?_:_") return conditionalStep(first, second, third);
+    if (name === "@not_strictly_false") return charged(1, notFalseStep(first));
+    if ((name === "or" || name === "orValue") && args.length === 2)
+      return fallbackStep(first, second, name === "orValue");
+    if (
+      name === "@in" &&
+      second.constant !== undefined &&
+      isList(second.constant) &&
+      second.constant.every(isKey)
+    )
+      return membershipStep(first, second.constant);
+    if (isAppend(node)) return strictStep(args, 1, append);
+    return this.#dispatch(node, args);
+  }
+
+  #dispatch(node: Call, args: readonly Step[]): Step {
+    const expected = this.#checked?.overloads.get(node) ?? [];
+    // A value need not be of its declared type: it may be null, or have come through dyn().
+    const others = (this.#environment.functions.get(node.name) ?? []).filter(
+      (each) =>
+        each.isMember === node.isMember && each.parameters.length === args.length && !expected.includes(each),
+    );
+    const step = callStep(node.name, args, [...expected, ...others], expected.length > 1);
+    expected[0]?.prepare?.(args.map(({ constant }) => constant));
+    return expected[0]?.folds === true ? folded(step, args) : step;
+  }
+
+  #aggregate(node: ListNode | MapNode | Message): Step {
+    const keys =
+      node.kind === "list"
+        ? []
+        : node.elements.map((each) => ("key" in each ? this.plan(each.key) : constantStep(each.field)));
+    const parts = [...keys, ...node.elements.map(({ value }) => this.plan(value))];
+    const step = strictStep(parts, makingCosts[node.kind], makerOf(node, this.#environment));
+    return node.kind === "message" || this.#checked === undefined ? step : folded(step, parts);
+  }
+
+  #loop(node: Loop): Step {
+    const range = this.plan(node.range);
+    const initial = (node.accumulator === accumulated && emptyStep(node.initial)) || this.plan(node.initial);
+    const slot = this.#locals.length;
+    this.#locals.push(node.accumulator, ...node.variables);
+    const [condition, step] = [this.plan(node.condition), this.plan(node.step)];
+    this.#locals.length = slot + 1;
+    const result = this.plan(node.result);
+    this.#locals.length = slot;
+    return loopStep({
+      range,
+      initial,
+      condition,
+      step,
+      result,
+      slot,
+      hasTwoVariables: node.variables.length === 2,
+    });
+  }
+}
+
+// Closures are made out here, where they can't keep the tree and its types in memory.
+
+function charged(cost: number, step: Step): Step {
+  return (run) => {
+    spend(run, cost);
+    return step(run);
+  };
+}
+
+function slotStep(slot: number): Step {
+  return ({ slots }) => slots[slot] as Outcome;
+}
+
+function variableStep(name: string): Step {
+  return ({ variables }) => {
+    const value = Object.hasOwn(variables, name) ? variables[name] : undefined;
+    return value === undefined ? new Failure(`no such attribute(s): ${name}`) : value;
+  };
+}
+
+function notFalseStep(step: Step): Step {
+  return (run) => step(run) !== false;
+}
+
+function membershipStep(element: Step, list: List): Step {
+  return list.length === 0
+    ? constantStep(false)
+    : strictStep([element], 0, ([value = null]) => includes(list, value));
+}
+
+/** Each run of a macro has a list or map of its own, which grows in place. */
+function emptyStep({ kind }: Node): Step | undefined {
+  if (kind === "list") return () => [];
+  return kind === "map" ? () => new MadeMap() : undefined;
+}
+
+function isAppend({ name, args: [left, right] }: Call): boolean {
+  return name === "_+_" && left?.kind === "name" && left.name === accumulated && right?.kind === "list";
+}
+
+function append([list, more]: Value[]): Value {
+  (list as Value[]).push(...(more as List));
+  return list as List;
+}
+
+/** It gets the keys, if there are any, and then the values. */
+function makerOf(node: ListNode | MapNode | Message, { messages }: Environment): (parts: Value[]) => Value {
+  const optionals = node.elements.map(({ isOptional }: Element) => isOptional);
+  const entries = (parts: Value[]) =>
+    parts.slice(parts.length - optionals.length).flatMap((part, index): [Value, Value][] => {
+      const value = optionals[index] === true ? contentOf(part) : part;
+      return value === undefined ? [] : [[parts[index] as Value, value]];
+    });
+  if (node.kind === "list")
+    return optionals.includes(true) ? (parts) => entries(parts).map(([, value]) => value) : (parts) => parts;
+  if (node.kind === "map") return (parts) => new MadeMap(entries(parts));
+  const message = messages.get(node.name) ?? fail(`unknown type: ${node.name}`);
+  return (parts) => message.make(new Map(entries(parts) as [string, Value][]));
+}
+
+function contentOf(value: Value): Value | undefined {
+  return value instanceof Optional
+    ? value.value
+    : fail(`cannot initialize optional element from non-optional value of type ${typeNameOf(value)}`);
+}
+
+function folded(step: Step, args: readonly Step[]): Step {
+  if (args.some(({ constant }) => constant === undefined)) return step;
+  const { outcome } = programOf(step)({});
+  return constantStep(outcome instanceof Failure ? fail(outcome.message) : outcome);
+}
+
+function isIndex({ name }: Call): boolean {
+  return name === "_[_]" || name === "_[?_]";
+}

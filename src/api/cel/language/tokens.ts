@@ -1,0 +1,119 @@
+/** The tokens of an expression, and the values of those that are literals (cel-spec, doc/langdef.md, "Syntax"). */
+import type { Problem } from "./problems.ts";
+import { Uint, fitsInt, fitsUint, utf8 } from "./values.ts";
+import type { Value } from "./values.ts";
+
+export interface Token {
+  /** Signs and keywords stand for themselves; the others have the names of cel-go's grammar. */
+  kind: string;
+  text: string;
+  at: number;
+  /** Spaces and comments since the token before it. */
+  space: string;
+}
+
+export const end = "<EOF>";
+
+const hex = "[0-9a-fA-F]";
+const escape = String.raw`\\(?:[abfnrtv"'\\?\x60]|[0-3][0-7]{2}|[xX]${hex}{2}|u${hex}{4}|U${hex}{8})`;
+const begunEscape = String.raw`\\(?:[0-3][0-7]?|[xX]${hex}?|u${hex}{0,3}|U${hex}{0,7})?`;
+const eitherQuote = (pattern: string) =>
+  `(?:${pattern}|${pattern.replaceAll("Q", '"')})`.replaceAll("Q", "'");
+const opened = String.raw`Q(?:${escape}|[^\\Q\n\r])*`;
+const quoted = eitherQuote(
+  String.raw`QQQ(?:${escape}|[^\\])*?QQQ|${opened}Q|[rR]QQQ[^]*?QQQ|[rR]Q[^Q\n\r]*Q`,
+);
+
+const patterns: readonly [kind: string, pattern: RegExp][] = [
+  ["space", /[\t\n\f\r ]+|\/\/[^\n]*/y],
+  ["STRING", new RegExp(quoted, "y")],
+  ["BYTES", new RegExp(`[bB]${quoted}`, "y")],
+  ["NUM_FLOAT", /(?:\d+\.\d+|\.\d+)(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+/y],
+  ["NUM_UINT", /(?:0x[0-9a-fA-F]+|\d+)[uU]/y],
+  ["NUM_INT", /0x[0-9a-fA-F]+|\d+/y],
+  ["sign", /[=!<>]=|&&|\|\||[-<>[\]{}().,!?:+*/%]|(?:in|true|false|null)\b/y],
+  ["IDENTIFIER", /\w+/y],
+  // The beginning of a token, with the character at which it turned out to be none.
+  ["unknown", new RegExp(`(?:${eitherQuote(opened)}(?:${begunEscape})?|[=&|])?[^]?`, "uy")],
+];
+
+const capitalHex: typeof patterns = [
+  ["NUM_UINT", /0X[0-9a-fA-F]+[uU]/y],
+  ["NUM_INT", /0X[0-9a-fA-F]+/y],
+];
+
+/** What is no token is a problem, and left out. The last token is `end`. */
+export function tokenize(source: string, problems: Problem[], isLenient: boolean): Token[] {
+  const tried = isLenient ? [...capitalHex, ...patterns] : patterns;
+  const tokens: Token[] = [];
+  let space = "";
+  for (let at = 0; at < source.length;)
+    for (const [kind, pattern] of tried) {
+      pattern.lastIndex = at;
+      const text = pattern.exec(source)?.[0];
+      if (text === undefined) continue;
+      if (kind === "unknown")
+        problems.push({ at, what: `Syntax error: token recognition error at: '${text}'` });
+      else if (kind === "space") space += text;
+      else {
+        tokens.push({ kind: kind === "sign" ? text : kind, text, at, space });
+        space = "";
+      }
+      at += text.length;
+      break;
+    }
+  return [...tokens, { kind: end, text: end, at: source.length, space }];
+}
+
+export function literalValue(
+  { kind, text }: Token,
+  isNegative: boolean,
+  isLenient: boolean,
+): { value: Value } | { problem: string } {
+  switch (kind) {
+    case "NUM_INT": {
+      const value = isNegative ? -BigInt(text) : BigInt(text);
+      return isLenient || fitsInt(value) ? { value } : { problem: "invalid int literal" };
+    }
+    case "NUM_UINT": {
+      const value = BigInt(text.slice(0, -1));
+      return fitsUint(value) ? { value: new Uint(value) } : { problem: "invalid uint literal" };
+    }
+    case "NUM_FLOAT": {
+      const value = isNegative ? -Number(text) : Number(text);
+      return Number.isFinite(value) ? { value } : { problem: "invalid double literal" };
+    }
+    case "STRING":
+    case "BYTES": {
+      const value = unquote(text, kind === "BYTES");
+      return value === undefined ? { problem: "unable to unescape string" } : { value };
+    }
+    default:
+      return { value: kind === "null" ? null : kind === "true" };
+  }
+}
+
+const escapes = new RegExp(`(${escape})`);
+
+function unquote(token: string, isBytes: boolean): Value | undefined {
+  const [, prefix = "", , body = ""] =
+    /^(\w*)('''|"""|'|")([^]*)\2$/.exec(token.replaceAll(/\r\n?/g, "\n")) ?? [];
+  // Escapes are at the odd places.
+  const parts = /r/i.test(prefix) ? [body] : body.split(escapes);
+  const isWrong = (part: string) => (isBytes ? /^\\u/i.test(part) : escapedCode(part) > 0x10ffff);
+  if (parts.some((part, index) => index % 2 === 1 && isWrong(part))) return undefined;
+  if (isBytes)
+    return Uint8Array.from(
+      parts.flatMap((part, index) => (index % 2 === 0 ? [...utf8(part)] : escapedCode(part))),
+    );
+  return parts
+    .map((part, index) => (index % 2 === 0 ? part : String.fromCodePoint(escapedCode(part)).toWellFormed()))
+    .join("");
+}
+
+function escapedCode(text: string): number {
+  if (/^\\\d/.test(text)) return Number.parseInt(text.slice(1), 8);
+  if (text.length > 2) return Number.parseInt(text.slice(2), 16);
+  const control = "abtnvfr".indexOf(text.charAt(1));
+  return control < 0 ? text.charCodeAt(1) : 7 + control;
+}

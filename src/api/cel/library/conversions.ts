@@ -1,0 +1,124 @@
+/** The names of the language's types, and the functions of those names that convert to them. */
+import { doubleText, parseDouble, parseWhole } from "../go/texts.ts";
+import { durationText, millisecondsOf, parseDuration, parseTimestamp, timestampText } from "../go/times.ts";
+import { equal } from "../language/comparison.ts";
+import { typeConstants } from "../language/environment.ts";
+import type { Library } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import type { Overload, Traits } from "../language/functions.ts";
+import { readingLiteral } from "../language/literal-problems.ts";
+import { fullName, parseType } from "../language/types.ts";
+import {
+  Timestamp,
+  TypeValue,
+  Uint,
+  checkedInt,
+  fail,
+  fitsInt,
+  fitsUint,
+  fromUtf8,
+  secondNs,
+  typeNameOf,
+  utf8,
+} from "../language/values.ts";
+import type { Duration, Value } from "../language/values.ts";
+import { orderedTypes } from "./operators.ts";
+
+export function conversions(): Library {
+  const same = (value: Value) => value;
+  return {
+    constants: {
+      ...typeConstants(...orderedTypes, "null", "type", "list(dyn)", "map(dyn, dyn)"),
+      timestamp: { type: parseType("type(timestamp)"), value: undefined },
+      duration: { type: parseType("type(duration)"), value: undefined },
+    },
+    overloads: [
+      overload("type", "A -> type(A)", (value: Value) => new TypeValue(typeNameOf(value)), { folds: true }),
+      conversion("A", "dyn", same),
+      ...orderedTypes.map((type) => conversion(type, type, same)),
+      conversion("string", "bool", parseBool),
+      conversion(
+        "string",
+        "bytes",
+        utf8,
+        costing(traversal, (size) => size * 4),
+      ),
+      conversion("int", "double", Number),
+      conversion("uint", "double", ({ value }: Uint) => Number(value)),
+      conversion("string", "double", parseDouble),
+      conversion("double", "int", (value: number) =>
+        Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : fail("integer overflow"),
+      ),
+      conversion("uint", "int", ({ value }: Uint) => checkedInt(value)),
+      conversion("string", "int", parseInt64),
+      conversion("duration", "int", ({ ns }: Duration) => ns),
+      conversion("timestamp", "int", (time: Timestamp) => BigInt(Math.floor(millisecondsOf(time) / 1000))),
+      conversion("double", "uint", (value: number) =>
+        value >= 0 && value < 2 ** 64
+          ? new Uint(BigInt(Math.trunc(value)))
+          : fail("unsigned integer overflow"),
+      ),
+      conversion("int", "uint", (value: bigint) => new Uint(value)),
+      conversion("string", "uint", parseUint64),
+      conversion("bool", "string", String),
+      conversion("int", "string", String),
+      conversion("uint", "string", ({ value }: Uint) => String(value)),
+      conversion("double", "string", doubleText),
+      conversion(
+        "bytes",
+        "string",
+        decoded,
+        costing(traversal, (size) => size),
+      ),
+      conversion("duration", "string", durationText),
+      conversion("timestamp", "string", timestampText),
+      conversion("string", "duration", parseDuration),
+      // Declared upstream, and never done.
+      conversion("int", "duration", () => undefined),
+      conversion("string", "timestamp", parseTimestamp),
+      conversion("int", "timestamp", (seconds: bigint) => new Timestamp(seconds * secondNs)),
+    ],
+  };
+}
+
+/** `convert` gives undefined for a value that has no counterpart. */
+function conversion(
+  from: string,
+  to: string,
+  convert: (value: never) => Value | undefined,
+  traits: Traits = {},
+): Overload {
+  const run = (value: never) => {
+    const converted = convert(value);
+    return converted === undefined
+      ? fail(`type conversion error from '${from}' to '${fullName(to)}'`)
+      : converted;
+  };
+  const isTime = to === "duration" || to === "timestamp";
+  return overload(to, `${from} -> ${to}`, run, {
+    folds: true,
+    isFlatIfAmbiguous: true,
+    ...(isTime && readingLiteral(run)),
+    ...traits,
+  });
+}
+
+function parseBool(text: string): boolean | undefined {
+  if (/^(?:1|t|T|true|TRUE|True)$/.test(text)) return true;
+  return /^(?:0|f|F|false|FALSE|False)$/.test(text) ? false : undefined;
+}
+
+function parseInt64(text: string): bigint | undefined {
+  const value = parseWhole(text);
+  return value !== undefined && fitsInt(value) ? value : undefined;
+}
+
+function parseUint64(text: string): Uint | undefined {
+  const value = parseWhole(`+${text}`);
+  return value !== undefined && fitsUint(value) ? new Uint(value) : undefined;
+}
+
+export function decoded(bytes: Uint8Array): string {
+  const text = fromUtf8(bytes);
+  return equal(utf8(text), bytes) ? text : fail("invalid UTF-8 in bytes, cannot convert to string");
+}

@@ -1,0 +1,136 @@
+/** `'%s is %d'.format([…])`: the clauses of a template, when it runs and, where all is written out, before. */
+import type { Library } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import type { Problem } from "../language/problems.ts";
+import { childrenOf } from "../language/syntax-tree.ts";
+import type { Call, Node } from "../language/syntax-tree.ts";
+import { fullName } from "../language/types.ts";
+import type { Type } from "../language/types.ts";
+import { Failure, attempt, fail, typeNameOf, utf8, wholeNumber } from "../language/values.ts";
+import type { List, Value } from "../language/values.ts";
+import { defaultPrecision, groupedText, hexText, plainText, scientificText } from "./format-values.ts";
+import { orderedTypes } from "./operators.ts";
+
+export function formatting(): Library {
+  return {
+    overloads: [
+      overload(".format", "string, list(dyn) -> string", format, { ...costing(traversal), validate }),
+    ],
+  };
+}
+
+interface Clause {
+  types: readonly string[];
+  /** Said of other types. */
+  rule: string;
+  /** Undefined: not this value, though it has one of the types. */
+  write(value: Value, precision: number): string | undefined;
+}
+
+/** More digits than any double has. */
+const precisionMax = 1_100;
+const integers = ["int", "uint"];
+
+const hexadecimal: Clause = {
+  types: [...integers, "string", "bytes"],
+  rule: "only integers, byte buffers, and strings can be formatted as hex",
+  write: (value) =>
+    wholeNumber(value)?.toString(16) ??
+    hexText(typeof value === "string" ? utf8(value) : (value as Uint8Array)),
+};
+
+const clauses: Readonly<Record<string, Clause>> = {
+  s: {
+    types: [...orderedTypes, "map", "list", "type", "null"],
+    rule: "string clause can only be used on strings, bools, bytes, ints, doubles, maps, lists, types, durations, and timestamps",
+    write: plainText,
+  },
+  d: { types: integers, rule: "decimal clause can only be used on integers", write: plainText },
+  f: ofDoubles("fixed-point", groupedText),
+  e: ofDoubles("scientific", scientificText),
+  b: {
+    types: [...integers, "bool"],
+    rule: "only integers and bools can be formatted as binary",
+    write: (value) => (wholeNumber(value) ?? Number(value)).toString(2),
+  },
+  o: {
+    types: integers,
+    rule: "octal clause can only be used on integers",
+    write: (value) => wholeNumber(value)?.toString(8),
+  },
+  x: hexadecimal,
+  X: { ...hexadecimal, write: (value) => hexadecimal.write(value, 0)?.toUpperCase() },
+};
+
+function ofDoubles(name: string, write: (value: number, precision: number) => string): Clause {
+  return {
+    types: ["double", "string"],
+    rule: `${name} clause can only be used on doubles`,
+    write: (value, precision) =>
+      typeof value === "string" && !/^(?:NaN|-?Infinity)$/.test(value)
+        ? undefined
+        : write(Number(value), precision),
+  };
+}
+
+function format(template: string, values: List): string {
+  return fill(template, values, (clause, value, precision) => {
+    const type = typeNameOf(value);
+    const text = clause.types.includes(type) ? attempt(() => clause.write(value, precision)) : undefined;
+    return text instanceof Failure
+      ? fail(`error during formatting: ${text.message}`)
+      : (text ?? refuse(clause, type));
+  });
+}
+
+function validate(call: Call, typeOf: (node: Node) => Type): Problem | undefined {
+  const [template, list] = call.args;
+  if (template?.kind !== "literal" || list?.kind !== "list") return undefined;
+  let { at } = call;
+  let used = 0;
+  const judge = (clause: Clause, node: Node): void => {
+    const { name } = typeOf(node);
+    if (name !== "dyn" && !clause.types.includes(name)) {
+      at = node.at;
+      refuse(clause, name);
+    }
+    if (node.kind === "list" || node.kind === "map") for (const each of childrenOf(node)) judge(clause, each);
+  };
+  const filled = attempt(() =>
+    fill(template.value as string, list.elements, (clause, { value }) => {
+      judge(clause, value);
+      used += 1;
+      return "";
+    }),
+  );
+  if (filled instanceof Failure) return { at, what: filled.message };
+  const given = list.elements.length;
+  return used === given
+    ? undefined
+    : { at, what: `too many arguments supplied to string.format (expected ${used}, got ${given})` };
+}
+
+function fill<T>(
+  template: string,
+  values: readonly T[],
+  write: (clause: Clause, value: T, precision: number) => string,
+): string {
+  const malformed = (why: string) => fail(`could not parse formatting clause: ${why}`);
+  let index = 0;
+  return template.replaceAll(/%(?:\.(\d*))?(.?)/gsu, (written, digits: string | undefined, verb: string) => {
+    if (written === "%%") return "%";
+    if (index === values.length) fail(`index ${index} out of range`);
+    if (written === "%") fail("unexpected end of string");
+    if (verb === "") malformed("error while parsing precision: could not find end of precision specifier");
+    if (digits === "")
+      malformed(
+        'error while parsing precision: error while converting precision to integer: strconv.Atoi: parsing "": invalid syntax',
+      );
+    const clause = clauses[verb] ?? malformed(`unrecognized formatting clause "${verb}"`);
+    return write(clause, values[index++] as T, Math.min(Number(digits ?? defaultPrecision), precisionMax));
+  });
+}
+
+function refuse({ rule }: Clause, type: string): never {
+  return fail(`error during formatting: ${rule}, was given ${fullName(type)}`);
+}

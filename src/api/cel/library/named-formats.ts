@@ -1,0 +1,93 @@
+/** Named formats: `format.dns1123Label().validate(text)` is nothing, or the list of what is wrong. */
+import {
+  dns1035LabelErrors,
+  dnsLabelErrors,
+  dnsSubdomainErrors,
+  labelValueErrors,
+  qualifiedNameErrors,
+} from "#kinds/names.ts";
+import { normalizeTime } from "#kinds/time.ts";
+import { requestUrlProblem } from "../go/url.ts";
+import type { Library } from "../language/environment.ts";
+import { overload, traversal } from "../language/functions.ts";
+import { Optional, sizeOf } from "../language/values.ts";
+import type { Boxed } from "../language/values.ts";
+import { matchCost } from "./patterns.ts";
+
+const typeName = "kubernetes.NamedFormat";
+
+type Check = (text: string) => string[];
+
+interface Format extends Boxed {
+  check: Check;
+  /** It costs as much as a pattern of this length. */
+  patternSize: number;
+}
+
+/** With which the estimate reckons for every format. */
+const assumedPatternSize = 128;
+
+export function namedFormats(): Library {
+  const format = (patternSize: number, check: Check): Format => ({ typeName, patternSize, check });
+  const unless =
+    (holds: (text: string) => boolean, what: string): Check =>
+    (text) =>
+      holds(text) ? [] : [what];
+  const named = new Map(
+    Object.entries({
+      dns1123Label: format(30, dnsLabelErrors),
+      dns1123Subdomain: format(60, dnsSubdomainErrors),
+      dns1035Label: format(30, dns1035LabelErrors),
+      dns1123LabelPrefix: format(30, asPrefix(dnsLabelErrors)),
+      dns1123SubdomainPrefix: format(60, asPrefix(dnsSubdomainErrors)),
+      dns1035LabelPrefix: format(30, asPrefix(dns1035LabelErrors)),
+      qualifiedName: format(60, qualifiedNameErrors),
+      labelValue: format(40, labelValueErrors),
+      uri: format(1103, (text) => [requestUrlProblem(text) ?? []].flat()),
+      uuid: format(
+        70,
+        unless(
+          (text) => /^[\da-f]{8}-?(?:[\da-f]{4}-?){3}[\da-f]{12}$/i.test(text),
+          "does not match the UUID format",
+        ),
+      ),
+      byte: format(
+        84,
+        unless((text) => text.length % 4 === 0 && /^[a-z\d+/]+={0,2}$/i.test(text), "invalid base64"),
+      ),
+      date: format(
+        71,
+        unless((text) => isTime(`${text}T00:00:00Z`), "invalid date"),
+      ),
+      datetime: format(71, unless(isTime, "invalid datetime")),
+    }),
+  );
+  return {
+    overloads: [
+      ...named.entries().map(([name, each]) => overload(`format.${name}`, `-> ${typeName}`, () => each)),
+      overload(
+        "format.named",
+        `string -> optional_type(${typeName})`,
+        (name: string) => new Optional(named.get(name)),
+      ),
+      overload(".validate", `${typeName}, string -> optional_type(list(string))`, validate, {
+        estimate: (_format, text) => ({ cost: (traversal(text.size) * assumedPatternSize) / 4 }),
+        spend: ([chosen, text = ""]) => matchCost(sizeOf(text), (chosen as Format).patternSize),
+      }),
+    ],
+  };
+}
+
+function validate({ check }: Format, text: string): Optional {
+  const errors = check(text);
+  return new Optional(errors.length === 0 ? undefined : errors);
+}
+
+/** What generated names begin with may end in a hyphen. Upstream overlooks the character before it as well. */
+function asPrefix(check: Check): Check {
+  return (text) => check(text.replace(/.-$/s, "a"));
+}
+
+function isTime(text: string): boolean {
+  return "value" in normalizeTime(text.toUpperCase(), "date-time");
+}

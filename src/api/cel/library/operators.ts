@@ -1,0 +1,197 @@
+/** The operators of the language, and `size`. Of overloads that fit an empty list's element, the first is taken. */
+import { compare, equal, includes } from "../language/comparison.ts";
+import type { Library } from "../language/environment.ts";
+import { costing, noSuchOverload, overload, special, traversal, unbounded } from "../language/functions.ts";
+import type { Operand, Overload, Traits } from "../language/functions.ts";
+import {
+  Duration,
+  Timestamp,
+  Uint,
+  checkedInt,
+  checkedSize,
+  fail,
+  hasSchema,
+  sizeOf,
+  typeNameOf,
+} from "../language/values.ts";
+import type { List, Mapping, Value } from "../language/values.ts";
+
+export const orderedTypes = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"];
+const numbers = ["int", "uint", "double"];
+
+const comparing = costing((left, right) => traversal(Math.min(left, right)));
+const sum = (left: number, right: number) => left + right;
+
+export function operators(): Library {
+  const size = (value: Value) => BigInt(sizeOf(value));
+  const typed = [
+    overload("!_", "bool -> bool", (value: boolean) => !value, { mismatch: () => noSuchOverload }),
+    ...arithmetic(),
+    ...ordering("_<_", (order) => order < 0),
+    ...ordering("_<=_", (order) => order <= 0),
+    ...ordering("_>_", (order) => order > 0),
+    ...ordering("_>=_", (order) => order >= 0),
+    overload(
+      "@in",
+      "A, list(A) -> bool",
+      (value: Value, list: List) => includes(list, value),
+      costing((_value, list) => list),
+    ),
+    overload("@in", "A, map(A, B) -> bool", (key: Value, map: Mapping) => map.get(key) !== undefined),
+    ...["bytes", "list(A)", "map(A, B)", "string"].flatMap((type) => [
+      overload("size", `${type} -> int`, size),
+      overload(".size", `${type} -> int`, size),
+    ]),
+  ];
+  // cel-go asks the left operand, which doesn't name the operator if it has that, or has methods.
+  const mismatch = (name: string, [left = null]: readonly Value[]) => {
+    const asked = [
+      "string",
+      "timestamp",
+      "duration",
+      ...typed.filter((each) => each.name === name).map(({ parameters }) => parameters[0]?.name),
+    ];
+    return name === "@in" || asked.includes(typeNameOf(left)) ? noSuchOverload : `${noSuchOverload}: ${name}`;
+  };
+  return {
+    overloads: [
+      ...typed.map((each) => ({ mismatch, isFlatIfAmbiguous: true, ...each })),
+      overload("_==_", "A, A -> bool", strictlyEqual, { ...comparing, estimate: equalityEstimate }),
+      overload("_!=_", "A, A -> bool", (left: Value, right: Value) => !equal(left, right), comparing),
+      special("_?_:_", "bool, A, A -> A"),
+      special("@not_strictly_false", "bool -> bool"),
+      special("_[_]", "list(A), int -> A"),
+      special("_[_]", "map(A, B), A -> B"),
+    ],
+  };
+}
+
+/** Kubernetes' own values refuse to be compared with those of another type. */
+function strictlyEqual(left: Value, right: Value): boolean {
+  const type = typeNameOf(left);
+  const refuses = right !== null && type !== typeNameOf(right) && (hasSchema(left) || isOfKubernetes(type));
+  return refuses ? fail(noSuchOverload) : equal(left, right);
+}
+
+function isOfKubernetes(typeName: string): boolean {
+  return /^(?:net|kubernetes)\./.test(typeName);
+}
+
+/** Kubernetes knows what comparing its own types costs; but only for `==`. */
+function equalityEstimate(left: Operand, right: Operand): { cost: number } {
+  const { name } = left.type;
+  if (name !== right.type.name || !isOfKubernetes(name))
+    return { cost: traversal(Math.min(left.size, right.size)) };
+  if (name === "kubernetes.URL" && right.size < unbounded) return { cost: traversal(right.size) };
+  return { cost: name === "kubernetes.NamedFormat" ? 7 : 1 };
+}
+
+function ordering(name: string, holds: (order: number) => boolean): Overload[] {
+  const run = (left: Value, right: Value) => holds(compare(left, right));
+  return orderedTypes.flatMap((left) =>
+    (numbers.includes(left) ? numbers : [left]).map((right) =>
+      overload(
+        name,
+        `${left}, ${right} -> bool`,
+        run,
+        left === "string" || left === "bytes" ? comparing : {},
+      ),
+    ),
+  );
+}
+
+function arithmetic(): Overload[] {
+  const joining: Traits = costing((left, right) => traversal(left + right), sum);
+  const moved = (time: Timestamp, ns: bigint) => new Timestamp(time.ns + ns, time.offsetMinutes);
+  const between = (left: Duration | Timestamp, right: Duration | Timestamp) =>
+    new Duration(left.ns - right.ns);
+  return [
+    overload("_+_", "bytes, bytes -> bytes", joinedBytes, joining),
+    ...onNumbers("_+_", (left, right) => left + right, sum),
+    ...onNumbers(
+      "_-_",
+      (left, right) => left - right,
+      (left, right) => left - right,
+    ),
+    ...onNumbers(
+      "_*_",
+      (left, right) => left * right,
+      (left, right) => left * right,
+    ),
+    ...onNumbers(
+      "_/_",
+      (left, right) => (right === 0n ? fail("division by zero") : left / right),
+      (left, right) => left / right,
+    ),
+    ...onNumbers("_%_", remainder),
+    overload("-_", "double -> double", (value: number) => -value),
+    overload("-_", "int -> int", (value: bigint) => checkedInt(-value)),
+    overload("_+_", "string, string -> string", joinedStrings, joining),
+    overload(
+      "_+_",
+      "list(A), list(A) -> list(A)",
+      joinedLists,
+      costing(() => 1, sum),
+    ),
+    overload(
+      "_+_",
+      "duration, duration -> duration",
+      (left: Duration, right: Duration) => new Duration(left.ns + right.ns),
+    ),
+    overload("_+_", "duration, timestamp -> timestamp", ({ ns }: Duration, time: Timestamp) =>
+      moved(time, ns),
+    ),
+    overload("_+_", "timestamp, duration -> timestamp", (time: Timestamp, { ns }: Duration) =>
+      moved(time, ns),
+    ),
+    overload("_-_", "timestamp, duration -> timestamp", (time: Timestamp, { ns }: Duration) =>
+      moved(time, -ns),
+    ),
+    overload("_-_", "duration, duration -> duration", between),
+    overload("_-_", "timestamp, timestamp -> duration", between),
+  ];
+}
+
+function onNumbers(
+  name: string,
+  whole: (left: bigint, right: bigint) => bigint,
+  double?: (left: number, right: number) => number,
+): Overload[] {
+  return [
+    ...(double === undefined ? [] : [overload(name, "double, double -> double", double)]),
+    overload(name, "int, int -> int", (left: bigint, right: bigint) => checkedInt(whole(left, right))),
+    overload(
+      name,
+      "uint, uint -> uint",
+      (left: Uint, right: Uint) => new Uint(whole(left.value, right.value)),
+    ),
+  ];
+}
+
+function remainder(left: bigint, right: bigint): bigint {
+  if (right === 0n) fail("modulus by zero");
+  // It overflows where the quotient does.
+  if (right === -1n) checkedInt(-left);
+  return left % right;
+}
+
+function joinedStrings(left: string, right: string): string {
+  checkedSize(left.length + right.length);
+  return left + right;
+}
+
+function joinedBytes(left: Uint8Array, right: Uint8Array): Uint8Array {
+  const joined = new Uint8Array(checkedSize(left.length + right.length));
+  joined.set(left);
+  joined.set(right, left.length);
+  return joined;
+}
+
+/** In a set or a map, elements keep their places and those that come again are replaced. */
+function joinedLists(left: List, right: List): List {
+  checkedSize(left.length + right.length);
+  const joined = left.concat(right);
+  const { identity } = left;
+  if (identity === undefined) return joined;
+  return Object.assign([...new Map(joined.map((each) => [identity(each), each])).values()], { identity });
+}

@@ -1,0 +1,73 @@
+/** Optional values: `self.?a.orValue(1)`, `list[?0]`, `optional.of(1).optMap(x, x + 1)`. */
+import { typeConstants } from "../language/environment.ts";
+import type { Library, Macro } from "../language/environment.ts";
+import { overload, special } from "../language/functions.ts";
+import { call } from "../language/syntax-tree.ts";
+import {
+  Duration,
+  Optional,
+  Timestamp,
+  earliestNs,
+  fail,
+  hasSchema,
+  sizeOf,
+  wholeNumber,
+} from "../language/values.ts";
+import type { Value } from "../language/values.ts";
+import { binding } from "./macros.ts";
+
+export function optionals(): Library {
+  const optional = "optional_type(V)";
+  return {
+    constants: typeConstants("optional_type(dyn)"),
+    macros: { ".optMap/2": mapping(true), ".optFlatMap/2": mapping(false) },
+    overloads: [
+      overload("optional.of", `V -> ${optional}`, (value: Value) => new Optional(value)),
+      overload(
+        "optional.ofNonZeroValue",
+        `V -> ${optional}`,
+        (value: Value) => new Optional(isZero(value) ? undefined : value),
+      ),
+      overload("optional.none", `-> ${optional}`, () => new Optional()),
+      overload(".value", `${optional} -> V`, ({ value }: Optional) =>
+        value === undefined ? fail("optional.none() dereference") : value,
+      ),
+      overload(".hasValue", `${optional} -> bool`, ({ value }: Optional) => value !== undefined),
+      special(".or", `${optional}, ${optional} -> ${optional}`),
+      special(".orValue", `${optional}, V -> V`),
+      special("_[?_]", `list(V), int -> ${optional}`),
+      special("_[?_]", `map(K, V), K -> ${optional}`),
+      ...["_[_]", "_[?_]"].flatMap((name) => [
+        special(name, `optional_type(list(V)), int -> ${optional}`),
+        special(name, `optional_type(map(K, V)), K -> ${optional}`),
+      ]),
+    ],
+  };
+}
+
+function mapping(wraps: boolean): Macro {
+  return ({ at, name, args: [target, variable, body] }) => {
+    if (variable?.kind !== "name")
+      return { at: variable?.at ?? at, what: `${name}() variable name must be a simple identifier` };
+    const ask = (method: string) => ({ ...call(at, method, target!), isMember: true });
+    const mapped = binding(at, variable.name, ask("value"), body!);
+    return call(
+      at,
+      "_?_:_",
+      ask("hasValue"),
+      wraps ? call(at, "optional.of", mapped) : mapped,
+      call(at, "optional.none"),
+    );
+  };
+}
+
+function isZero(value: Value): boolean {
+  if (value instanceof Duration) return value.ns === 0n;
+  if (value instanceof Timestamp) return value.ns === earliestNs;
+  return (
+    value === null ||
+    value === false ||
+    wholeNumber(value) === 0n ||
+    (sizeOf(value) === 0 && !hasSchema(value))
+  );
+}

@@ -1,0 +1,101 @@
+/** Quantities: `quantity('1.5Gi')`, its arithmetic and its comparisons. */
+import { tryParseQuantity } from "#kinds/quantity.ts";
+import type { Library } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import type { Overload } from "../language/functions.ts";
+import { fail, fitsInt, succeeds } from "../language/values.ts";
+import type { Boxed } from "../language/values.ts";
+
+const typeName = "kubernetes.Quantity";
+const billion = 1_000_000_000n;
+/** Beyond every double. */
+const digitsMax = 400;
+
+interface Quantity extends Boxed {
+  /** In billionths. */
+  key: bigint;
+  /** The power of ten in which upstream counts it. Below zero it is no integer there, even if it is "1000m". */
+  scale: number;
+}
+
+export function quantities(): Library {
+  const adding = (name: string, sign: bigint) => [
+    overload(name, `${typeName}, ${typeName} -> ${typeName}`, (left: Quantity, { key, scale }: Quantity) =>
+      sum(left, sign * key, scale),
+    ),
+    overload(name, `${typeName}, int -> ${typeName}`, (left: Quantity, whole: bigint) =>
+      sum(left, sign * whole * billion, 0),
+    ),
+  ];
+  return {
+    overloads: [
+      overload("quantity", `string -> ${typeName}`, toQuantity, costing(traversal)),
+      overload(
+        "isQuantity",
+        "string -> bool",
+        (text: string) => succeeds(() => toQuantity(text)),
+        costing(traversal),
+      ),
+      // Documented as a member, but declared like this.
+      overload("sign", `${typeName} -> int`, quantitySign),
+      overload(".isInteger", `${typeName} -> bool`, isInteger),
+      overload(".asInteger", `${typeName} -> int`, (value: Quantity) =>
+        isInteger(value) ? value.key / billion : fail("cannot convert value to integer"),
+      ),
+      overload(
+        ".asApproximateFloat",
+        `${typeName} -> double`,
+        ({ key, scale }: Quantity) => Number(key / 10n ** BigInt(scale + 9)) * Number(`1e${scale}`),
+      ),
+      ...comparisons(typeName, (left: Quantity, right: Quantity) => Number(left.key - right.key)),
+      ...adding(".add", 1n),
+      ...adding(".sub", -1n),
+    ],
+  };
+}
+
+/** The three methods with which Kubernetes' types are ordered. */
+export function comparisons<T>(type: string, order: (left: T, right: T) => number): Overload[] {
+  return [
+    overload(".compareTo", `${type}, ${type} -> int`, (left: T, right: T) =>
+      BigInt(Math.sign(order(left, right))),
+    ),
+    overload(".isLessThan", `${type}, ${type} -> bool`, (left: T, right: T) => order(left, right) < 0),
+    overload(".isGreaterThan", `${type}, ${type} -> bool`, (left: T, right: T) => order(left, right) > 0),
+  ];
+}
+
+export function quantitySign({ key }: Quantity): bigint {
+  return BigInt(Math.sign(Number(key)));
+}
+
+function toQuantity(text: string): Quantity {
+  const quantity = tryParseQuantity(text);
+  if (typeof quantity === "string") fail(quantity);
+  const [, sign = "", whole = "", fraction = "", suffix = ""] =
+    /^([+-]?)0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];
+  // What may not fit into 64 bits, judged by its digits, is counted in billionths.
+  const digits = Math.max(whole.length, 1) + fraction.length;
+  if (quantity.format === "BinarySI") {
+    const fits = fraction === "" && digits + 3 * " KMGTPE".indexOf(suffix.charAt(0)) <= 14;
+    return { typeName, key: quantity.nano, scale: fits ? 0 : -9 };
+  }
+  const power = suffix.length > 1 ? Number(suffix.slice(1)) : 3 * "num kMGTPE".indexOf(suffix || " ") - 9;
+  const scale = Math.min(power - fraction.length, digitsMax);
+  if (scale < -9 || digits > digitsMax) return { typeName, key: quantity.nano, scale: -9 };
+  // Unlike the quantities of resources, it may be beyond the greatest int.
+  return {
+    typeName,
+    key: BigInt(`${sign}0${whole}${fraction}`) * 10n ** BigInt(scale + 9),
+    scale: digits > 18 ? -9 : scale,
+  };
+}
+
+function sum(left: Quantity, key: bigint, scale: number): Quantity {
+  if (key === 0n) return left;
+  return { typeName, key: left.key + key, scale: left.key === 0n ? scale : Math.min(left.scale, scale) };
+}
+
+function isInteger({ key, scale }: Quantity): boolean {
+  return scale >= 0 && fitsInt(key / billion);
+}

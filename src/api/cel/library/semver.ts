@@ -1,0 +1,102 @@
+/** Semantic versions (semver.org): `semver('1.2.3').isLessThan(…)`; with `true`, "v1.02" is read as "1.2.0". */
+import { goQuote, parseWhole } from "../go/texts.ts";
+import { orderOf } from "../language/comparison.ts";
+import type { Library } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import { fail, fitsUint, succeeds } from "../language/values.ts";
+import type { Boxed } from "../language/values.ts";
+import { comparisons } from "./quantities.ts";
+
+const typeName = "kubernetes.Semver";
+const partNames = ["major", "minor", "patch"];
+
+type Identifier = bigint | string;
+
+interface Version extends Boxed {
+  numbers: bigint[];
+  prerelease: Identifier[];
+}
+
+export function semver(): Library {
+  const isVersion = (text: string, normalizes?: boolean) => succeeds(() => toVersion(text, normalizes));
+  return {
+    overloads: [
+      ...["string", "string, bool"].flatMap((takes) => [
+        overload("semver", `${takes} -> ${typeName}`, toVersion, costing(traversal)),
+        overload("isSemver", `${takes} -> bool`, isVersion, costing(traversal)),
+      ]),
+      ...partNames.map((name, index) =>
+        overload(`.${name}`, `${typeName} -> int`, ({ numbers }: Version) =>
+          BigInt.asIntN(64, numbers[index]!),
+        ),
+      ),
+      ...comparisons(typeName, precedence),
+    ],
+  };
+}
+
+function toVersion(written: string, normalizes = false): Version {
+  const text = normalizes ? normalized(written) : written;
+  if (text === "") fail("Version string empty");
+  const [, ...parts] =
+    /^([^.]*)\.([^.]*)\.([^+-]*)(?:-([^+]*))?(?:\+(.*))?$/s.exec(text) ??
+    fail("No Major.Minor.Patch elements found");
+  const numbers = partNames.map((name, index) => {
+    const digits = parts[index] ?? "";
+    if (/\D/.test(digits)) fail(`Invalid character(s) found in ${name} number ${goQuote(digits)}`);
+    return numberOf(digits, `${name.charAt(0).toUpperCase()}${name.slice(1)} number`);
+  });
+  const prerelease = identifiers(parts[3], "Prerelease").map((each) =>
+    /\D/.test(each) ? each : numberOf(each, "Numeric PreRelease version"),
+  );
+  identifiers(parts[4], "Build meta data");
+  return { typeName, numbers, prerelease, key: [...numbers, ...prerelease].join() };
+}
+
+function normalized(text: string): string {
+  const parts = text
+    .replace(/^v/, "")
+    .split(".")
+    .map((part, index) => (index < 3 ? part.replace(/^0+(?=\d)/, "") : part));
+  if (parts.length < 3 && /[+-]/.test(parts.at(-1) ?? ""))
+    fail("short version cannot contain PreRelease/Build meta data");
+  while (parts.length < 3) parts.push("0");
+  return parts.join(".");
+}
+
+function numberOf(digits: string, what: string): bigint {
+  if (/^0./.test(digits)) fail(`${what} must not contain leading zeroes ${goQuote(digits)}`);
+  const value = parseWhole(digits);
+  if (value !== undefined && fitsUint(value)) return value;
+  return fail(
+    `strconv.ParseUint: parsing ${goQuote(digits)}: ${digits === "" ? "invalid syntax" : "value out of range"}`,
+  );
+}
+
+function identifiers(text: string | undefined, what: string): string[] {
+  const all = text?.split(".") ?? [];
+  for (const each of all) {
+    if (each === "") fail(`${what} is empty`);
+    if (/[^a-z\d-]/i.test(each)) fail(`Invalid character(s) found in ${what.toLowerCase()} ${goQuote(each)}`);
+  }
+  return all;
+}
+
+/** A release comes after its prereleases. */
+function precedence(left: Version, right: Version): number {
+  const isRelease = ({ prerelease }: Version) => Number(prerelease.length === 0);
+  return (
+    orderOfAll(left.numbers, right.numbers) ||
+    isRelease(left) - isRelease(right) ||
+    orderOfAll(left.prerelease, right.prerelease)
+  );
+}
+
+/** Numbers come before words. */
+function orderOfAll(left: readonly Identifier[], right: readonly Identifier[]): number {
+  const at = left.findIndex((each, index) => each !== right[index]);
+  const [one, other] = [left[at], right[at]];
+  if (one === undefined || other === undefined) return left.length - right.length;
+  if (typeof one === typeof other) return orderOf(one, other);
+  return typeof one === "bigint" ? -1 : 1;
+}

@@ -1,0 +1,49 @@
+/** Macros that see the index or key beside each value: `list.all(i, v, …)`, `map.transformMap(k, v, …)`. */
+import type { Library } from "../language/environment.ts";
+import { overload } from "../language/functions.ts";
+import { call } from "../language/syntax-tree.ts";
+import type { Node } from "../language/syntax-tree.ts";
+import { entriesOf, fail } from "../language/values.ts";
+import type { MadeMap, Mapping, Value } from "../language/values.ts";
+import { plainText } from "./format-values.ts";
+import { all, collect, exists, existsOne, filtered, looping } from "./macros.ts";
+import type { Parts } from "./macros.ts";
+
+const inserting = "cel.@mapInsert";
+
+export function twoVariables(): Library {
+  const toMap = (entry: (parts: Parts) => Node[]) =>
+    looping(2, (parts) => ({
+      initial: { kind: "map", at: parts.at, elements: [] },
+      step: filtered(parts, call(parts.at, inserting, parts.soFar, ...entry(parts))),
+    }));
+  const transformMap = toMap(({ variable, body }) => [variable, body]);
+  const transformMapEntry = toMap(({ body }) => [body]);
+  return {
+    macros: {
+      ".all/3": looping(2, all),
+      ".exists/3": looping(2, exists),
+      ".existsOne/3": looping(2, existsOne),
+      ".exists_one/3": looping(2, existsOne),
+      ".transformList/3": looping(2, collect),
+      ".transformList/4": looping(2, collect),
+      ".transformMap/3": transformMap,
+      ".transformMap/4": transformMap,
+      ".transformMapEntry/3": transformMapEntry,
+      ".transformMapEntry/4": transformMapEntry,
+    },
+    overloads: [
+      overload(inserting, "map(K, V), K, V -> map(K, V)", insert),
+      overload(inserting, "map(K, V), map(K, V) -> map(K, V)", (map: MadeMap, more: Mapping) =>
+        entriesOf(more).reduce((grown, [key, value]) => insert(grown, key, value), map),
+      ),
+    ],
+  };
+}
+
+/** The map is the macro's own. */
+function insert(map: MadeMap, key: Value, value: Value): MadeMap {
+  if (map.get(key) !== undefined) fail(`insert failed: key ${plainText(key)} already exists`);
+  map.set(key, value);
+  return map;
+}

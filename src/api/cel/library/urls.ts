@@ -1,0 +1,41 @@
+/** URLs: `url(…)`, `isURL(…)` and the parts of one. */
+import { parseQuery, parseUrl, requestUrlProblem } from "../go/url.ts";
+import type { Url } from "../go/url.ts";
+import type { Library } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import { Failure, MadeMap, fail } from "../language/values.ts";
+import type { Boxed } from "../language/values.ts";
+
+const typeName = "kubernetes.URL";
+
+export function urls(): Library {
+  const part = (name: string, read: (url: Url) => string) => overload(name, `${typeName} -> string`, read);
+  return {
+    overloads: [
+      overload(
+        "url",
+        `string -> ${typeName}`,
+        toUrl,
+        costing(traversal, (size) => size),
+      ),
+      overload("isURL", "string -> bool", (text: string) => requestUrlProblem(text) === undefined),
+      part(".getScheme", ({ scheme }) => scheme),
+      part(".getHost", ({ host }) => host),
+      part(".getHostname", ({ host }) => host.replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1")),
+      part(".getPort", ({ host }) => /:(\d*)$/.exec(host)?.[1] ?? ""),
+      part(".getEscapedPath", ({ escapedPath }) => escapedPath),
+      overload(
+        ".getQuery",
+        `${typeName} -> map(string, list(string))`,
+        ({ query }: Url) => new MadeMap(parseQuery(query)),
+      ),
+    ],
+  };
+}
+
+function toUrl(text: string): Url & Boxed {
+  const problem = requestUrlProblem(text);
+  const url = problem === undefined ? parseUrl(text) : new Failure(problem);
+  if (url instanceof Failure) return fail(`URL parse error during conversion from string: ${url.message}`);
+  return { ...url, typeName, key: url.scheme + text.slice(url.scheme.length).replaceAll(" ", "%20") };
+}

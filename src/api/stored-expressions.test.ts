@@ -1,0 +1,73 @@
+/** An update may keep an expression that it could not bring. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { allKinds } from "#kinds/all.ts";
+import { withExpressionErrors } from "./admission/expression-kinds.ts";
+import { verdictsOf } from "./admission/policy-evaluation.ts";
+import { withDefinitionDefaults } from "./custom/definition-strategy.ts";
+import { validateDefinitionUpdate } from "./custom/validate-definition.ts";
+
+const later = "[1].all(i, v, v > i)";
+
+test("a CRD keeps its rules when its schema changes", () => {
+  const crd = (rule: string, description: string) =>
+    withDefinitionDefaults({
+      apiVersion: "apiextensions.k8s.io/v1",
+      kind: "CustomResourceDefinition",
+      metadata: { name: "as.example.com" },
+      spec: {
+        group: "example.com",
+        scope: "Cluster",
+        names: { plural: "as", kind: "A" },
+        versions: [
+          {
+            name: "v1",
+            served: true,
+            storage: true,
+            schema: {
+              openAPIV3Schema: { type: "object", description, "x-kubernetes-validations": [{ rule }] },
+            },
+          },
+        ],
+      },
+    });
+  for (const rule of [later, "cel.bind(x, true, x)"]) {
+    assert.deepEqual(validateDefinitionUpdate(crd(rule, "new"), crd(rule, "old")), []);
+    assert.match(
+      validateDefinitionUpdate(crd(rule, "new"), crd("true", "old"))[0]?.message ?? "",
+      /undeclared reference/,
+    );
+  }
+});
+
+test("a policy keeps its expressions, unless the update takes away what they need", () => {
+  const kind = withExpressionErrors(allKinds.find(({ plural }) => plural === "validatingadmissionpolicies")!);
+  const policy = (expression: string, more = {}) => ({
+    metadata: { name: "a" },
+    spec: { validations: [{ expression }], ...more },
+  });
+  const isRefused = (now: object, before: object) =>
+    kind.validateUpdate!(now as never, before as never).some(({ field }) => field.endsWith(".expression"));
+  for (const expression of [later, "object.a in ['a', object.b]"]) {
+    assert.equal(isRefused(policy(expression), policy(expression)), false);
+    assert.equal(isRefused(policy(expression), policy("true")), true);
+  }
+  assert.equal(
+    isRefused(
+      policy("variables.a"),
+      policy("variables.a", { variables: [{ name: "a", expression: "true" }] }),
+    ),
+    true,
+  );
+});
+
+test("a variable that gets at itself fails", () => {
+  const [verdict] = verdictsOf(
+    {
+      variables: [{ name: "a", expression: "dyn(variables).a" }],
+      validations: [{ expression: "variables.a == 1" }],
+    },
+    {},
+  );
+  assert.match(verdict?.message ?? "", /it depends on itself$/);
+});
