@@ -6,14 +6,14 @@ type Services = Record<"KV" | "Watch" | "Lease" | "Cluster" | "Maintenance" | "A
 
 /** 64-bit numbers are decimal strings, enumerations their names, absent fields their defaults. */
 export function loadServices(): Services {
-  const definition = loadSync(new URL("rpc.proto", import.meta.url).pathname, {
+  const definition = loadSync(`${import.meta.dirname}/rpc.proto`, {
     keepCase: true,
     longs: String,
     enums: String,
     defaults: true,
     arrays: true,
     oneofs: true,
-    includeDirs: [new URL(".", import.meta.url).pathname],
+    includeDirs: [import.meta.dirname],
   });
   const service = (name: string): grpc.ServiceDefinition =>
     definition[`etcdserverpb.${name}`] as grpc.ServiceDefinition;
