@@ -8,6 +8,7 @@ import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { buildDemoImage, ensurePauseImage, importArchive, pauseImageName } from "#agent/images/images.ts";
 import { unmountBelow } from "#agent/volumes/mounts.ts";
 import type { Logger } from "#base/ports.ts";
+import { findProgram } from "#client/host-paths.ts";
 
 export const quiet: Logger = process.env["TRIVET_TEST_LOG"]
   ? { debug: console.log, info: console.log, warn: console.log, error: console.log }
@@ -84,12 +85,6 @@ function networkOf(bridge: string, subnet: string, dataDir: string): object {
 
 function missing(): string | false {
   if (process.getuid?.() !== 0) return "needs root";
-  for (const tool of ["containerd", "ctr", "runc"])
-    try {
-      const env = { PATH: `${process.env["PATH"]}:/usr/sbin` };
-      execFileSync("sh", ["-c", `command -v ${tool}`], { stdio: "ignore", env });
-    } catch {
-      return `needs ${tool}`;
-    }
-  return false;
+  const tool = ["containerd", "ctr", "runc"].find((each) => findProgram(each) === undefined);
+  return tool !== undefined && `needs ${tool}`;
 }

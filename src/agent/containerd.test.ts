@@ -1,14 +1,17 @@
 /** The supervisor of containerd, with a small program in its place. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { isAlive, stopDaemon } from "./containerd-processes.ts";
 import { startContainerd } from "./containerd.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 
 /** As containerd does while it loads what it knows of earlier containers: it listens, and refuses all calls at first. */
 const loading = (socket: string): string => `
+import { rmSync } from "node:fs";
 import grpc from "${import.meta.resolve("@grpc/grpc-js")}";
 import loader from "${import.meta.resolve("@grpc/proto-loader")}";
 const types = loader.loadSync("${join(import.meta.dirname, "cri/cri.proto")}");
@@ -18,15 +21,44 @@ const server = new grpc.Server();
 server.addService(types["runtime.v1.RuntimeService"], {
   Status: (_, answer) => (++asked > 3 ? answer(null, { status: { conditions: [] } }) : answer(early)),
 });
+rmSync("${socket}", { force: true });
 server.bindAsync("unix://${socket}", grpc.ServerCredentials.createInsecure(), () => undefined);
 `;
 
 test("containerd counts as started once it answers, not when it only listens", async (t) => {
+  const runtime = new RuntimeClient((await scratch(t).start()).socket);
+  t.after(() => runtime.close());
+  assert.deepEqual(await runtime.conditions(), []);
+});
+
+test("containerd is adopted as long as its settings are the same", async (t) => {
+  const { dir, start } = scratch(t);
+  const first = await start();
+  assert.equal((await start()).pid, first.pid);
+  writeFileSync(join(dir, "environment"), '# for pulls\nexport HTTPS_PROXY="http://proxy.test:3128"\n');
+  const second = await start();
+  assert.equal(isAlive(first.pid), false);
+  assert.ok(
+    readFileSync(`/proc/${second.pid}/environ`, "utf8")
+      .split("\0")
+      .includes("HTTPS_PROXY=http://proxy.test:3128"),
+  );
+});
+
+test("the state from before a reboot is dropped, and a failing start has its reason", async (t) => {
+  const { dir, start } = scratch(t);
+  mkdirSync(join(dir, "state/task"), { recursive: true });
+  writeFileSync(join(dir, "containerd"), "#!/bin/sh\necho no overlayfs; exit 1\n");
+  await assert.rejects(start(), /containerd did not start: no overlayfs; see /);
+  assert.deepEqual(readdirSync(join(dir, "state")), []);
+});
+
+function scratch(t: TestContext) {
   const dir = mkdtempSync(join(tmpdir(), "trivet-containerd-"));
   const program = join(dir, "program.mjs");
   const containerdPath = join(dir, "containerd");
   writeFileSync(program, loading(join(dir, "containerd.sock")));
-  writeFileSync(containerdPath, `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`);
+  writeFileSync(containerdPath, `#!/bin/bash\nexec -a containerd "${process.execPath}" "${program}" "$@"\n`);
   chmodSync(containerdPath, 0o755);
   const silent = { debug() {}, info() {}, warn() {}, error() {} };
   const options = {
@@ -34,14 +66,17 @@ test("containerd counts as started once it answers, not when it only listens", a
     sandboxImage: "pause",
     cniConfDir: join(dir, "cni"),
     containerdPath,
+    environmentFile: join(dir, "environment"),
     logger: silent,
   };
-  const containerd = await startContainerd(options);
-  const runtime = new RuntimeClient(containerd.socket);
   t.after(async () => {
-    runtime.close();
-    await containerd.stop();
+    await stopDaemon(dir);
     rmSync(dir, { recursive: true });
   });
-  assert.deepEqual(await runtime.conditions(), []);
-});
+  const start = async () => {
+    const containerd = await startContainerd(options);
+    await containerd.close();
+    return containerd;
+  };
+  return { dir, start };
+}

@@ -1,32 +1,25 @@
 /**
  * A containerd of this node's own: writes its configuration, starts it in a session of its own so that
- * containers outlive this process, adopts it when it already runs, and starts it again when it dies.
+ * containers outlive this process, adopts it when it already runs, and starts it again when it dies or
+ * runs with outdated settings.
  */
 import { spawn } from "node:child_process";
-import { closeSync, openSync } from "node:fs";
-import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { closeSync, existsSync, openSync } from "node:fs";
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { dirname, join } from "node:path";
 import { FatalError } from "#base/errors.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
+import { readTail } from "#client/file-tail.ts";
 import { systemClock } from "#client/system-clock.ts";
+import type { ContainerdSettings } from "./containerd-config.ts";
+import { containerdSetup } from "./containerd-config.ts";
+import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
+import { visibleMountsBelow } from "./host-mounts.ts";
 
-export interface ContainerdOptions {
-  /** Holds root/, state/, config.toml, containerd.log and containerd.pid. */
-  dir: string;
-  /** Default DIR/containerd.sock. A socket's path must be short (107 bytes). */
-  socket?: string;
-  sandboxImage: string;
-  cniConfDir: string;
-  /** Where the CNI plugins are. Default /usr/lib/cni. */
-  cniBinDir?: string;
-  snapshotter?: string;
-  /** Per-registry configuration (hosts.toml), see containerd's hosts documentation. */
-  registryConfigDir?: string;
-  containerdPath?: string;
-  runcPath?: string;
+export interface ContainerdOptions extends ContainerdSettings {
   logger: Logger;
   clock?: Clock;
 }
@@ -81,12 +74,8 @@ class Supervisor implements Containerd {
     const { dir } = this.#options;
     await mkdir(dir, { recursive: true, mode: 0o711 });
     await mkdir(dirname(this.socket), { recursive: true });
-    await writeFile(
-      join(dir, "config.toml"),
-      containerdConfig(this.#options, this.socket, await canRaisePriority()),
-    );
-    const running = await this.#runningPid();
-    if (running !== undefined && (await answers(this.socket))) {
+    const running = findDaemon(dir);
+    if (running !== undefined && (await this.#isUpToDate()) && (await answers(this.socket))) {
       this.pid = running;
       this.adopted = true;
     } else await this.#launch();
@@ -101,20 +90,37 @@ class Supervisor implements Containerd {
 
   async stop(): Promise<void> {
     await this.close();
-    if ((await this.#runningPid()) === undefined) return;
-    process.kill(this.pid, "SIGTERM");
-    const endMs = this.#clock.monotonicMs() + 10_000;
-    while (isAlive(this.pid)) {
-      if (this.#clock.monotonicMs() > endMs) process.kill(this.pid, "SIGKILL");
-      await this.#pause(50);
-    }
+    await stopDaemon(this.#options.dir);
     await rm(join(this.#options.dir, "containerd.pid"), { force: true });
   }
 
+  async #isUpToDate(): Promise<boolean> {
+    const { dir, logger } = this.#options;
+    const { digest } = await containerdSetup(this.#options, this.socket);
+    if (digest === (await readFile(join(dir, "started-with"), "utf8").catch(() => ""))) return true;
+    logger.info("containerd is started again with new settings; containers go on");
+    return false;
+  }
+
+  /** containerd expects its state to vanish with the processes and mounts that it tells of, as /run does at a reboot. */
+  async #dropStaleState(): Promise<void> {
+    const state = join(this.#options.dir, "state");
+    if (!existsSync(state) || findShims(this.socket).length > 0 || visibleMountsBelow(state).length > 0)
+      return;
+    for (const name of await readdir(state)) await rm(join(state, name), { recursive: true, force: true });
+  }
+
   async #launch(): Promise<void> {
-    const { dir, containerdPath } = this.#options;
+    const { dir, wrapper } = this.#options;
+    const { program, config, environment, digest } = await containerdSetup(this.#options, this.socket);
+    await writeFile(join(dir, "config.toml"), config);
+    await stopDaemon(dir);
+    await this.#dropStaleState();
+    await writeFile(join(dir, "started-with"), digest, { mode: 0o600 });
     const log = openSync(join(dir, "containerd.log"), "a");
-    const child = spawn(containerdPath ?? "containerd", ["--config", join(dir, "config.toml")], {
+    const [command, ...words] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];
+    const child = spawn(command, words, {
+      env: environment,
       detached: true,
       stdio: ["ignore", log, log],
       cwd: "/",
@@ -134,8 +140,11 @@ class Supervisor implements Containerd {
         throw new FatalError("unsupported", `containerd can't be started: ${failure.message}`, {
           cause: failure,
         });
-      if (child.exitCode !== null || this.#clock.monotonicMs() > endMs)
-        throw new FatalError("unsupported", `containerd did not start; see ${join(dir, "containerd.log")}`);
+      if ((child.exitCode ?? child.signalCode) !== null || this.#clock.monotonicMs() > endMs)
+        throw new FatalError(
+          "unsupported",
+          `containerd did not start: ${lastWords(join(dir, "containerd.log"))}`,
+        );
       await this.#pause(25);
     }
   }
@@ -159,15 +168,6 @@ class Supervisor implements Containerd {
     this.#watch();
   }
 
-  /** The pid of a containerd that was started with our configuration and still lives. */
-  async #runningPid(): Promise<number | undefined> {
-    const file = join(this.#options.dir, "containerd.pid");
-    const pid = Number(await readFile(file, "utf8").catch(() => ""));
-    if (!pid || !isAlive(pid)) return undefined;
-    const command = await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
-    return command.includes(join(this.#options.dir, "config.toml")) ? pid : undefined;
-  }
-
   #pause(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       this.#clock.setTimer(delayMs, resolve);
@@ -175,69 +175,8 @@ class Supervisor implements Containerd {
   }
 }
 
-/** containerd's configuration. Without CAP_SYS_RESOURCE no process may be protected from the OOM killer. */
-export function containerdConfig(options: ContainerdOptions, socket: string, mayProtect: boolean): string {
-  const quote = JSON.stringify;
-  const { dir } = options;
-  const registry = options.registryConfigDir ?? join(dir, "certs.d");
-  return `version = 2
-root = ${quote(join(dir, "root"))}
-state = ${quote(join(dir, "state"))}
-oom_score = ${mayProtect ? -999 : 0}
-
-[grpc]
-  address = ${quote(socket)}
-
-[ttrpc]
-  address = ${quote(`${socket}.ttrpc`)}
-
-[plugins."io.containerd.grpc.v1.cri"]
-  sandbox_image = ${quote(options.sandboxImage)}
-  stream_server_address = "127.0.0.1"
-  stream_server_port = "0"
-  disable_apparmor = true
-  restrict_oom_score_adj = ${!mayProtect}
-  netns_mounts_under_state_dir = true
-  disable_hugetlb_controller = true
-  tolerate_missing_hugetlb_controller = true
-  enable_unprivileged_ports = true
-  enable_unprivileged_icmp = true
-
-  [plugins."io.containerd.grpc.v1.cri".registry]
-    config_path = ${quote(registry)}
-
-  [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = ${quote(options.snapshotter ?? "overlayfs")}
-    default_runtime_name = "runc"
-
-    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-      runtime_type = "io.containerd.runc.v2"
-
-      [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-        SystemdCgroup = false
-        BinaryName = ${quote(options.runcPath ?? "/usr/sbin/runc")}
-
-  [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = ${quote(options.cniBinDir ?? "/usr/lib/cni")}
-    conf_dir = ${quote(options.cniConfDir)}
-    max_conf_num = 1
-`;
-}
-
-/** CAP_SYS_RESOURCE is bit 24. */
-async function canRaisePriority(): Promise<boolean> {
-  const status = await readFile("/proc/self/status", "utf8");
-  const effective = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? "0"}`);
-  return ((effective >> 24n) & 1n) === 1n;
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return pid > 0;
-  } catch {
-    return false;
-  }
+function lastWords(log: string): string {
+  return `${readTail(log, 4096).trimEnd().split("\n").at(-1)}; see ${log}`;
 }
 
 function answers(socketPath: string): Promise<boolean> {

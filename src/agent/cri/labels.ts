@@ -13,7 +13,7 @@ export const hashAnnotation = "io.kubernetes.container.hash";
 export const restartCountAnnotation = "io.kubernetes.container.restartCount";
 const messagePathAnnotation = "io.kubernetes.container.terminationMessagePath";
 export const messagePolicyAnnotation = "io.kubernetes.container.terminationMessagePolicy";
-const gracePeriodAnnotation = "io.kubernetes.pod.terminationGracePeriod";
+export const gracePeriodAnnotation = "io.kubernetes.pod.terminationGracePeriod";
 const preStopAnnotation = "io.kubernetes.container.preStopHandler";
 const portsAnnotation = "io.kubernetes.container.ports";
 

@@ -3,14 +3,17 @@
  * pause image holds pods' namespaces; the demo image is a busybox with a small web server.
  */
 import { execFile, spawn } from "node:child_process";
-import { readFile } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { arch } from "node:os";
 import { promisify } from "node:util";
+import { findProgram } from "#client/host-paths.ts";
 import { RuntimeClient } from "../cri/runtime-client.ts";
 import { demoEntries } from "./demo.ts";
 import { dockerArchive } from "./docker-archive.ts";
+import type { LayerEntry } from "./docker-archive.ts";
 import type { Architecture } from "./elf.ts";
 import { pauseProgram } from "./pause-program.ts";
+import { sharedLibraries } from "./shared-libraries.ts";
 
 export const pauseImageName = "trivet.local/pause:0.1";
 export const demoImageName = "trivet.local/demo:0.1";
@@ -29,8 +32,11 @@ export function buildPauseImage(architecture: Architecture = hostArchitecture())
   });
 }
 
-/** @param busybox path of a static busybox (Debian: package busybox-static). */
-export async function buildDemoImage(busybox = "/bin/busybox"): Promise<Buffer> {
+/** @param busybox path of a busybox; a dynamic one takes its libraries along. */
+export async function buildDemoImage(busybox = findBusybox()): Promise<Buffer> {
+  const libraries: LayerEntry[] = [];
+  for (const path of await sharedLibraries(busybox))
+    libraries.push({ path: path.slice(1), type: "file", mode: 0o755, data: await readFile(path) });
   const binary = await readFile(busybox);
   const { stdout } = await promisify(execFile)(busybox, ["--list"]);
   return dockerArchive({
@@ -39,7 +45,7 @@ export async function buildDemoImage(busybox = "/bin/busybox"): Promise<Buffer> 
     entries: demoEntries(
       binary,
       stdout.split("\n").filter((name) => name !== "" && name !== "busybox"),
-    ),
+    ).concat(libraries),
     config: {
       Entrypoint: ["/bin/demo"],
       Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "PORT=8080"],
@@ -101,6 +107,22 @@ export async function removeImage(socket: string, name: string): Promise<void> {
 export async function ensurePauseImage(socket: string): Promise<void> {
   const present = (await listImages(socket)).some((each) => each.names.includes(pauseImageName));
   if (!present) await importArchive(socket, await buildPauseImage());
+}
+
+/** Makes and imports the demo image unless it is there. One that is smaller than its files lacks some, and is replaced. */
+export async function ensureDemoImage(socket: string): Promise<void> {
+  const busybox = findBusybox();
+  let sizeBytes = 0;
+  for (const path of [busybox, ...(await sharedLibraries(busybox))]) sizeBytes += (await stat(path)).size;
+  const present = (await listImages(socket)).find((each) => each.names.includes(demoImageName));
+  if ((present?.sizeBytes ?? 0) < sizeBytes) await importArchive(socket, await buildDemoImage(busybox));
+}
+
+function findBusybox(): string {
+  const path = findProgram("busybox");
+  if (path === undefined)
+    throw new Error('busybox is not installed: "apt-get install busybox-static" brings it');
+  return path;
 }
 
 async function ctr(socket: string, words: readonly string[], input?: Uint8Array): Promise<string> {

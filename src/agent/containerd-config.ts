@@ -1,0 +1,121 @@
+/** What a node's containerd is started with: program, configuration and environment. One text serves 1.6, 1.7 and 2. */
+import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { parseEnv } from "node:util";
+import { FatalError } from "#base/errors.ts";
+import { findCniPlugins, findProgram, programDirectories } from "#client/host-paths.ts";
+
+export interface ContainerdSettings {
+  /** Holds root/, state/, config.toml, containerd.log and containerd.pid. */
+  dir: string;
+  /** Default DIR/containerd.sock. A socket's path must be short (107 bytes). */
+  socket?: string;
+  sandboxImage: string;
+  cniConfDir: string;
+  /** Where the CNI plugins are. Default: where they are found. */
+  cniBinDir?: string;
+  snapshotter?: string;
+  /** Per-registry configuration (hosts.toml), searched before the machine's. Default DIR/certs.d. */
+  registryConfigDir?: string;
+  containerdPath?: string;
+  /** Lines NAME=VALUE for containerd's environment, such as proxies. It need not exist. */
+  environmentFile?: string;
+  /** A command that becomes the one that follows it, asked for at each start. */
+  wrapper?: () => string[];
+}
+
+export interface ContainerdSetup {
+  program: string;
+  config: string;
+  environment: NodeJS.ProcessEnv;
+  /** Of all that containerd reads only when it starts. */
+  digest: string;
+}
+
+/** Looks at the machine as it is now. */
+export async function containerdSetup(
+  settings: ContainerdSettings,
+  socket: string,
+): Promise<ContainerdSetup> {
+  const program = findProgram(settings.containerdPath ?? "containerd");
+  if (program === undefined)
+    throw new FatalError("unsupported", 'containerd is not installed: "trivet up" installs it');
+  const config = containerdConfig(settings, socket, await canRaisePriority());
+  const file = settings.environmentFile;
+  const variables = file !== undefined && existsSync(file) ? parseEnv(await readFile(file, "utf8")) : {};
+  const facts = [
+    config,
+    variables,
+    (await stat(program)).mtimeMs,
+    settings.wrapper !== undefined,
+    findProgram("apparmor_parser") !== undefined,
+  ];
+  return {
+    program,
+    config,
+    // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
+    environment: { ...process.env, PATH: programDirectories().join(":"), ...variables },
+    digest: createHash("sha256").update(JSON.stringify(facts)).digest("hex"),
+  };
+}
+
+/** containerd's configuration. Without CAP_SYS_RESOURCE no process may be protected from the OOM killer. */
+function containerdConfig(options: ContainerdSettings, socket: string, mayProtect: boolean): string {
+  const quote = JSON.stringify;
+  const { dir } = options;
+  const registry = options.registryConfigDir ?? join(dir, "certs.d");
+  return `version = 2
+root = ${quote(join(dir, "root"))}
+state = ${quote(join(dir, "state"))}
+oom_score = ${mayProtect ? -999 : 0}
+
+[grpc]
+  address = ${quote(socket)}
+
+[ttrpc]
+  address = ${quote(`${socket}.ttrpc`)}
+
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = ${quote(options.sandboxImage)}
+  stream_server_address = "127.0.0.1"
+  stream_server_port = "0"
+  disable_apparmor = false
+  restrict_oom_score_adj = ${!mayProtect}
+  netns_mounts_under_state_dir = true
+  disable_hugetlb_controller = true
+  tolerate_missing_hugetlb_controller = true
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
+
+  [plugins."io.containerd.grpc.v1.cri".registry]
+    config_path = ${quote(`${registry}:/etc/containerd/certs.d`)}
+
+  [plugins."io.containerd.grpc.v1.cri".containerd]
+    snapshotter = ${quote(options.snapshotter ?? "overlayfs")}
+    default_runtime_name = "runc"
+
+    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+      runtime_type = "io.containerd.runc.v2"
+
+      [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+        SystemdCgroup = false
+
+  [plugins."io.containerd.grpc.v1.cri".cni]
+    bin_dir = ${quote(options.cniBinDir ?? findCniPlugins() ?? "/usr/lib/cni")}
+    conf_dir = ${quote(options.cniConfDir)}
+    max_conf_num = 1
+
+# From 2.1 on, pulls otherwise go through the transfer service, which takes config_path for a single directory.
+[plugins."io.containerd.cri.v1.images"]
+  use_local_image_pull = true
+`;
+}
+
+/** CAP_SYS_RESOURCE is bit 24. */
+async function canRaisePriority(): Promise<boolean> {
+  const status = await readFile("/proc/self/status", "utf8");
+  const effective = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? "0"}`);
+  return ((effective >> 24n) & 1n) === 1n;
+}

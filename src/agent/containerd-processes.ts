@@ -1,0 +1,75 @@
+/**
+ * The daemons and shims of containerd on this machine, and which of them belong to one node. They are known by their
+ * command lines, which outlast a lost pid file and a removed data directory.
+ */
+import { readdirSync, statSync } from "node:fs";
+import { basename, dirname, isAbsolute, join } from "node:path";
+import { canonicalPath } from "#client/host-paths.ts";
+import { awaitEnd, commandLineOf, sendSignal, sharesNamespace } from "#client/host-processes.ts";
+
+export interface RuntimeProcess {
+  pid: number;
+  /** A daemon's configuration, or the socket of a shim's daemon. */
+  path: string;
+}
+
+const endLimitMs = 10_000;
+
+/** Also those of Docker and of other nodes. */
+export function runtimeProcesses(): RuntimeProcess[] {
+  return readdirSync("/proc")
+    .map(Number)
+    .filter(Number.isInteger)
+    .flatMap((pid) => {
+      const [program = "", ...words] = commandLineOf(pid);
+      if (!basename(program).startsWith("containerd")) return [];
+      const path = words.find((_, index) => ["--config", "-address"].includes(words[index - 1] ?? ""));
+      return path !== undefined && isAbsolute(path) ? [{ pid, path }] : [];
+    });
+}
+
+export function findDaemon(dir: string): number | undefined {
+  return processesOf(join(dir, "config.toml"))[0];
+}
+
+export function findShims(socket: string): number[] {
+  return processesOf(socket);
+}
+
+export function isAlive(pid: number): boolean {
+  return commandLineOf(pid).length > 0;
+}
+
+/** Containers go on: shims have process groups of their own. */
+export async function stopDaemon(dir: string): Promise<void> {
+  const pid = findDaemon(dir);
+  if (pid === undefined) return;
+  sendSignal(pid, "SIGTERM");
+  await awaitEnd(() => isAlive(pid), endLimitMs);
+  // With the CNI plugins that it was waiting for.
+  sendSignal(-pid, "SIGKILL");
+  await awaitEnd(() => isAlive(pid), endLimitMs);
+}
+
+export async function killShims(socket: string): Promise<void> {
+  const shims = findShims(socket);
+  for (const pid of shims) sendSignal(pid, "SIGKILL");
+  await awaitEnd(() => shims.some(isAlive), endLimitMs);
+}
+
+/** On a lab's host or in a container the same path is another file. */
+function processesOf(path: string): number[] {
+  return runtimeProcesses()
+    .filter((each) => canonicalPath(each.path) === canonicalPath(path))
+    .map(({ pid }) => pid)
+    .filter((pid) => sharesNamespace(pid, "mnt") === true || seesAlike(pid, dirname(canonicalPath(path))));
+}
+
+function seesAlike(pid: number, directory: string): boolean {
+  try {
+    const [ours, theirs] = [statSync(directory), statSync(`/proc/${pid}/root${directory}`)];
+    return ours.dev === theirs.dev && ours.ino === theirs.ino;
+  } catch {
+    return false;
+  }
+}

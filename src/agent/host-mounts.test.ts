@@ -1,0 +1,38 @@
+/** Real mounts, in a mount namespace of each test's own. */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const options = { skip: spawnSync("unshare", ["--mount", "true"]).status !== 0 && "needs root" };
+
+test("hidden mounts are left alone; stacked ones and those behind a link go", options, () => {
+  const left = inNamespace(`
+    mounted lib/data/hidden; mounted lib
+    mounted "lib/data/a b/inner"; mounted "lib/data/a b"; mounted "lib/data/a b"; mounted lib/data2
+    ln -s lib/data link
+    call 'detachMountsBelow("link/")'
+    find lib -mindepth 2 -name mark; umount -l lib; find lib -name mark`);
+  assert.equal(left, "lib/data2/mark\nlib/data/hidden/mark\n");
+});
+
+test("with shared mounts, a bound tree goes without the host's mounts in it", options, () => {
+  const left = inNamespace(`
+    call 'shareMounts()'; findmnt -no PROPAGATION /
+    mounted host/disk; mkdir -p data/volume; mount --rbind host data/volume
+    call 'detachMountsBelow("data")'
+    find data host -name mark`);
+  assert.equal(left, "shared\nhost/disk/mark\n");
+});
+
+function inNamespace(script: string): string {
+  using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-mounts-"));
+  const words = `mounted() { mkdir -p "$1"; mount -t tmpfs tmpfs "$1"; touch "$1/mark"; }
+    call() { "${process.execPath}" -e "require('${import.meta.dirname}/host-mounts.ts').$1"; }`;
+  return execFileSync("unshare", ["--mount", "sh", "-ec", words + script], {
+    cwd: scratch.path,
+    encoding: "utf8",
+  });
+}

@@ -1,0 +1,49 @@
+/** Where things are on this machine: Debian's packages, Docker's and upstream's archives each have places of their own. */
+import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
+import { basename, dirname, isAbsolute, join, resolve } from "node:path";
+
+export const systemDirectories = [
+  "/usr/local/sbin",
+  "/usr/local/bin",
+  "/usr/sbin",
+  "/usr/bin",
+  "/sbin",
+  "/bin",
+];
+const cniDirectories = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni", "/usr/local/lib/cni"];
+const cniPlugins = ["bridge", "host-local", "loopback", "portmap"];
+
+/** PATH, then the system's directories, which cron and `su` leave out. Never the working directory. */
+export function programDirectories(): string[] {
+  const given = (process.env["PATH"] ?? "").split(":").filter(isAbsolute);
+  return [...new Set([...given, ...systemDirectories])];
+}
+
+/** The path of a program, or undefined. */
+export function findProgram(name: string): string | undefined {
+  return programDirectories()
+    .map((directory) => resolve(directory, name))
+    .find(isProgram);
+}
+
+/** The first directory that has all the CNI plugins that pods need. */
+export function findCniPlugins(directories: readonly string[] = cniDirectories): string | undefined {
+  return directories.find((directory) => cniPlugins.every((name) => isProgram(join(directory, name))));
+}
+
+/** The one spelling of a path, which need not exist. */
+export function canonicalPath(path: string): string {
+  const absolute = resolve(path);
+  return existsSync(absolute)
+    ? realpathSync(absolute)
+    : join(canonicalPath(dirname(absolute)), basename(absolute));
+}
+
+function isProgram(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
