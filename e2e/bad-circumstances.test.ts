@@ -27,7 +27,7 @@ const options = { skip: skipUnlessRoot };
 /** Trivet in the namespace, with a home of its own. */
 function trivet(...args: string[]): Promise<Outcome> {
   return run("nsenter", [`--net=/run/netns/${namespace}`, launcher, ...args, "--data-dir", dataDir], {
-    env: { HOME: spare },
+    env: { HOME: spare, SUDO_USER: "root" },
     timeoutMs: 40_000,
   });
 }
@@ -70,6 +70,7 @@ test("wrong flags are refused before anything is made", options, async () => {
   refused(await trivet("up", "--timeout", "soon"), 1, /--timeout takes a number of seconds/);
   refused(await trivet("up", "--cluster-cidr", "10.1"), 1, /--cluster-cidr takes an IPv4 block/);
   refused(await trivet("up", "--name", "Not a name"), 1, /can't be a node's name/);
+  refused(await trivet("serve", "--no-create"), 73, /there is no node in/);
   assert.equal(existsSync(dataDir), false);
 });
 
@@ -150,6 +151,10 @@ test("a broken data directory is named, and its keys are never replaced", option
   for (const file of ["state.db-wal", "state.db-shm"]) rmSync(`${dataDir}/replica/${file}`, { force: true });
   truncateSync(`${dataDir}/replica/state.db`, 5_000);
   refused(await trivet("up"), 1, /the node ended while it started/);
+  assert.match(
+    (await trivet("status")).stdout,
+    /it failed \(exit code \d+\) and waits for "trivet start": ./,
+  );
   restore("replica");
 
   const whole = await trivet("up");

@@ -5,9 +5,19 @@
 import { after, before, describe, test } from "node:test";
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { findDaemon, findShims, isAlive } from "#agent/containerd-processes.ts";
 import { demoImage } from "#cli/demo.ts";
 import {
   hasKubectl,
@@ -25,7 +35,7 @@ import { intoPodFromJavaScript } from "./javascript-streams.ts";
 const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
 const dataDir = "/var/lib/trivet-e2e";
 const home = mkdtempSync("/tmp/trivet-e2e-home-");
-const environment = { TRIVET_DATA_DIR: dataDir, HOME: home };
+const environment = { TRIVET_DATA_DIR: dataDir, HOME: home, SUDO_USER: "root" };
 
 async function trivet(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
   return run(launcher, args, { env: environment, timeoutMs: 300_000 });
@@ -527,7 +537,7 @@ describe("one node", { skip }, () => {
     );
   });
 
-  test("stop and start: the containers go on and are adopted", async () => {
+  test("stop and start: the containers go on and are adopted, also by a containerd with new settings", async () => {
     await kubectl.apply(pod("survivor", {}));
     await kubectl.ok(["wait", "--for=condition=Ready", "pod/survivor", "--timeout=180s"]);
     const id = await kubectl.ok([
@@ -541,8 +551,11 @@ describe("one node", { skip }, () => {
     const stopped = await trivet("status");
     assert.notEqual(stopped.code, 0);
     assert.match(stopped.stdout, /not ready.*the node is not running/);
+    const outdated = findDaemon(join(dataDir, "containerd"));
+    rmSync(join(dataDir, "containerd/started-with"));
     const started = await trivet("start");
     assert.equal(started.code, 0, started.stderr);
+    assert.notEqual(findDaemon(join(dataDir, "containerd")), outdated);
     await kubectl.ok(["wait", "--for=condition=Ready", "pod/survivor", "--timeout=180s"]);
     assert.equal(
       await kubectl.ok([
@@ -573,5 +586,55 @@ describe("one node", { skip }, () => {
       /trivet: .*node\.json can't be used: it is not JSON; restore it, or run "trivet reset"/,
     );
     assert.notEqual(refused.code, 0);
+  });
+
+  test("reset of another data directory leaves this node its network and kubeconfig", async () => {
+    const other = join(home, "second");
+    for (const name of ["cni/net.d", "agent/pods"]) mkdirSync(join(other, name), { recursive: true });
+    const reset = await trivet("reset", "--yes", "--data-dir", other);
+    assert.equal(reset.code, 0, reset.stderr);
+    assert.match(await must("nft", ["list", "tables"]), /trivet/);
+    assert.match(await must(kubectlPath(), ["get", "nodes"], { env: { HOME: home } }), / Ready /);
+  });
+
+  test("stop-pods asks containers to end, and ends those that don't", async () => {
+    const script = "trap 'touch /host/asked' TERM; touch /host/runs; while :; do sleep 1 & wait; done";
+    const volumes = [{ name: "host", hostPath: { path: home } }];
+    const volumeMounts = [{ name: "host", mountPath: "/host" }];
+    await kubectl.apply(
+      pod(
+        "deaf",
+        { volumes, terminationGracePeriodSeconds: 3 },
+        { command: ["sh", "-c", script], volumeMounts },
+      ),
+    );
+    await waitFor("the pod", () => existsSync(join(home, "runs")));
+    assert.match((await trivet("stop-pods")).stderr, /the node runs/);
+    await trivet("stop");
+    const stopped = await trivet("stop-pods");
+    assert.equal(stopped.code, 0, stopped.stderr);
+    assert.ok(existsSync(join(home, "asked")));
+    assert.deepEqual(findShims(join(dataDir, "containerd/c.sock")), []);
+    rmSync(join(home, "runs"));
+    await trivet("start");
+    await waitFor("the pod again", () => existsSync(join(home, "runs")));
+  });
+
+  test("reset goes to its end when a pod's network can't be taken down", async () => {
+    await kubectl.apply(pod("stuck", {}));
+    await kubectl.ok(["wait", "--for=condition=Ready", "pod/stuck", "--timeout=180s"]);
+    await trivet("stop");
+    const shims = findShims(join(dataDir, "containerd/c.sock"));
+    assert.ok(shims.length > 0);
+    for (const name of readdirSync(join(dataDir, "cni/net.d"))) {
+      const path = join(dataDir, "cni/net.d", name);
+      writeFileSync(path, readFileSync(path, "utf8").replace('"portmap"', '"absent"'));
+    }
+    const reset = await trivet("reset", "--yes");
+    assert.equal(reset.code, 0, reset.stderr);
+    assert.match(reset.stderr, /pod default\/stuck is ended by force/);
+    assert.deepEqual(shims.filter(isAlive), []);
+    assert.ok(!existsSync(dataDir));
+    assert.ok(!existsSync(join(home, ".kube/config")));
   });
 });

@@ -12,6 +12,8 @@ export interface ServeOptions {
   /** Serve the etcd API: true, or its port. */
   etcdApi?: string | true;
   external?: DatastoreFlags;
+  /** False: a data directory that holds no node is refused. */
+  create?: boolean;
   /** For a data directory that holds no node yet: serve makes a new cluster there. */
   name?: string;
   address?: string;
@@ -33,6 +35,8 @@ export interface Hooks {
   };
   /** Asks the state in this file, which may be in use. */
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
+  /** Ends the pods of a stopped node, and its containerd. */
+  stopPods(dataDir: string, graceSecondsMax: number, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */
   cleanUp(dataDir: string, report: (detail: string) => void): Promise<void>;
 }

@@ -3,17 +3,7 @@
  * lists show; each file is looked through for secrets once more before it goes in.
  */
 import { execFile } from "node:child_process";
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  openSync,
-  readdirSync,
-  readSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
@@ -25,14 +15,16 @@ import { readIdentity } from "#cluster/identity.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { listCertificates } from "./certs.ts";
 import type { CommandContext } from "./context.ts";
+import { readTail } from "#client/file-tail.ts";
 import { kubeconfigPath } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
+import { managerOf } from "./process-control.ts";
 import { readStatus } from "./status.ts";
 import { requireRoot } from "./system.ts";
 import { withoutSecrets } from "./without-secrets.ts";
 
 const run = promisify(execFile);
-const logBytesMax = 8 << 20;
+const logLinesMax = 20_000;
 const commandMs = 5_000;
 const answerMs = 5_000;
 
@@ -113,9 +105,7 @@ function localFiles(dataDir: string, version: string, identity: NodeIdentity | u
     "node.json": () => pretty(publicPart(identity)),
     "certificates.json": () => pretty(listCertificates(dataDir, Date.now())),
     "datastore-files.txt": () => listFiles(join(dataDir, "replica")),
-    "trivet.log": existsSync(join(dataDir, "trivet.log"))
-      ? () => readTail(join(dataDir, "trivet.log"))
-      : command("journalctl", "--unit", "trivet", "--no-pager", "--lines", "20000", "--output", "cat"),
+    "trivet.log": () => `${managerOf(dataDir).readLog(logLinesMax).join("\n")}\n`,
     "containerd.log": () => readTail(join(dataDir, "containerd", "containerd.log")),
   };
 }
@@ -176,23 +166,6 @@ function toText(value: unknown): string {
     ...(rows ?? []).map(({ cells }) => cells.map(String)),
   ];
   return lines.map((cells) => cells.join("\t") + "\n").join("");
-}
-
-function readTail(path: string): string {
-  const descriptor = openSync(path, "r");
-  try {
-    // Files of /proc have no size.
-    const size = fstatSync(descriptor).size || logBytesMax;
-    const length = Math.min(size, logBytesMax);
-    const bytes = Buffer.alloc(length);
-    return bytes.toString(
-      "utf8",
-      0,
-      readSync(descriptor, bytes, 0, length, Math.max(0, size - length) || null),
-    );
-  } finally {
-    closeSync(descriptor);
-  }
 }
 
 function listFiles(directory: string): string {

@@ -10,6 +10,7 @@ import { readStatus } from "./status.ts";
 import { requireLinux, requirePort, requireRoot } from "./system.ts";
 import type { NodeFlags } from "./up.ts";
 import { describeNode, prepareMachine, requireFreePorts, startAndWait } from "./up.ts";
+import { kubectlUsers } from "./user-kubeconfig.ts";
 
 /** Leadership may have to move first. */
 const leaveTimeoutMs = 30_000;
@@ -72,7 +73,7 @@ export async function joinCommand(
     await joinCluster(node, invitation, role, context.version);
     return `admitted as ${role} "${node.name}"`;
   });
-  await startAndWait(context, flags);
+  await startAndWait(context, flags, kubectlUsers());
   if (flags.start) context.print(`node ${node.name} has joined the cluster; see "trivet status"`);
 }
 

@@ -1,15 +1,20 @@
 /** Starting, stopping and removing the node of this machine. */
-import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { homedir } from "node:os";
-import { dirname, join } from "node:path";
+import { existsSync, lstatSync, readdirSync, rmdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
-import { kubeconfigPath } from "./management-client.ts";
+import { stopIdleContainerd } from "./idle-containerd.ts";
 import type { MoveFlags } from "./moved-node.ts";
 import { noteMove } from "./moved-node.ts";
-import { removeUnit, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { findNode, isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { attempt } from "./progress.ts";
 import { requireRoot } from "./system.ts";
-import { isOurs, startAndWait } from "./up.ts";
+import { hasUnit, removeUnits } from "./systemd.ts";
+import { startAndWait } from "./up.ts";
+import { kubectlUsers, removeKubeconfig } from "./user-kubeconfig.ts";
+
+/** The most that a pod can hold up a shutdown: Kubernetes' default grace period. */
+const shutdownGraceSeconds = 30;
 
 export async function startCommand(
   context: CommandContext,
@@ -23,10 +28,21 @@ export async function startCommand(
 
 export async function stopCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
   requireRoot("stop");
-  requireNode(flags.dataDir);
+  // A node whose files are broken can be stopped all the same.
+  if (!isStarted(flags.dataDir) && !hasUnit(flags.dataDir)) requireNode(flags.dataDir);
   await context.progress.step("stopping the node (containers go on running)", () =>
     stopNode(flags.dataDir, stopTimeoutMs),
   );
+}
+
+export async function stopPodsCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
+  requireRoot("stop-pods");
+  if (findNode(flags.dataDir) !== undefined)
+    throw new Error('the node runs and would start its pods again: "trivet stop" stops it');
+  await context.progress.step("ending pods and containerd", async (report) => {
+    await context.hooks.stopPods(flags.dataDir, shutdownGraceSeconds, report);
+    return "ended";
+  });
 }
 
 export async function restartCommand(
@@ -42,7 +58,7 @@ export async function resetCommand(
   flags: { dataDir: string; yes?: boolean },
 ): Promise<void> {
   requireRoot("reset");
-  if (!existsSync(flags.dataDir)) {
+  if (!existsSync(flags.dataDir) && !hasUnit(flags.dataDir)) {
     context.progress.line(`there is no node in ${flags.dataDir}: nothing to do`);
     return;
   }
@@ -58,16 +74,14 @@ export async function removeNodeFromMachine(context: CommandContext, dataDir: st
   await context.progress.step("stopping the node", () => stopNode(dataDir, stopTimeoutMs));
   await context.progress.step("removing containers, interfaces and rules", async (report) => {
     await context.hooks.cleanUp(dataDir, report);
+    await attempt("removing the units", report, () => removeUnits(dataDir));
+    await attempt("switching off containerd.service", report, () => stopIdleContainerd(report));
     return "removed";
   });
-  await context.progress.step("removing the data", () => {
-    removeUserKubeconfig(dataDir);
-    removeUnit();
-    // What is in it first: a directory that is a mount point of its own can be emptied, not removed.
-    for (const name of readdirSync(dataDir)) rmSync(join(dataDir, name), { recursive: true, force: true });
-    if (isMountPoint(dataDir)) return `${dataDir} emptied`;
-    rmSync(dataDir, { recursive: true });
-    return `${dataDir} removed`;
+  await context.progress.step("removing the data", async (report) => {
+    for (const user of kubectlUsers())
+      await attempt("removing a kubeconfig", report, () => removeKubeconfig(dataDir, user));
+    return `${dataDir} ${removeDirectory(dataDir)}`;
   });
 }
 
@@ -76,13 +90,16 @@ export function requireNode(dataDir: string): void {
     throw new Error(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
 }
 
-function removeUserKubeconfig(dataDir: string): void {
-  const user = join(homedir(), ".kube", "config");
-  const ours = kubeconfigPath(dataDir);
-  if (!existsSync(user) || !existsSync(ours) || !isOurs(user)) return;
-  if (readFileSync(user, "utf8") === readFileSync(ours, "utf8")) rmSync(user);
-}
-
-function isMountPoint(directory: string): boolean {
-  return statSync(directory).dev !== statSync(dirname(directory)).dev;
+/** A directory that is a mount point or a link to another disk is emptied, and stays. */
+function removeDirectory(directory: string): "removed" | "emptied" {
+  if (!existsSync(directory)) return "removed";
+  for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true, force: true });
+  if (lstatSync(directory).isSymbolicLink()) return "emptied";
+  try {
+    rmdirSync(directory);
+    return "removed";
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EBUSY") return "emptied";
+    throw error;
+  }
 }

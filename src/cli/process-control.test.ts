@@ -6,9 +6,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { until } from "#base/until.test-suite.ts";
-import type { NodeProcess, Restarts } from "./process-control.ts";
-import { findNode, findSupervisor, isStarted, readRestarts, startNode, stopNode } from "./process-control.ts";
-import { restartsSeen, silenceReason } from "./restarts.ts";
+import { whenStartFails } from "./failed-start.ts";
+import type { NodeProcess } from "./pid-file.ts";
+import type { Restarts } from "./process-control.ts";
+import { findNode, isStarted, readRestarts, startNode, stopNode } from "./process-control.ts";
+import { endReason, restartsSeen, silenceReason } from "./restarts.ts";
+import { findSupervisor, supervisor } from "./supervisor.ts";
 
 /** Does what a node does for its supervisor: leaves its process id, and ends with 0 when it is asked to. */
 const lasting = `#!/bin/sh
@@ -26,9 +29,9 @@ exit 7
 
 test("a node that is killed is started again within seconds, and stop stops it", async (t) => {
   const { dataDir, launcher } = background(t, lasting);
-  assert.equal(startNode(dataDir, launcher), "started");
+  assert.equal(startNode(dataDir, launcher, supervisor), "started");
   const first = await until(() => findNode(dataDir), "the node");
-  assert.equal(startNode(dataDir, launcher), "running");
+  assert.equal(startNode(dataDir, launcher, supervisor), "running");
   process.kill(first.pid, "SIGKILL");
   const second = await until(() => {
     const found = findNode(dataDir);
@@ -36,9 +39,9 @@ test("a node that is killed is started again within seconds, and stop stops it",
   }, "the node again");
   assert.deepEqual(pick(readRestarts(dataDir)), { ends: 1, code: 137, pauseSeconds: 1 });
   assert.equal(restartsSeen(dataDir)?.count, 1);
-  const supervisor = findSupervisor(dataDir);
-  assert.ok(supervisor !== undefined);
-  assert.ok(ownMemoryKiB(supervisor) < 1024, `${ownMemoryKiB(supervisor)} KiB for the supervisor`);
+  const found = findSupervisor(dataDir);
+  assert.ok(found !== undefined);
+  assert.ok(ownMemoryKiB(found) < 1024, `${ownMemoryKiB(found)} KiB for the supervisor`);
   assert.equal(await stopNode(dataDir, 60_000), "stopped");
   assert.equal(isStarted(dataDir), false);
   assert.throws(() => process.kill(second.pid, 0), { code: "ESRCH" });
@@ -48,7 +51,7 @@ test("a node that is killed is started again within seconds, and stop stops it",
 
 test("a node that ends again and again is started more and more seldom, and can be stopped meanwhile", async (t) => {
   const { dataDir, launcher } = background(t, failing);
-  startNode(dataDir, launcher);
+  startNode(dataDir, launcher, supervisor);
   const seen = await until(() => {
     const restarts = readRestarts(dataDir);
     return restarts !== undefined && restarts.ends > 1 && restarts;
@@ -65,11 +68,39 @@ test("a node that ends again and again is started more and more seldom, and can 
 
 test("a node that was asked to end itself is not started again", async (t) => {
   const { dataDir, launcher } = background(t, lasting);
-  startNode(dataDir, launcher);
+  startNode(dataDir, launcher, supervisor);
   const node = await until(() => findNode(dataDir), "the node");
   process.kill(node.pid, "SIGTERM");
   await until(() => findSupervisor(dataDir) === undefined, "the supervisor's end");
   assert.equal(readRestarts(dataDir), undefined);
+});
+
+test("a start that fails is given up, and its reason stays known", async (t) => {
+  const { dataDir, launcher } = background(t, failing);
+  startNode(dataDir, launcher, supervisor);
+  await assert.rejects(whenStartFails(dataDir, undefined, t.signal), {
+    message: `the node ended while it started: the disk has vanished (all of its log: ${dataDir}/trivet.log)`,
+  });
+  assert.equal(isStarted(dataDir), false);
+  assert.match(silenceReason(dataDir), /not running: it failed \(exit code 7\).*the disk has vanished/);
+});
+
+test("a node with a broken data directory is not started again", async (t) => {
+  const { dataDir, launcher } = background(t, failing.replace("exit 7", "exit 73"));
+  startNode(dataDir, launcher, supervisor);
+  await until(() => !isStarted(dataDir), "the supervisor's end");
+  assert.match(silenceReason(dataDir), /it failed \(exit code 73\)/);
+});
+
+test("the reason of an end is found among the lines around it", () => {
+  const next = ["supervisor: the node ended", '{"level":30,"msg":"starting"}'];
+  assert.equal(
+    endReason(1, ["trivet: old", "TypeError: new", "  at f", "Node.js v26", ...next]),
+    "TypeError: new",
+  );
+  assert.equal(endReason(70, ['{"level":50,"msg":"died","error":"EIO"}', ...next]), "died: EIO");
+  assert.equal(endReason(137, ["trivet: old"]), "it was killed by SIGKILL");
+  assert.equal(endReason(127, ["node: no libatomic", "supervisor: the node ended"]), "node: no libatomic");
 });
 
 function background(t: TestContext, program: string): { dataDir: string; launcher: string } {

@@ -1,5 +1,6 @@
 /** The command line's words. What each command does stands in its own file, which is loaded when it is asked for. */
-import { Command, CommanderError, Option } from "commander";
+import { resolve } from "node:path";
+import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
 import { FatalError, exitCodes } from "#base/errors.ts";
 import { datastoreOptions } from "./datastore.ts";
 import type { CommandContext } from "./context.ts";
@@ -29,6 +30,9 @@ export function createProgram(context: CommandContext): Command {
   dataDir(program.command("stop").description("stop the node; its containers go on running")).action(
     async (flags) => (await import("./node-commands.ts")).stopCommand(context, flags),
   );
+  dataDir(
+    program.command("stop-pods").description("end the pods of a stopped node, as at a shutdown"),
+  ).action(async (flags) => (await import("./node-commands.ts")).stopPodsCommand(context, flags));
   dataDir(program.command("restart").description("stop and start the node"))
     .option("--timeout <seconds>", "how long to wait", "120")
     .option("--address <ip>", "the address that this node has moved to")
@@ -54,9 +58,11 @@ export function createProgram(context: CommandContext): Command {
     .option("--failure-domain <name>", "its failure domain, where the data directory holds none yet")
     .option(...etcdApiFlag)
     .option("--voters <count>", "how many nodes vote, where the data directory holds none yet", "3")
+    .option("--no-create", "refuse a data directory that holds no node, instead of making a cluster there")
     .action((flags) =>
       context.hooks.serve({
         dataDir: flags.dataDir,
+        create: flags.create,
         components: String(flags.components).split(","),
         ...(flags.name === undefined ? {} : { name: flags.name }),
         ...(flags.address === undefined ? {} : { address: flags.address }),
@@ -248,11 +254,18 @@ function addAddonCommands(program: Command, context: CommandContext): void {
 }
 
 function dataDir(command: Command): Command {
-  return command.option(
-    "--data-dir <directory>",
-    "where the node keeps its data",
-    process.env["TRIVET_DATA_DIR"] ?? defaultDataDir,
+  return command.addOption(
+    new Option("--data-dir <directory>", "where the node keeps its data")
+      .env("TRIVET_DATA_DIR")
+      .default(defaultDataDir)
+      .argParser(absoluteDirectory),
   );
+}
+
+/** The node has another working directory than the command that starts it. */
+function absoluteDirectory(text: string): string {
+  if (text === "") throw new InvalidArgumentError("It must not be empty.");
+  return resolve(text);
 }
 
 function nodeFlags(command: Command): Command {

@@ -35,3 +35,16 @@ export class Progress {
     this.#write(`${text}\n`);
   }
 }
+
+/** For a part of a step that must not keep the other parts from being done: its failure is reported. */
+export async function attempt(
+  what: string,
+  report: (detail: string) => void,
+  work: () => Promise<void> | void,
+): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    report(`${what} failed: ${(error as Error).message}`);
+  }
+}

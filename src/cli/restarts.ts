@@ -1,6 +1,6 @@
 /** What `trivet status` says of a node that gives no status itself, and of one that has ended by itself. */
-import type { Restarts } from "./process-control.ts";
-import { findNode, findSupervisor, lastLogLines, readRestarts } from "./process-control.ts";
+import { constants } from "node:os";
+import { managerOf, readRestarts, runState } from "./process-control.ts";
 
 /** As a part of the status. */
 export interface RestartsSeen {
@@ -13,10 +13,14 @@ export interface RestartsSeen {
 
 /** Ends of longer ago say nothing about now. */
 const toldMs = 3_600_000;
+/** Enough to reach back over a stack trace and the beginning of the next start. */
+const linesRead = 100;
+const levels = { warn: 40, error: 50 };
 
 export function restartsSeen(dataDir: string): RestartsSeen | undefined {
   const ended = readRestarts(dataDir);
   if (ended === undefined || Date.now() - ended.atSeconds * 1000 > toldMs) return undefined;
+  if (runState(dataDir).phase === "failed") return undefined;
   const { ends, code, atSeconds } = ended;
   return { count: ends, exitCode: code, time: new Date(atSeconds * 1000).toISOString() };
 }
@@ -27,25 +31,47 @@ export function restartsLine({ count, exitCode, time }: RestartsSeen): string {
 
 /** Why a node that does not answer doesn't. */
 export function silenceReason(dataDir: string): string {
-  if (findNode(dataDir) !== undefined) {
-    const waitsFor = warningOf(lastLogLines(dataDir, 1));
-    return waitsFor === undefined ? "it does not answer yet" : `it does not answer yet: ${waitsFor}`;
+  const state = runState(dataDir);
+  switch (state.phase) {
+    case "stopped":
+      return "the node is not running";
+    case "starting":
+      return "it is being started";
+    case "running": {
+      const waitsFor = messageOf(managerOf(dataDir).readLog(1)[0] ?? "", levels.warn);
+      return waitsFor === undefined ? "it does not answer yet" : `it does not answer yet: ${waitsFor}`;
+    }
+    case "restarting": {
+      const { ends, code, pauseSeconds } = state.ended;
+      return `the node ended by itself (${times(ends)}, exit code ${code}) and is started again ${pauseSeconds} s after that: ${whyEnded(dataDir, code)}`;
+    }
+    case "failed":
+      return `the node is not running: it failed (exit code ${state.ended.code}) and waits for "trivet start": ${whyEnded(dataDir, state.ended.code)}`;
   }
-  if (findSupervisor(dataDir) === undefined) return "the node is not running";
-  const ended = readRestarts(dataDir);
-  return ended === undefined ? "it is being started" : backOffReason(ended, lastLogLines(dataDir, 1));
 }
 
-function backOffReason({ ends, code, pauseSeconds }: Restarts, lastWords: string): string {
-  const why = lastWords === "" ? "" : `; the last line of its log: ${lastWords}`;
-  return `the node ended by itself (${times(ends)}, exit code ${code}) and is started again ${pauseSeconds} s after that${why}`;
+/** The reason of the node's last end, and where to read more. */
+export function whyEnded(dataDir: string, code: number): string {
+  const manager = managerOf(dataDir);
+  return `${endReason(code, manager.readLog(linesRead))} (all of its log: ${manager.logPlace})`;
 }
 
-/** What a line of a node's log warns of; undefined where it does not. */
-function warningOf(line: string): string | undefined {
+/** The last complaint in a log: of the launcher or a command, of the node, or of Node about an uncaught error. */
+export function endReason(code: number, log: readonly string[]): string {
+  const signal = Object.entries(constants.signals).find(([, number]) => number === code - 128);
+  if (signal !== undefined) return `it was killed by ${signal[0]}`;
+  const lines = log.filter((line) => line !== "" && !line.startsWith("supervisor: "));
+  const complaints = lines.flatMap(
+    (line) => /(?<=^trivet: ).*|^\w*Error\b.*/.exec(line)?.[0] ?? messageOf(line, levels.error) ?? [],
+  );
+  return complaints.at(-1) ?? lines.at(-1) ?? "it gave no reason";
+}
+
+/** What a line of a node's log says, if it is of this level or a graver one. */
+function messageOf(line: string, levelMin: number): string | undefined {
   try {
     const { level, msg, error } = JSON.parse(line) as { level: number; msg: string; error?: string };
-    if (level < 40) return undefined;
+    if (level < levelMin) return undefined;
     return error === undefined ? msg : `${msg}: ${error}`;
   } catch {
     return undefined;

@@ -13,6 +13,7 @@ import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { requireLinux, requireRoot } from "./system.ts";
 import type { NodeFlags } from "./up.ts";
 import { describeNode, prepareMachine, requireFreePorts, startAndWait } from "./up.ts";
+import { kubectlUsers } from "./user-kubeconfig.ts";
 
 export interface RestoreFlags extends NodeFlags {
   at?: string;
@@ -76,7 +77,7 @@ export async function restoreCommand(
   }
   const aside = putInPlace(flags.dataDir, Date.now());
   if (aside !== undefined) context.progress.line(`  what was here lies in ${aside}`);
-  await startAndWait(context, flags);
+  await startAndWait(context, flags, kubectlUsers());
   context.print(afterwards(summary, node, flags.takeOver === true).join("\n"));
 }
 

@@ -5,7 +5,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement, NotRunningError } from "./management-client.ts";
-import { findNode } from "./process-control.ts";
+import { findNode, managerOf } from "./process-control.ts";
 import type { RestartsSeen } from "./restarts.ts";
 import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
@@ -66,22 +66,30 @@ export async function waitReady(
   report: (reason: string) => void,
   signal?: AbortSignal,
 ): Promise<void> {
-  const deadlineMs = Date.now() + timeoutMs;
+  const deadlineMs = performance.now() + timeoutMs;
   let last = "";
   for (;;) {
     signal?.throwIfAborted();
+    const askedMs = performance.now();
     const reason = await notReadyReason(dataDir);
+    signal?.throwIfAborted();
     if (reason === "") return;
     if (reason !== last) report((last = reason));
-    if (Date.now() > deadlineMs)
-      throw new Error(`the node was not Ready after ${Math.round(timeoutMs / 1000)} s: ${reason}`);
-    await delay(100);
+    if (performance.now() > deadlineMs) {
+      const { logPlace } = managerOf(dataDir);
+      const log = reason.includes(logPlace) ? "" : ` (all of its log: ${logPlace})`;
+      throw new Error(`the node was not Ready after ${Math.round(timeoutMs / 1000)} s: ${reason}${log}`);
+    }
+    // On a slow machine, asking must leave the CPU to the node.
+    await delay(Math.min(Math.max(100, 3 * (performance.now() - askedMs)), 1_000));
   }
 }
 
 async function notReadyReason(dataDir: string): Promise<string> {
   const identity = readIdentity(dataDir);
-  if (identity?.role === "worker") return workerNotReadyReason(dataDir, identity);
+  // The cluster calls a worker Ready for a while after it has ended.
+  if (identity?.role === "worker")
+    return findNode(dataDir) === undefined ? silenceReason(dataDir) : workerNotReadyReason(dataDir, identity);
   if (identity?.role === "witness") return witnessNotReadyReason(dataDir);
   try {
     const status = await readStatus(dataDir);
@@ -139,6 +147,7 @@ function workerStatus(
     node: name,
     role: "worker",
     running,
+    ...(running ? {} : { reason: silenceReason(options.dataDir) }),
     version: context.version,
     ...(restarts === undefined ? {} : { restarts }),
   };
@@ -148,7 +157,7 @@ function workerStatus(
     context.print(
       running
         ? `worker ${name} is running; ask a control-plane node for the cluster's status`
-        : `worker ${name} is not running: ${silenceReason(options.dataDir)}`,
+        : `worker ${name} is not running: ${value.reason}`,
     );
   if (!running) process.exitCode = 1;
 }

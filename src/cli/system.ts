@@ -1,18 +1,22 @@
 /**
- * What a command asks of the machine: root, packages, free ports and disk, systemd. Every refusal is
+ * What a command asks of the machine: root, packages, free ports and disk. Every refusal is
  * one line that says what to do.
  */
 import { execFile } from "node:child_process";
-import { accessSync, constants, existsSync, readFileSync, statfsSync } from "node:fs";
+import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { FatalError } from "#base/errors.ts";
+import { findCniPlugins, findProgram, systemDirectories } from "#client/host-paths.ts";
+import { readIfThere } from "#cluster/files.ts";
+
+export { findProgram };
 
 const run = promisify(execFile);
 
-/** What a node needs of its host: a program, where it may stand, and Debian's package of it. */
+/** What a node needs of its host: a program, from whichever package or archive, and Debian's package of it. */
 const requirements: { program: string; package: string }[] = [
   { program: "containerd", package: "containerd" },
   { program: "ctr", package: "containerd" },
@@ -20,8 +24,7 @@ const requirements: { program: string; package: string }[] = [
   { program: "nft", package: "nftables" },
   { program: "ip", package: "iproute2" },
   { program: "iptables", package: "iptables" },
-  { program: "/usr/lib/cni/bridge", package: "containernetworking-plugins" },
-  { program: "/bin/busybox", package: "busybox-static" },
+  { program: "busybox", package: "busybox-static" },
 ];
 
 const diskBytesMin = 512 * 1024 * 1024;
@@ -43,43 +46,36 @@ export function requireLinux(): void {
 /** Debian packages of requirements that are not there. */
 export function missingPackages(): string[] {
   const missing = requirements.filter((each) => findProgram(each.program) === undefined);
-  return [...new Set(missing.map((each) => each.package))];
+  const packages = new Set(missing.map((each) => each.package));
+  if (findCniPlugins() === undefined) packages.add("containernetworking-plugins");
+  // Without the parser, containerd confines nothing.
+  const hasAppArmor =
+    readIfThere("/sys/module/apparmor/parameters/enabled")?.startsWith("Y") === true &&
+    existsSync("/sys/kernel/security/apparmor");
+  if (hasAppArmor && findProgram("apparmor_parser") === undefined) packages.add("apparmor");
+  return [...packages];
 }
 
-/** Installs Debian packages; throws with the last line that apt-get printed. */
-export async function installPackages(packages: string[]): Promise<void> {
+/** A PATH in which a node finds the programs that this command has found. */
+export function nodeSearchPath(): string {
+  const found = requirements.flatMap(({ program }) => findProgram(program) ?? []).map(dirname);
+  return [...new Set([...systemDirectories, ...found])].join(":");
+}
+
+/** Installs Debian packages, waiting for apt's locks, and removes none; throws with apt-get's reason. */
+export async function installPackages(packages: string[], report?: (detail: string) => void): Promise<void> {
   if (findProgram("apt-get") === undefined)
     throw new FatalError(
       "unsupported",
       `this system has no apt-get; install these yourself and try again: ${packages.join(", ")}`,
     );
-  const environment = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
-  const options = { env: environment, maxBuffer: 64 * 1024 * 1024 };
+  const installing = run("/bin/sh", [join(import.meta.dirname, "install-packages.sh"), ...packages]);
+  installing.child.stdout?.on("data", (line: string) => report?.(line.trim()));
   try {
-    await run("apt-get", ["update"], options);
-    await run("apt-get", ["install", "-y", "--no-install-recommends", ...packages], options);
+    await installing;
   } catch (cause) {
-    const text = String((cause as { stderr?: string }).stderr ?? cause).trim();
-    throw new Error(`apt-get could not install ${packages.join(", ")}: ${text.split("\n").at(-1) ?? ""}`, {
-      cause,
-    });
+    throw new Error((cause as { stderr?: string }).stderr?.trim() || String(cause), { cause });
   }
-}
-
-/** The path of a program in PATH and the system's directories, or undefined. */
-export function findProgram(name: string): string | undefined {
-  const directories = (process.env["PATH"] ?? "")
-    .split(":")
-    .concat("/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin");
-  const candidates = name.startsWith("/") ? [name] : directories.map((directory) => join(directory, name));
-  return candidates.find((path) => {
-    try {
-      accessSync(path, constants.X_OK);
-      return true;
-    } catch {
-      return false;
-    }
-  });
 }
 
 /** Throws when the file system of the directory (or of its nearest existing parent) is nearly full. */
@@ -118,10 +114,6 @@ export function parseTimeoutMs(text: string): number {
   if (text.trim() === "" || !Number.isFinite(seconds) || seconds < 0)
     throw new Error(`--timeout takes a number of seconds, not "${text}"`);
   return seconds * 1000;
-}
-
-export function systemdRuns(): boolean {
-  return existsSync("/run/systemd/system");
 }
 
 /** The address that this machine is reached at: of the interface with the default route, else the first that is not loopback. */

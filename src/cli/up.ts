@@ -1,10 +1,8 @@
 /** `trivet up`: everything from nothing to a Ready node. Every step can be repeated. */
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { isIPv4 } from "node:net";
-import { hostname, homedir } from "node:os";
-import { copyFileSync, chmodSync, existsSync, mkdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { exitCodes } from "#base/errors.ts";
-import { kubeconfigHeader } from "#client/kubeconfig-text.ts";
+import { hostname } from "node:os";
 import { createCluster, requireNoDatastore } from "#cluster/join.ts";
 import type { NewNode } from "#cluster/join.ts";
 import { defaultPorts, defaultSettings, readIdentity } from "#cluster/identity.ts";
@@ -12,17 +10,21 @@ import type { ClusterSettings, NodePorts } from "#cluster/identity.ts";
 import { checkPki } from "#cluster/pki.ts";
 import type { CommandContext } from "./context.ts";
 import { kubeconfigPath } from "./management-client.ts";
+import { whenStartFails } from "./failed-start.ts";
+import type { Account } from "./home-files.ts";
+import { ownAccount } from "./home-files.ts";
+import { stopIdleContainerd } from "./idle-containerd.ts";
 import {
   findNode,
-  findSupervisor,
   isStarted,
-  lastLogLines,
   readRestarts,
+  runState,
   startNode,
   stopNode,
   stopTimeoutMs,
 } from "./process-control.ts";
-import type { Restarts } from "./process-control.ts";
+import { attempt } from "./progress.ts";
+import { giveKubeconfig, kubectlUsers } from "./user-kubeconfig.ts";
 import { readStatus, waitReady } from "./status.ts";
 import { correctDatastore, datastoreSetting } from "./datastore.ts";
 import { notTaken } from "./not-taken.ts";
@@ -77,8 +79,7 @@ export async function upCommand(context: CommandContext, flags: UpFlags): Promis
       const restart =
         identity !== found ? `: "trivet restart" makes it serve the etcd API` : ": nothing to do";
       context.progress.line(`node ${status.node} is already up and Ready${restart}`);
-      writeUserKubeconfig(flags.dataDir);
-      printNextSteps(context, flags.dataDir);
+      printNextSteps(context, await copyKubeconfig(context, flags.dataDir, kubectlUsers()));
       return;
     }
   }
@@ -91,8 +92,7 @@ export async function upCommand(context: CommandContext, flags: UpFlags): Promis
       return `created in ${flags.dataDir}`;
     });
   } else if (!isStarted(flags.dataDir)) await requireFreePorts(identity.ports);
-  await startAndWait(context, flags);
-  printNextSteps(context, flags.dataDir);
+  printNextSteps(context, await startAndWait(context, flags, kubectlUsers()));
 }
 
 /** Packages and disk: the same for `up` and `join`. */
@@ -102,7 +102,8 @@ export async function prepareMachine(context: CommandContext, dataDir: string): 
     const missing = missingPackages();
     if (missing.length === 0) return "already installed";
     report(`installing ${missing.join(", ")} with apt-get`);
-    await installPackages(missing);
+    await installPackages(missing, report);
+    await attempt("switching off containerd.service", report, () => stopIdleContainerd(report));
     return "installed";
   });
 }
@@ -136,11 +137,25 @@ export async function requireFreePorts(ports: NodePorts): Promise<void> {
   await requirePort(ports.agent, "agent");
 }
 
-export async function startAndWait(context: CommandContext, flags: NodeFlags): Promise<void> {
-  if (!flags.start) return;
+/** Gives the `users` a kubeconfig, and returns the one for the last of them. */
+export async function startAndWait(
+  context: CommandContext,
+  flags: NodeFlags,
+  users: readonly Account[] = [ownAccount()],
+): Promise<string> {
+  if (!flags.start) return kubeconfigPath(flags.dataDir);
+  const timeoutMs = parseTimeoutMs(flags.timeout);
   const identity = readIdentity(flags.dataDir);
   // What the node would only write to its log is said here, with its exit code.
   if (identity !== undefined) checkPki(flags.dataDir, identity.role);
+  // Whoever has mended the cause need not wait for the pause to end.
+  if (runState(flags.dataDir).phase === "restarting") await stopNode(flags.dataDir, stopTimeoutMs);
+  const endedBefore = isStarted(flags.dataDir) ? readRestarts(flags.dataDir) : undefined;
+  await context.progress.step("compile cache", () => {
+    // A node runs without it, too, and says itself what keeps it from running.
+    spawnSync(context.launcher, ["--compile"], { stdio: "ignore" });
+    return "done";
+  });
   await context.progress.step("node", () =>
     startNode(flags.dataDir, context.launcher) === "running"
       ? "already running"
@@ -150,86 +165,47 @@ export async function startAndWait(context: CommandContext, flags: NodeFlags): P
     const stopWatching = new AbortController();
     try {
       await Promise.race([
-        waitReady(flags.dataDir, parseTimeoutMs(flags.timeout), report, stopWatching.signal),
-        whenNodeDies(flags.dataDir, stopWatching.signal),
+        waitReady(flags.dataDir, timeoutMs, report, stopWatching.signal),
+        whenStartFails(flags.dataDir, endedBefore, stopWatching.signal),
       ]);
     } finally {
       stopWatching.abort();
     }
     return "Ready";
   });
-  const kubeconfig = kubeconfigPath(flags.dataDir);
-  if (existsSync(kubeconfig))
-    await context.progress.step("kubeconfig", () => {
-      const user = writeUserKubeconfig(flags.dataDir);
-      return user === undefined ? kubeconfig : `${kubeconfig}, copied to ${user}`;
+  return copyKubeconfig(context, flags.dataDir, users);
+}
+
+async function copyKubeconfig(
+  context: CommandContext,
+  dataDir: string,
+  users: readonly Account[],
+): Promise<string> {
+  const original = kubeconfigPath(dataDir);
+  let copies: (string | undefined)[] = [];
+  if (existsSync(original))
+    await context.progress.step("kubeconfig", (report) => {
+      copies = users.map((user) => giveKubeconfig(dataDir, user, report));
+      const places = copies.filter(Boolean).join(" and ");
+      return places === "" ? original : `${original}, copied to ${places}`;
     });
+  return copies.at(-1) ?? original;
 }
 
-/** Copies the kubeconfig to where kubectl looks, unless another one is there. Returns the path if it is ours. */
-function writeUserKubeconfig(dataDir: string): string | undefined {
-  const source = kubeconfigPath(dataDir);
-  const target = join(homedir(), ".kube", "config");
-  if (existsSync(target) && !isOurs(target)) return undefined;
-  mkdirSync(dirname(target), { recursive: true, mode: 0o700 });
-  copyFileSync(source, target);
-  chmodSync(target, 0o600);
-  return target;
-}
-
-/** Whether a kubeconfig was written by Trivet: its first line says so. */
-export function isOurs(path: string): boolean {
-  return readFileSync(path, "utf8").startsWith(kubeconfigHeader);
-}
-
-function printNextSteps(context: CommandContext, dataDir: string): void {
-  const userConfig = join(homedir(), ".kube", "config");
-  const ours = existsSync(userConfig) && isOurs(userConfig);
-  const kubectl = findProgram("kubectl") === undefined ? "trivet kubectl" : "kubectl";
+function printNextSteps(context: CommandContext, kubeconfig: string): void {
+  const trivet = `${process.env["SUDO_USER"] ? "sudo " : ""}${context.launcher}`;
+  const kubectl = findProgram("kubectl") === undefined ? `${trivet} kubectl` : "kubectl";
   context.print(
     [
       "",
       "Trivet is up. What to type next:",
-      ...(ours ? [] : [`  export KUBECONFIG=${kubeconfigPath(dataDir)}`]),
+      ...(kubeconfig.endsWith("/.kube/config") ? [] : [`  export KUBECONFIG=${kubeconfig}`]),
       `  ${kubectl} get nodes -o wide`,
-      `  ${context.launcher} demo          a small web application that needs no registry`,
-      `  ${context.launcher} add-node      invite another machine; from three on the cluster is highly available`,
-      `  ${context.launcher} status`,
+      `  ${trivet} demo          a small web application that needs no registry`,
+      `  ${trivet} add-node      invite another machine; from three on the cluster is highly available`,
+      `  ${trivet} status`,
     ].join("\n"),
   );
-}
-
-/**
- * Rejects with what the node last said when it has ended for a reason of its own, and leaves nothing behind that
- * would start it again. One that was killed, or has laid its damaged copy aside to get another, is waited for.
- */
-async function whenNodeDies(dataDir: string, signal: AbortSignal): Promise<never> {
-  const before = readRestarts(dataDir);
-  let seen = false;
-  let missingSinceMs: number | undefined;
-  for (;;) {
-    await new Promise((resolve) => setTimeout(resolve, 250));
-    if (signal.aborted) return new Promise(() => undefined);
-    const ended = readRestarts(dataDir);
-    const endedAnew = ended?.atSeconds !== before?.atSeconds || ended?.ends !== before?.ends;
-    if (ended !== undefined && endedAnew && !comesBack(ended)) break;
-    if (isStarted(dataDir)) {
-      seen = true;
-      missingSinceMs = undefined;
-      continue;
-    }
-    missingSinceMs ??= Date.now();
-    if (Date.now() - missingSinceMs > (seen ? 1_500 : 15_000)) break;
-  }
-  if (findSupervisor(dataDir) !== undefined) await stopNode(dataDir, stopTimeoutMs);
-  const log = lastLogLines(dataDir, 1).replace(/^trivet: /, "");
-  throw new Error(
-    `the node ended while it started${log === "" ? "" : `: ${log}`} (all of its log: ${dataDir}/trivet.log)`,
-  );
-}
-
-function comesBack({ code, ends }: Restarts): boolean {
-  return code > 128 || (code === exitCodes.corrupt && ends === 1);
 }
 
 function clusterSettings(flags: UpFlags): ClusterSettings {

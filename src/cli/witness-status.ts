@@ -1,5 +1,6 @@
 /** What a witness knows of itself and its cluster. It has no API server: its process answers on a socket in its data directory. */
 import { join } from "node:path";
+import { silenceReason } from "./restarts.ts";
 import type { NodeStatus } from "./status.ts";
 
 const { request } = process.getBuiltinModule("node:http");
@@ -38,6 +39,6 @@ export function readWitnessStatus(dataDir: string): Promise<NodeStatus | undefin
 /** Why the witness does not do its part; empty when it does. */
 export async function witnessNotReadyReason(dataDir: string): Promise<string> {
   const status = await readWitnessStatus(dataDir);
-  if (status === undefined) return "the witness does not answer yet";
+  if (status === undefined) return silenceReason(dataDir);
   return status.ready ? "" : status.reason;
 }

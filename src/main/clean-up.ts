@@ -1,88 +1,61 @@
-/** Removes what a stopped node leaves on its machine: containers, containerd, mounts, network, cgroups. */
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, readdirSync, rmdirSync, statSync } from "node:fs";
-import { join } from "node:path";
-import { startContainerd } from "#agent/containerd.ts";
-import { RuntimeClient } from "#agent/cri/runtime-client.ts";
-import { pauseImageName } from "#agent/images/images.ts";
-import { systemClock } from "#client/system-clock.ts";
+/**
+ * Removes what a stopped node leaves on its machine: containers, containerd, network, cgroups, logs, mounts. What it
+ * shares with another node of the machine stays.
+ */
+import { existsSync, readdirSync, readlinkSync, rmSync, unlinkSync } from "node:fs";
+import type { Dirent } from "node:fs";
+import { dirname, join } from "node:path";
+import { Cgroups } from "#agent/cgroups.ts";
+import { runtimeProcesses } from "#agent/containerd-processes.ts";
+import { detachMountsBelow } from "#agent/host-mounts.ts";
+import { AgentPaths } from "#agent/paths.ts";
+import { attempt } from "#cli/progress.ts";
+import { sharesNamespace } from "#client/host-processes.ts";
 import { removeNetwork } from "#network/start.ts";
-import { createLogger } from "./logger.ts";
 import { nodePaths } from "./paths.ts";
+import { stopPods } from "./stop-pods.ts";
 
-const cgroupRoot = "/sys/fs/cgroup";
-const podsCgroup = "kubepods";
-const removeLimitMs = 10_000;
-
+/** A step that fails is reported and the others are done. Rejects only where the data can't be removed safely. */
 export async function cleanUp(dataDir: string, report: (detail: string) => void): Promise<void> {
-  process.env["TRIVET_LOG_LEVEL"] ??= "silent";
-  const logger = createLogger("clean-up");
   const paths = nodePaths(dataDir);
-  if (existsSync(join(paths.containerd, "config.toml"))) {
-    const containerd = await startContainerd({
-      dir: paths.containerd,
-      socket: paths.containerdSocket,
-      sandboxImage: pauseImageName,
-      cniConfDir: paths.cniConf,
-      logger,
-    });
-    const removed = await removeSandboxes(containerd.socket);
-    if (removed > 0) report(`${removed} pods removed`);
-    await containerd.stop();
-  }
-  unmountBelow(dataDir);
+  const uids = entriesOf(new AgentPaths(paths.agent, paths.podLogs).pods).map(({ name }) => name);
+  await attempt("ending the pods", report, () => stopPods(dataDir, 0, report));
   // Only a node that had set up its network has anything to remove there.
-  if (existsSync(paths.cniData) || existsSync(paths.cniConf)) await removeNetwork();
-  await removeCgroups();
-}
-
-async function removeSandboxes(socket: string): Promise<number> {
-  const runtime = new RuntimeClient(socket);
-  try {
-    const containers = await runtime.listContainers();
-    await Promise.all(containers.map((each) => runtime.stopContainer(each.id, 0)));
-    const sandboxes = await runtime.listSandboxes();
-    for (const sandbox of sandboxes) {
-      await runtime.stopSandbox(sandbox.id);
-      await runtime.removeSandbox(sandbox.id);
-    }
-    return sandboxes.length;
-  } finally {
-    runtime.close();
+  if (existsSync(paths.cniData) || existsSync(paths.cniConf)) {
+    const other = nodeThatShares("net");
+    if (other === undefined) await attempt("removing the network", report, () => removeNetwork());
+    else report(`interfaces and rules stay for the node in ${other}`);
   }
+  if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
+  await attempt("removing logs", report, () => removePodLogs("/var/log", uids));
+  await detachMountsBelow(dataDir);
 }
 
-/** The deepest first. */
-function unmountBelow(directory: string): void {
-  const points = readFileSync("/proc/self/mounts", "utf8")
-    .split("\n")
-    .map((line) => line.split(" ")[1] ?? "")
-    .filter((point) => point.startsWith(`${directory}/`))
-    .sort((a, b) => b.length - a.length);
-  for (const point of points) execFileSync("umount", ["--lazy", point]);
-}
-
-async function removeCgroups(): Promise<void> {
-  const deadlineMs = systemClock.monotonicMs() + removeLimitMs;
-  const hierarchies = [cgroupRoot, ...readdirSync(cgroupRoot).map((each) => join(cgroupRoot, each))];
-  for (const hierarchy of hierarchies) {
-    const top = join(hierarchy, podsCgroup);
-    while (existsSync(top)) {
-      try {
-        removeEmpty(top);
-      } catch (error) {
-        // A container's last processes are still ending.
-        if (systemClock.monotonicMs() > deadlineMs) throw error;
-        await new Promise((resolve) => setTimeout(resolve, 100));
-      }
-    }
+/** Of these pods alone: other nodes and kubelets write there too. */
+export function removePodLogs(logRoot: string, uids: readonly string[]): void {
+  const isOwn = (directory: string): boolean => uids.some((uid) => directory.endsWith(`_${uid}`));
+  for (const entry of entriesOf(join(logRoot, "containers"))) {
+    const link = join(entry.parentPath, entry.name);
+    if (entry.isSymbolicLink() && readlinkSync(link).split("/").some(isOwn)) unlinkSync(link);
   }
+  for (const { parentPath, name } of entriesOf(join(logRoot, "pods")))
+    if (isOwn(name)) rmSync(join(parentPath, name), { recursive: true, force: true });
 }
 
-function removeEmpty(cgroup: string): void {
-  for (const name of readdirSync(cgroup)) {
-    const path = join(cgroup, name);
-    if (statSync(path).isDirectory()) removeEmpty(path);
-  }
-  rmdirSync(cgroup);
+async function removeCgroups(uids: readonly string[]): Promise<void> {
+  const cgroups = new Cgroups("/kubepods");
+  if (nodeThatShares("cgroup") === undefined) await cgroups.removeAll();
+  else for (const uid of uids) await cgroups.remove(uid);
+}
+
+/** The data directory of a node whose containerd or pods still run in the same namespace as this command. */
+function nodeThatShares(namespace: "net" | "cgroup"): string | undefined {
+  return runtimeProcesses()
+    .filter(({ pid }) => sharesNamespace(pid, namespace))
+    .map(({ path }) => dirname(dirname(path)))
+    .find((directory) => existsSync(join(directory, "node.json")));
+}
+
+function entriesOf(directory: string): Dirent[] {
+  return existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
 }

@@ -1,15 +1,7 @@
 /** What every node that runs pods has, worker or not: containerd, images, network, DNS and the agent. */
 import type { Logger, Timer } from "#base/ports.ts";
 import { startAgent } from "#agent/agent.ts";
-import { startContainerd } from "#agent/containerd.ts";
-import {
-  buildDemoImage,
-  demoImageName,
-  ensurePauseImage,
-  importArchive,
-  listImages,
-  pauseImageName,
-} from "#agent/images/images.ts";
+import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -18,6 +10,7 @@ import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { nameServersOf, startDns } from "#dns/start.ts";
 import { startNetwork } from "#network/start.ts";
 import type { Network } from "#network/start.ts";
+import { startContainerRuntime } from "./container-runtime.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 import { kubernetesVersion } from "#base/version.ts";
@@ -60,13 +53,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const { settings } = identity;
   const dnsServiceIP = addressInBlock(settings.serviceCidr, dnsServiceIndex);
   const clock = systemClock;
-  const containerd = await startContainerd({
-    dir: paths.containerd,
-    socket: paths.containerdSocket,
-    sandboxImage: pauseImageName,
-    cniConfDir: paths.cniConf,
-    logger,
-  });
+  const containerd = await startContainerRuntime(paths, logger);
   await ensurePauseImage(containerd.socket);
   const agent = await startAgent({
     client: options.agentClient,
@@ -156,10 +143,4 @@ function startDnsWhenPossible(
       await running?.close();
     },
   };
-}
-
-async function ensureDemoImage(socket: string): Promise<void> {
-  const images = await listImages(socket);
-  if (!images.some((each) => each.names.includes(demoImageName)))
-    await importArchive(socket, await buildDemoImage());
 }

@@ -1,5 +1,6 @@
 /** `trivet serve`: runs the node of a data directory in the foreground until it is asked to stop. */
 import { mkdirSync } from "node:fs";
+import { FatalError } from "#base/errors.ts";
 import type { ServeOptions } from "#cli/context.ts";
 import { datastoreSetting } from "#cli/datastore.ts";
 import { etcdSetting, rememberEtcdApi } from "#cli/etcd-api.ts";
@@ -22,11 +23,16 @@ export async function serve(options: ServeOptions): Promise<void> {
   const components = options.components.join(",");
   if (components !== "all" && components !== "api")
     throw new Error(`--components takes "all" or "api", not "${components}"`);
+  const known = readIdentity(options.dataDir);
+  if (known === undefined && options.create === false)
+    throw new FatalError(
+      "badDataDir",
+      `there is no node in ${options.dataDir}: run "trivet up" or "trivet join" first`,
+    );
   mkdirSync(options.dataDir, { recursive: true, mode: 0o700 });
   if (findNode(options.dataDir) !== undefined)
     throw new Error(`a node already runs in ${options.dataDir}: "trivet stop" stops it`);
   const logger = createLogger("node");
-  const known = readIdentity(options.dataDir);
   const found =
     known === undefined ? await newCluster(options, components) : moved(options.dataDir, known, logger);
   const identity = rememberEtcdApi(options.dataDir, found, options.etcdApi);
@@ -41,6 +47,10 @@ export async function serve(options: ServeOptions): Promise<void> {
     logger.info("stopping", { reason: await stop });
     if (typeof running !== "string") await running.close();
     logger.info("stopped");
+  } catch (error) {
+    // The threads and listeners of a start that failed half-way would keep it alive. The error is told first.
+    setImmediate(() => process.exit());
+    throw error;
   } finally {
     removePidFile(options.dataDir);
   }

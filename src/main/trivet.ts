@@ -7,7 +7,7 @@ import { addLabCommands } from "#lab/program.ts";
 import { version } from "#base/version.ts";
 
 const context: CommandContext = {
-  launcher: join(process.env["TRIVET_ROOT"] ?? new URL("../..", import.meta.url).pathname, "trivet"),
+  launcher: join(process.env["TRIVET_ROOT"] ?? join(import.meta.dirname, "../.."), "trivet"),
   version,
   progress: new Progress((text) => process.stderr.write(text), performance.now.bind(performance)),
   print: (text) => process.stdout.write(`${text}\n`),
@@ -22,6 +22,8 @@ const context: CommandContext = {
       remove: async (dataDir, names) => (await import("./images.ts")).removeImages(dataDir, names),
     },
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
+    stopPods: async (dataDir, graceSecondsMax, report) =>
+      (await import("./stop-pods.ts")).stopPods(dataDir, graceSecondsMax, report),
     cleanUp: async (dataDir, report) => (await import("./clean-up.ts")).cleanUp(dataDir, report),
   },
 };

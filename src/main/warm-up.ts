@@ -16,6 +16,7 @@ await Promise.all([
   import("./worker.ts"),
   import("./witness.ts"),
   import("./clean-up.ts"),
+  import("./stop-pods.ts"),
   import("./images.ts"),
   import("./query.ts"),
   import("#cli/program.ts"),

@@ -1,0 +1,70 @@
+/**
+ * Files in somebody's home. Each access is made by a process with that user's rights alone, so no link or race there
+ * leads root to a place that the user could not reach.
+ */
+import { spawnSync } from "node:child_process";
+import { statSync } from "node:fs";
+import { homedir, userInfo } from "node:os";
+import { systemDirectories } from "#client/host-paths.ts";
+
+export interface Account {
+  uid: number;
+  gid: number;
+  home: string;
+}
+
+/** Who runs this process. `sudo -E` and `su -m` leave HOME at another's directory, which does not count. */
+export function ownAccount(): Account {
+  const { uid, gid, homedir: registered } = userInfo();
+  const owner = statSync(homedir(), { throwIfNoEntry: false })?.uid ?? uid;
+  return { uid, gid, home: owner === uid ? homedir() : registered };
+}
+
+/** The user behind sudo or doas, if there is one. */
+export function invokingAccount(environment = process.env): Account | undefined {
+  const user = environment["SUDO_USER"] || environment["SUDO_UID"] || environment["DOAS_USER"];
+  if (!user) return undefined;
+  const { status, stdout } = spawnSync("getent", ["passwd", "--", user], { encoding: "utf8" });
+  if (status !== 0) return undefined;
+  const [, , uid, gid, , home = ""] = stdout.split(":");
+  return uid === "0" ? undefined : { uid: Number(uid), gid: Number(gid), home };
+}
+
+/** Undefined where there is nothing; empty for a link, and for all else that is no readable file. */
+export function readAs(account: Account, path: string): string | undefined {
+  const script = `[ -e "$1" ] || [ -L "$1" ] || exit 0
+    echo
+    if [ -f "$1" ] && [ -r "$1" ] && [ ! -L "$1" ]; then exec head -c 65536 "$1"; fi`;
+  const output = runAs(account, script, path);
+  return output === "" ? undefined : output.slice(1);
+}
+
+/** Replaces the file at once, with mode 0600; makes its directory with mode 0700. */
+export function writeAs(account: Account, path: string, text: string): void {
+  const script = `umask 077
+    mkdir -p "$(dirname "$1")"
+    new=$(mktemp "$1.XXXXXX")
+    trap 'rm -f "$new"' EXIT
+    cat >"$new"
+    mv -fT "$new" "$1"`;
+  runAs(account, script, path, text);
+}
+
+export function removeAs(account: Account, path: string): void {
+  runAs(account, 'rm -f "$1"', path);
+}
+
+function runAs({ uid, gid }: Account, script: string, path: string, input = ""): string {
+  const { status, stdout, stderr, error } = spawnSync("/bin/sh", ["-ec", script, "sh", path], {
+    uid,
+    gid,
+    input,
+    cwd: "/",
+    env: { PATH: systemDirectories.join(":") },
+    encoding: "utf8",
+    timeout: 30_000,
+    killSignal: "SIGKILL",
+  });
+  if (status !== 0) throw new Error(stderr?.split("\n")[0] || `${path}: ${error?.message ?? "no access"}`);
+  return stdout;
+}

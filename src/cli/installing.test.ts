@@ -1,0 +1,71 @@
+/** How the launcher and `up` bring what is missing, with small scripts in the place of apt-get and npm. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { findCniPlugins } from "#client/host-paths.ts";
+import { cameWithTrivet } from "./idle-containerd.ts";
+
+const installer = join(import.meta.dirname, "install-packages.sh");
+
+test("apt's locks are waited for, and it is told to remove nothing", (t) => {
+  const { dir, run } = machine(t, {
+    sleep: "",
+    "apt-get": `[ -e "$1" ] || { touch "$1"; echo "E: Could not get lock /$1."; exit 100; }; echo "$*" >>calls`,
+  });
+  assert.partialDeepStrictEqual(run(installer, "containerd", "runc"), {
+    status: 0,
+    stdout: "waiting for apt's lock /update.\n",
+  });
+  const [update, install] = readFileSync(join(dir, "calls"), "utf8").split("\n");
+  assert.deepEqual(
+    [update, install],
+    ["update", "install -y --no-install-recommends --no-remove containerd runc"],
+  );
+
+  const ours = `Commandline: apt-get ${install}\nInstall: runc:amd64 (1.1), containerd:amd64 (1.6)\n\n`;
+  const owners = "Commandline: apt install containerd.io\nInstall: containerd.io:amd64 (2.1)\n\n";
+  assert.deepEqual([ours, owners + ours, ours + owners, ""].map(cameWithTrivet), [true, true, false, false]);
+});
+
+test("a broken source of apt is told only where a package is not found", (t) => {
+  const { run } = machine(t, {
+    "apt-get": `case $* in update) echo "E: no Release file" ;; *runc) exit 0 ;; *) echo "E: Unable to locate it" ;; esac; exit 100`,
+  });
+  assert.equal(run(installer, "runc").status, 0);
+  const { status, stderr } = run(installer, "nftables");
+  assert.equal(status, 1);
+  assert.match(stderr, /^apt-get could not install nftables: Unable to locate it; .*no Release file.*\n$/);
+});
+
+for (const mark of ["npm ERR!", "npm error"])
+  test(`the launcher shows the reason behind "${mark}"`, (t) => {
+    const { dir, run } = machine(t, {
+      "package-lock.json": "",
+      npm: `printf '${mark} %s\\n' "code 127" "path /x" "command failed" "" "node: no libatomic" "A complete log is"; exit 1`,
+    });
+    cpSync(new URL("../../trivet", import.meta.url), join(dir, "trivet"));
+    const { status, stderr } = run("./trivet", "up");
+    assert.equal(status, 1);
+    assert.match(stderr, /^trivet: npm ci failed: node: no libatomic \(all of it/m);
+  });
+
+test("CNI plugins are taken from the directory that has all of them", (t) => {
+  const names = ["a/bridge", "b/bridge", "b/host-local", "b/loopback", "b/portmap"];
+  const { dir } = machine(t, Object.fromEntries(names.map((name) => [name, ""])));
+  assert.equal(findCniPlugins([join(dir, "none"), join(dir, "a"), join(dir, "b")]), join(dir, "b"));
+});
+
+function machine(t: TestContext, programs: Record<string, string>) {
+  const dir = mkdtempSync(join(tmpdir(), "trivet-installing-"));
+  t.after(() => rmSync(dir, { recursive: true }));
+  for (const [name, script] of Object.entries(programs)) {
+    mkdirSync(dirname(join(dir, name)), { recursive: true });
+    writeFileSync(join(dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  }
+  const env = { PATH: `${dir}:/usr/bin:/bin`, TMPDIR: dir };
+  return { dir, run: (...words: string[]) => spawnSync("sh", words, { cwd: dir, env, encoding: "utf8" }) };
+}

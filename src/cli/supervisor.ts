@@ -1,0 +1,56 @@
+/** The node in the background without systemd: a detached `supervise.sh`, whose id stands in DATA/supervisor.pid. */
+import { spawn } from "node:child_process";
+import { closeSync, existsSync, openSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { awaitEnd, sendSignal } from "#client/host-processes.ts";
+import { readTail } from "#client/file-tail.ts";
+import type { NodeProcess } from "./pid-file.ts";
+import { findProcess, writeProcess } from "./pid-file.ts";
+import type { ServiceManager } from "./service-manager.ts";
+import { superviseScript } from "./service-manager.ts";
+
+const bytesPerLine = 1024;
+
+export function supervisor(dataDir: string): ServiceManager {
+  const logPlace = join(dataDir, "trivet.log");
+  const isActive = (): boolean => findSupervisor(dataDir) !== undefined;
+  return {
+    logPlace,
+    isActive,
+    start(launcher) {
+      const log = openSync(logPlace, "a", 0o600);
+      const child = spawn("/bin/sh", [superviseScript, launcher, dataDir], {
+        detached: true,
+        stdio: ["ignore", log, log],
+        cwd: "/",
+      });
+      closeSync(log);
+      child.unref();
+      if (child.pid !== undefined) writeProcess(pidPath(dataDir), child.pid);
+    },
+    async stop(timeoutMs) {
+      const found = findSupervisor(dataDir);
+      if (found !== undefined) {
+        // It passes the signal on. The node is in its process group, containerd is not.
+        sendSignal(found.pid, "SIGTERM");
+        if (!(await awaitEnd(isActive, timeoutMs))) sendSignal(-found.pid, "SIGKILL");
+      }
+      rmSync(pidPath(dataDir), { force: true });
+    },
+    readLog: (count) =>
+      existsSync(logPlace)
+        ? readTail(logPlace, count * bytesPerLine)
+            .trimEnd()
+            .split("\n")
+            .slice(-count)
+        : [],
+  };
+}
+
+export function findSupervisor(dataDir: string): NodeProcess | undefined {
+  return findProcess(pidPath(dataDir));
+}
+
+function pidPath(dataDir: string): string {
+  return join(dataDir, "supervisor.pid");
+}

@@ -1,0 +1,46 @@
+/** The units' names and words, and the script that they call around each start, as systemd calls it. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempDisposableSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { readRestarts } from "./process-control.ts";
+import { superviseScript } from "./service-manager.ts";
+import { nodeUnit, unitName } from "./systemd-units.ts";
+
+test("each data directory has one unit, however it is spelled", () => {
+  using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-units-"));
+  symlinkSync(scratch.path, join(scratch.path, "link"));
+  assert.equal(unitName("/var/lib//trivet/"), "trivet");
+  assert.equal(unitName(join(scratch.path, "link/data")), unitName(join(scratch.path, "data")));
+  assert.notEqual(unitName("/a/data"), unitName("/b/data"));
+  assert.match(unitName("/srv/my nöde@1"), /^trivet-my-n-de-1-[0-9a-f]{8}$/);
+});
+
+test("paths reach the node as they are, and the unit makes no cluster", () => {
+  const unit = nodeUnit({
+    name: "trivet",
+    launcher: "/my code/trivet",
+    dataDir: '/5%/$a"\n',
+    environment: {},
+  });
+  assert.equal(
+    /^ExecStart=(.*)/m.exec(unit)?.[1],
+    String.raw`/bin/sh "/my code/trivet" serve --data-dir "/5%%/$$a\"\n" --no-create`,
+  );
+});
+
+test("ends under systemd are counted as the supervisor counts them", () => {
+  using data = mkdtempDisposableSync(join(tmpdir(), "trivet-units-"));
+  const end = (SERVICE_RESULT: string, EXIT_CODE: string, EXIT_STATUS: string) => {
+    execFileSync("sh", [superviseScript, "--ended", data.path], {
+      env: { ...process.env, SERVICE_RESULT, EXIT_CODE, EXIT_STATUS },
+    });
+    return readRestarts(data.path);
+  };
+  assert.partialDeepStrictEqual(end("signal", "killed", "KILL"), { ends: 1, code: 137, pauseSeconds: 1 });
+  for (const pauseSeconds of [2, 4, 8, 16, 32, 60, 60])
+    assert.partialDeepStrictEqual(end("exit-code", "exited", "72"), { code: 72, pauseSeconds });
+  assert.equal(end("success", "exited", "0"), undefined);
+});

@@ -1,0 +1,97 @@
+/**
+ * The names and texts of a node's units. systemd stops in the reverse order of starts, so when the machine goes down
+ * the node ends first, then NAME-pods.service ends the pods, then containerd's scope goes.
+ */
+import { createHash } from "node:crypto";
+import { basename, dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { exitCodes } from "#base/errors.ts";
+import { canonicalPath } from "#client/host-paths.ts";
+import { defaultDataDir } from "./context.ts";
+import { superviseScript } from "./service-manager.ts";
+
+export interface UnitSettings {
+  name: string;
+  launcher: string;
+  dataDir: string;
+  environment: Record<string, string>;
+}
+
+/** "trivet" for the default data directory; the same for each spelling of another, and for no two of them. */
+export function unitName(dataDir: string): string {
+  const path = canonicalPath(dataDir);
+  if (path === canonicalPath(defaultDataDir)) return "trivet";
+  const readable = basename(path).replaceAll(/\W+/g, "-").slice(0, 40);
+  return `trivet-${readable}-${createHash("sha256").update(path).digest("hex").slice(0, 8)}`;
+}
+
+export function nodeUnit({ name, launcher, dataDir, environment }: UnitSettings): string {
+  const variables = Object.entries({ ...environment, TRIVET_UNIT: name });
+  return `[Unit]
+Description=Trivet Kubernetes node
+Documentation=${quote(pathToFileURL(join(dirname(launcher), "README.md")).href)}
+Wants=network-online.target
+Requires=${name}-pods.service
+After=network-online.target ${name}-pods.service
+StartLimitIntervalSec=0
+
+[Service]
+Environment=${variables.map((each) => quote(each.join("="))).join(" ")}
+ExecStartPre=-${script(superviseScript, "--pause", dataDir)}
+ExecStart=${script(launcher, "serve", "--data-dir", dataDir, "--no-create")}
+ExecStopPost=-${script(superviseScript, "--ended", dataDir)}
+SyslogIdentifier=${name}
+Restart=always
+RestartSec=1
+RestartPreventExitStatus=${exitCodes.badDataDir}
+KillMode=process
+TimeoutStartSec=120
+TimeoutStopSec=30
+LimitNOFILE=1048576
+TasksMax=infinity
+Delegate=yes
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+/** Stays active when the node is stopped, as the pods do. */
+export function podsUnit({ name, launcher, dataDir }: UnitSettings): string {
+  return `[Unit]
+Description=Pods of the Trivet Kubernetes node
+RequiresMountsFor=${quote(dataDir)} ${quote(dirname(launcher))}
+After=network-online.target remote-fs.target
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/true
+ExecStop=-${script(launcher, "stop-pods", "--data-dir", dataDir)}
+SyslogIdentifier=${name}-pods
+TimeoutStopSec=120
+`;
+}
+
+/** The command that runs a program as itself in a new scope: the last one lives as long as the shims in it. */
+export function inContainerdScope(name: string, suffix: string): string[] {
+  const properties = [`Before=${name}-pods.service`, "Delegate=yes", "TasksMax=infinity", "TimeoutStopSec=5"];
+  return [
+    "systemd-run",
+    "--scope",
+    "--quiet",
+    "--collect",
+    `--unit=${name}-containerd-${suffix}`,
+    "--description=containerd of the Trivet Kubernetes node",
+    ...properties.map((each) => `--property=${each}`),
+  ];
+}
+
+/** By way of the shell: systemd refuses characters in a program's path that it takes in an argument. */
+function script(...words: string[]): string {
+  return ["/bin/sh", ...words].map((word) => quote(word.split("$").join("$$"))).join(" ");
+}
+
+function quote(word: string): string {
+  return /^[\w/.:=-]+$/.test(word) ? word : JSON.stringify(word).replaceAll("%", "%%");
+}

@@ -1,0 +1,80 @@
+/** The node in the background as a unit of systemd, whose journal has its log. */
+import { spawnSync } from "node:child_process";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { sharesNamespace } from "#client/host-processes.ts";
+import type { ServiceManager } from "./service-manager.ts";
+import { nodeSearchPath } from "./system.ts";
+import { nodeUnit, podsUnit, unitName } from "./systemd-units.ts";
+
+const commandLimitMs = 180_000;
+/** What a node reads of the environment of the command that starts it. */
+const passedOn = ["TRIVET_LOG_LEVEL", "TRIVET_SLOW_REQUEST_MS"];
+
+/** Not for a command in another network namespace than systemd's: its node would not run where it was asked for. */
+export function systemdRuns(): boolean {
+  return existsSync("/run/systemd/system") && sharesNamespace(1, "net") !== false;
+}
+
+export function hasUnit(dataDir: string): boolean {
+  return systemdRuns() && existsSync(unitPath(unitName(dataDir)));
+}
+
+export function systemd(dataDir: string): ServiceManager {
+  const name = unitName(dataDir);
+  return {
+    logPlace: `journalctl -u ${name}`,
+    isActive: () =>
+      !["inactive", "failed"].includes(systemctl("show", "--value", "--property=ActiveState", name)),
+    start(launcher) {
+      const environment: Record<string, string> = { PATH: nodeSearchPath() };
+      for (const key of passedOn) if (process.env[key] !== undefined) environment[key] = process.env[key];
+      const settings = { name, launcher, dataDir, environment };
+      writeFileSync(unitPath(name), nodeUnit(settings), { flush: true });
+      writeFileSync(unitPath(`${name}-pods`), podsUnit(settings), { flush: true });
+      // It reads the units anew, too.
+      systemctl("enable", "--now", name);
+    },
+    stop() {
+      systemctl("disable", "--now", name);
+      return Promise.resolve();
+    },
+    readLog(count) {
+      // By identifier: systemd's own lines are left out, and a process that has ended at once may have no unit noted.
+      const words = [`--identifier=${name}`, `--lines=${count}`, "--output=cat", "--quiet", "--no-pager"];
+      const { stdout, error } = spawnSync("journalctl", words, {
+        encoding: "utf8",
+        timeout: commandLimitMs,
+        maxBuffer: 64 << 20,
+      });
+      return error === undefined ? stdout.trimEnd().split("\n") : [];
+    },
+  };
+}
+
+/** Of a node that is stopped. */
+export function removeUnits(dataDir: string): void {
+  if (!hasUnit(dataDir)) return;
+  const name = unitName(dataDir);
+  for (const unit of [`${name}-pods`, name].filter((each) => existsSync(unitPath(each)))) {
+    systemctl("disable", "--now", "--no-reload", unit);
+    if (systemctl("show", "--value", "--property=ActiveState", unit) === "failed")
+      systemctl("reset-failed", unit);
+    rmSync(unitPath(unit));
+  }
+  systemctl("daemon-reload");
+}
+
+/** What it prints; throws with its complaint. */
+export function systemctl(...words: string[]): string {
+  const { status, stdout, stderr, error } = spawnSync("systemctl", ["--quiet", ...words], {
+    encoding: "utf8",
+    timeout: commandLimitMs,
+  });
+  if (status === 0) return stdout.trim();
+  throw new Error(`systemctl ${words.join(" ")}: ${error?.message ?? stderr.trim().replaceAll("\n", " ")}`);
+}
+
+function unitPath(name: string): string {
+  return join("/etc/systemd/system", `${name}.service`);
+}

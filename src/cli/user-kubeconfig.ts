@@ -1,0 +1,52 @@
+/** Copies of the administrator's kubeconfig where kubectl looks. A file of another origin is never touched. */
+import { join } from "node:path";
+import { kubeconfigHeader } from "#client/kubeconfig-text.ts";
+import { readIfThere } from "#cluster/files.ts";
+import { defaultDataDir } from "./context.ts";
+import type { Account } from "./home-files.ts";
+import { invokingAccount, ownAccount, readAs, removeAs, writeAs } from "./home-files.ts";
+import { kubeconfigPath } from "./management-client.ts";
+
+type Report = (detail: string) => void;
+
+/** Root, and the user behind sudo. */
+export function kubectlUsers(): Account[] {
+  return [ownAccount(), invokingAccount()].filter((each) => each !== undefined);
+}
+
+/** Returns where the user's copy is; undefined where there is no place for one. */
+export function giveKubeconfig(dataDir: string, account: Account, report: Report): string | undefined {
+  const text = readIfThere(kubeconfigPath(dataDir));
+  if (text === undefined) return undefined;
+  // A second node of this machine does not take kubectl away from the first.
+  const first = readIfThere(kubeconfigPath(defaultDataDir)) ?? "";
+  const isFree = (found: string | undefined): boolean =>
+    found === undefined ||
+    isCopyOf(found, text) ||
+    (found.startsWith(kubeconfigHeader) && !isCopyOf(found, first));
+  try {
+    const path = placesOf(account).find((each) => isFree(readAs(account, each)));
+    if (path !== undefined) writeAs(account, path, text);
+    return path;
+  } catch (error) {
+    report(`no kubeconfig in ${account.home} ("trivet config" prints one): ${(error as Error).message}`);
+    return undefined;
+  }
+}
+
+export function removeKubeconfig(dataDir: string, account: Account): void {
+  const text = readIfThere(kubeconfigPath(dataDir)) ?? "";
+  for (const path of placesOf(account))
+    if (isCopyOf(readAs(account, path) ?? "", text)) removeAs(account, path);
+}
+
+/** Root needs no second place: it can read the node's own file. */
+function placesOf({ uid, home }: Account): string[] {
+  return (uid === 0 ? ["config"] : ["config", "trivet.config"]).map((name) => join(home, ".kube", name));
+}
+
+/** By the CA: the client's certificate may have been renewed since. */
+function isCopyOf(found: string, original: string): boolean {
+  const authority = /certificate-authority-data: .*\n/.exec(original)?.[0];
+  return authority !== undefined && found.startsWith(kubeconfigHeader) && found.includes(authority);
+}

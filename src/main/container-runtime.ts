@@ -1,0 +1,27 @@
+/** The containerd of a node's data directory, and what it needs of the machine. */
+import { randomBytes } from "node:crypto";
+import type { Containerd } from "#agent/containerd.ts";
+import { startContainerd } from "#agent/containerd.ts";
+import { shareMounts } from "#agent/host-mounts.ts";
+import { pauseImageName } from "#agent/images/images.ts";
+import type { Logger } from "#base/ports.ts";
+import { inContainerdScope } from "#cli/systemd-units.ts";
+import type { NodePaths } from "./paths.ts";
+
+export async function startContainerRuntime(paths: NodePaths, logger: Logger): Promise<Containerd> {
+  await shareMounts().catch((error: unknown) =>
+    logger.warn("/ can't be made a shared mount: pods with mountPropagation won't start", {
+      error: String(error),
+    }),
+  );
+  const unit = process.env["TRIVET_UNIT"];
+  return startContainerd({
+    dir: paths.containerd,
+    socket: paths.containerdSocket,
+    sandboxImage: pauseImageName,
+    cniConfDir: paths.cniConf,
+    environmentFile: "/etc/default/trivet",
+    ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
+    logger,
+  });
+}
