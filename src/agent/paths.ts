@@ -2,13 +2,22 @@
 import { join } from "node:path";
 import type { Pod } from "./types.ts";
 
+/** The longest name that a file can have. */
+export const nameBytesMax = 255;
+
 export class AgentPaths {
   readonly dataDir: string;
   readonly logDir: string;
+  /** The machine's /var/log and the places in it where collectors look. Undefined: logs stay in `logDir`. */
+  readonly sharedLogs: { root: string; pods: string; containers: string } | undefined;
 
-  constructor(dataDir: string, logDir: string) {
+  constructor(dataDir: string, logDir: string, nodeLogDir?: string) {
     this.dataDir = dataDir;
     this.logDir = logDir;
+    this.sharedLogs =
+      nodeLogDir === undefined
+        ? undefined
+        : { root: nodeLogDir, pods: join(nodeLogDir, "pods"), containers: join(nodeLogDir, "containers") };
   }
 
   get pods(): string {
@@ -32,6 +41,16 @@ export class AgentPaths {
     return join(this.pod(uid), "volumes", `kubernetes.io~${plugin}`, name);
   }
 
+  /** Exists once the volume has been given to the pod's fsGroup. */
+  ownershipMark(uid: string, volume: string): string {
+    return join(this.pod(uid), "owned-volumes", volume);
+  }
+
+  /** Where the sub-path of a container's mount number `index` is bound. */
+  subPath(uid: string, volume: string, container: string, index: number): string {
+    return join(this.pod(uid), "volume-subpaths", volume, container, String(index));
+  }
+
   hosts(uid: string): string {
     return join(this.pod(uid), "etc-hosts");
   }
@@ -41,10 +60,11 @@ export class AgentPaths {
   }
 
   podLogs(namespace: string, name: string, uid: string): string {
-    return join(this.logDir, `${namespace}_${name}_${uid}`);
+    const fitting = name.slice(0, nameBytesMax - `${namespace}__${uid}`.length);
+    return join(this.logDir, `${namespace}_${fitting}_${uid}`);
   }
 
-  podLogsOf(pod: Pod): string {
+  podLogsOf(pod: Pick<Pod, "metadata">): string {
     const { namespace, name, uid } = pod.metadata;
     return this.podLogs(namespace ?? "", name ?? "", uid ?? "");
   }

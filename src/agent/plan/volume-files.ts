@@ -10,6 +10,8 @@ import type { NodeFacts } from "./field-ref.ts";
 export interface VolumeFile {
   data: Uint8Array;
   mode: number;
+  /** Its owner, where that is not root. */
+  user?: number;
 }
 
 export type VolumeFiles = Map<string, VolumeFile>;
@@ -47,9 +49,12 @@ export function volumeFiles(volume: Volume, input: VolumeFilesInput): VolumeFile
   else if (downwardAPI) addDownward(files, downwardAPI.items, downwardAPI.defaultMode, input);
   else if (projected)
     for (const source of projected.sources ?? []) addProjection(files, source, projected.defaultMode, input);
-  for (const path of files.keys())
-    if (path.startsWith("/") || path.split("/").includes("..")) throw new Error(`invalid path: ${path}`);
-  return files;
+  return new Map(files.entries().map(([path, file]) => [plainPath(path), file]));
+}
+
+/** The agent writes such a volume, and containers can only read it, whatever their mounts say. */
+export function isMadeOfObjects({ configMap, secret, downwardAPI, projected }: Volume): boolean {
+  return Boolean(configMap ?? secret ?? downwardAPI ?? projected);
 }
 
 /** Names of what a pod refers to, so that it can be fetched and watched. */
@@ -80,6 +85,16 @@ export function podReferences(pod: Pod): { configMaps: Set<string>; secrets: Set
   }
   for (const each of imagePullSecrets ?? []) add(secrets, each.name);
   return { configMaps: maps, secrets };
+}
+
+/** Without "." and double slashes. Names that begin with ".." are the writer's own. */
+function plainPath(path: string): string {
+  const steps = path.split("/").filter((step) => step !== "" && step !== ".");
+  if (path.startsWith("/") || steps[0] === undefined)
+    throw new Error(`invalid path: must be relative path: ${path}`);
+  if (steps.includes("..")) throw new Error(`invalid path: must not contain '..': ${path}`);
+  if (steps[0].startsWith("..")) throw new Error(`invalid path: must not start with '..': ${path}`);
+  return steps.join("/");
 }
 
 const encoder = new TextEncoder();
@@ -164,6 +179,15 @@ function addProjection(
   else if (downwardAPI) addDownward(files, downwardAPI.items, defaultMode, input);
   else if (serviceAccountToken) {
     const data = encoder.encode(input.token(serviceAccountToken));
-    files.set(serviceAccountToken.path, { data, mode: defaultMode ?? 0o644 });
+    files.set(serviceAccountToken.path, { data, ...tokenRights(input.pod.spec, defaultMode) });
   } else throw new Error("projected volume source is not implemented");
+}
+
+/** A token is kept from others where it is known who reads it: the one user of all containers, or the fsGroup. */
+function tokenRights(spec: PodSpec, defaultMode = 0o644): Omit<VolumeFile, "data"> {
+  const { runAsUser, fsGroup } = spec.securityContext ?? {};
+  const containers = [...(spec.initContainers ?? []), ...spec.containers];
+  const [user, ...others] = new Set(containers.map((each) => each.securityContext?.runAsUser ?? runAsUser));
+  if (user !== undefined && others.length === 0) return { mode: 0o600, user };
+  return { mode: fsGroup === undefined ? defaultMode : 0o600 };
 }

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdtemp, readFile, readdir, readlink, rm, stat } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, readdir, readlink, rm, stat, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { makeFifo, scene } from "../files/scene.test-support.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
 
 const filesOf = (files: Record<string, string>) =>
@@ -22,4 +23,55 @@ test("a change swaps all files at once and leaves nothing of the old", async () 
   assert.deepEqual(names.sort(), ["..data", "a", "c"]);
   assert.equal((await readdir(dir)).length, 4);
   await rm(dir, { recursive: true });
+});
+
+const plants: Record<string, (path: string, outside: string) => unknown> = {
+  "a relative link": (path) => symlink("../outside", path),
+  "an absolute link": (path, outside) => symlink(outside, path),
+  "a FIFO": makeFifo,
+  "a directory": (path) => mkdir(join(path, "full"), { recursive: true }),
+};
+
+for (const [what, plant] of Object.entries(plants))
+  test(`${what} in the place of what the writer owns is replaced, not followed`, async (t) => {
+    const { inside, outside } = await scene(t);
+    await writeFilesAtomically(inside, filesOf({ precious: "first" }), undefined);
+    for (const place of ["..data", "..data_tmp", "GENERATION", "GENERATION/precious"]) {
+      const path = join(inside, place.replace("GENERATION", await readlink(join(inside, "..data"))));
+      await rm(path, { recursive: true, force: true });
+      await plant(path, outside);
+      await writeFilesAtomically(inside, filesOf({ precious: place }), undefined);
+      assert.equal(await readFile(join(inside, "precious"), "utf8"), place);
+      assert.equal((await readdir(inside)).length, 3);
+    }
+  });
+
+test("mount points stay, and a write that was cut short is completed", async (t) => {
+  const { inside } = await scene(t);
+  const files = filesOf({ "deep/a": "1" });
+  await writeFilesAtomically(inside, files, undefined);
+  for (const name of ["point", "deep/point", "..2026_01_01_00_00_00_000_1"]) await mkdir(join(inside, name));
+  await rm(join(inside, "deep"));
+  assert.equal(await writeFilesAtomically(inside, files, undefined), false);
+  assert.deepEqual((await readdir(inside)).sort(), [
+    await readlink(join(inside, "..data")),
+    "..data",
+    "deep",
+    "point",
+  ]);
+});
+
+test("modes don't depend on the umask, and a narrower one is a change", async (t) => {
+  const { inside } = await scene(t);
+  const umask = process.umask(0o077);
+  t.after(() => process.umask(umask));
+  const modesAfter = async (mode: number, group?: number) => {
+    await writeFilesAtomically(inside, new Map([["deep/a", { data: Buffer.from("1"), mode }]]), group);
+    return Promise.all(
+      [".", "..data", "deep", "deep/a"].map(async (path) => (await stat(join(inside, path))).mode & 0o7777),
+    );
+  };
+  assert.deepEqual(await modesAfter(0o644), [0o755, 0o755, 0o755, 0o644]);
+  assert.deepEqual(await modesAfter(0o600), [0o755, 0o755, 0o755, 0o600]);
+  assert.deepEqual(await modesAfter(0o600, process.getgid!()), [0o2755, 0o2755, 0o2755, 0o640]);
 });

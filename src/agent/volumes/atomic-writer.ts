@@ -1,95 +1,135 @@
 /**
  * Writes a set of files so that readers see the old set or the new one and never a mixture: the files
- * go into a fresh directory, and one rename moves the symbolic link `..data` to it. The layout is
- * upstream's, which programs that watch their configuration rely on.
+ * go into a fresh directory, a generation, and one rename moves the symbolic link `..data` to it. The
+ * layout is upstream's, which programs that watch their configuration rely on.
+ *
+ * Nothing that is found in the volume is believed: no link is followed, and only what has the writer's
+ * own names is removed.
  */
-import {
-  chmod,
-  chown,
-  mkdir,
-  readFile,
-  readdir,
-  readlink,
-  rename,
-  rm,
-  stat,
-  symlink,
-  writeFile,
-} from "node:fs/promises";
-import { dirname, join } from "node:path";
-import type { VolumeFiles } from "../plan/volume-files.ts";
+import { randomInt } from "node:crypto";
+import { chmod, chown, mkdir, open, readlink, rename, symlink, unlink } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { Pinned, ignoring } from "../files/pinned.ts";
+import type { Name } from "../files/pinned.ts";
+import { removeEntry } from "../files/remove-tree.ts";
+import type { VolumeFile, VolumeFiles } from "../plan/volume-files.ts";
 
-/** True when something was changed. `group` owns the files when given (fsGroup). */
+type Group = number | undefined;
+
+const dataLink = "..data";
+const nextDataLink = "..data_tmp";
+const pathLengthMax = 4096;
+const generationName = /^\.\.\d{4}_[\d_.]+$/;
+
+/** True when a new generation was written. `group` owns the files when given (fsGroup). */
 export async function writeFilesAtomically(
   directory: string,
   files: VolumeFiles,
-  group: number | undefined,
+  group: Group,
 ): Promise<boolean> {
-  await mkdir(directory, { recursive: true, mode: 0o777 });
-  await chmod(directory, group === undefined ? 0o777 : 0o2775);
-  if (group !== undefined) await chown(directory, -1, group);
-  const current = await currentTarget(directory);
-  if (current !== undefined && (await same(join(directory, current), files))) return false;
-  const fresh = `..${new Date().toISOString().replaceAll(/[-:T.Z]/g, "_")}${process.hrtime.bigint() % 1_000_000n}`;
-  for (const [path, file] of files) {
-    const target = join(directory, fresh, path);
-    await mkdir(dirname(target), { recursive: true, mode: 0o755 });
-    await writeFile(target, file.data);
-    // After writing: the process's umask must not count.
-    await chmod(target, group === undefined ? file.mode : file.mode | 0o440);
-    if (group !== undefined) await chown(target, -1, group);
-  }
-  await mkdir(join(directory, fresh), { recursive: true, mode: 0o755 });
-  await symlink(fresh, join(directory, "..data_tmp")).catch(async (error: NodeJS.ErrnoException) => {
-    if (error.code !== "EEXIST") throw error;
-    await rm(join(directory, "..data_tmp"));
-    await symlink(fresh, join(directory, "..data_tmp"));
-  });
-  await rename(join(directory, "..data_tmp"), join(directory, "..data"));
-  await linkNames(directory, files);
-  if (current !== undefined) await rm(join(directory, current), { recursive: true, force: true });
-  return true;
+  await mkdir(directory, { recursive: true, mode: 0o755 });
+  await using volume = await Pinned.trusted(directory);
+  if (group !== undefined) await chown(volume.path, -1, group);
+  await chmod(volume.path, directoryMode(group));
+  const found = await linkTarget(volume, dataLink);
+  const isCurrent = found !== undefined && (await generationHolds(volume, found, files, group));
+  const generation = isCurrent ? found : await writeGeneration(volume, files, group);
+  // Also when nothing has changed: an agent may have died between the rename and this.
+  await tidy(volume, generation, files);
+  return !isCurrent;
 }
 
-async function currentTarget(directory: string): Promise<string | undefined> {
+async function generationHolds(
+  volume: Pinned,
+  name: string,
+  files: VolumeFiles,
+  group: Group,
+): Promise<boolean> {
+  if (!generationName.test(name)) return false;
+  const missing = new Map(files);
+  await using generation = await volume.directory(name).catch(ignoring("ENOENT", "ENOTDIR", "ENAMETOOLONG"));
+  return generation !== undefined && (await hasOnlyWanted(generation, "")) && missing.size === 0;
+
+  async function hasOnlyWanted(directory: Pinned, prefix: string): Promise<boolean> {
+    for (const each of await directory.names()) {
+      await using entry = await directory.entry(each);
+      const path = prefix + each.toString();
+      const wanted = missing.get(path);
+      missing.delete(path);
+      // An empty directory does no harm, and something may be mounted on it.
+      const isRight = wanted
+        ? await isWritten(entry, wanted, group)
+        : entry.stats.isDirectory() &&
+          path.length < pathLengthMax &&
+          (await hasOnlyWanted(entry, `${path}/`));
+      if (!isRight) return false;
+    }
+    return true;
+  }
+}
+
+async function isWritten(entry: Pinned, file: VolumeFile, group: Group): Promise<boolean> {
+  const { size, mode, uid, gid } = entry.stats;
+  if (!entry.stats.isFile() || size !== file.data.length || (mode & 0o7777) !== fileMode(file, group))
+    return false;
+  if (uid !== (file.user ?? uid) || gid !== (group ?? gid)) return false;
+  await using handle = await entry.read();
+  const { buffer } = await handle.read(Buffer.alloc(size), 0, size, 0);
+  return buffer.equals(file.data);
+}
+
+/** Returns its name, once `..data` leads to it. */
+async function writeGeneration(volume: Pinned, files: VolumeFiles, group: Group): Promise<string> {
+  const name = `..${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, "_")}.${randomInt(2 ** 32)}`;
   try {
-    return await readlink(join(directory, "..data"));
+    await using generation = await volume.ensureDirectory(name, directoryMode(group));
+    for (const [path, file] of files) await writeFile(generation, path, file, group);
+    await removeEntry(volume, nextDataLink);
+    await symlink(name, volume.at(nextDataLink));
+    // A rename puts a link in the place of anything but a directory.
+    if ((await linkTarget(volume, dataLink)) === undefined) await removeEntry(volume, dataLink);
+    await rename(volume.at(nextDataLink), volume.at(dataLink));
+    return name;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    await removeEntry(volume, name);
     throw error;
   }
 }
 
-async function same(directory: string, files: VolumeFiles): Promise<boolean> {
-  const present = await listFiles(directory, "");
-  if (present.length !== files.size) return false;
-  for (const [path, file] of files) {
-    if (!present.includes(path)) return false;
-    const data = await readFile(join(directory, path));
-    if (!data.equals(file.data)) return false;
-    const { mode } = await stat(join(directory, path));
-    if ((mode & file.mode) !== file.mode) return false;
-  }
-  return true;
+async function writeFile(generation: Pinned, path: string, file: VolumeFile, group: Group): Promise<void> {
+  await using directory = await generation.descend(dirname(path), (from, name) =>
+    from.ensureDirectory(name, directoryMode(group)),
+  );
+  await using handle = await open(directory.at(basename(path)), "wx", 0o600);
+  await handle.writeFile(file.data);
+  await handle.chown(file.user ?? -1, group ?? -1);
+  await handle.chmod(fileMode(file, group));
 }
 
-async function listFiles(directory: string, prefix: string): Promise<string[]> {
-  const result: string[] = [];
-  for (const entry of await readdir(join(directory, prefix), { withFileTypes: true })) {
-    const path = join(prefix, entry.name);
-    if (entry.isDirectory()) result.push(...(await listFiles(directory, path)));
-    else result.push(path);
+/**
+ * The names that users see are links through `..data`; those of files that are gone go, and so do older
+ * generations. Other names stay: other volumes may be mounted on them.
+ */
+async function tidy(volume: Pinned, generation: string, files: VolumeFiles): Promise<void> {
+  const unlinked = new Set(files.keys().map((path) => path.split("/")[0]!));
+  for (const entry of await volume.names()) {
+    const name = entry.toString();
+    if (unlinked.delete(name) || name === generation) continue;
+    if (generationName.test(name)) await removeEntry(volume, entry);
+    else if ((await linkTarget(volume, entry)) === `${dataLink}/${name}`) await unlink(volume.at(entry));
   }
-  return result;
+  for (const name of unlinked) await symlink(`${dataLink}/${name}`, volume.at(name));
 }
 
-/** The names that users see are links through `..data`; those of files that are gone go too. */
-async function linkNames(directory: string, files: VolumeFiles): Promise<void> {
-  const wanted = new Set([...files.keys()].map((path) => path.split("/")[0]!));
-  for (const name of await readdir(directory)) {
-    if (name.startsWith("..")) continue;
-    if (wanted.delete(name)) continue;
-    await rm(join(directory, name), { recursive: true, force: true });
-  }
-  for (const name of wanted) await symlink(join("..data", name), join(directory, name));
+function linkTarget(volume: Pinned, name: Name): Promise<string | undefined> {
+  return readlink(volume.at(name)).catch(ignoring("ENOENT", "EINVAL"));
+}
+
+function fileMode(file: VolumeFile, group: Group): number {
+  return group === undefined ? file.mode : file.mode | 0o440;
+}
+
+/** With the setgid bit, directories below inherit the group. */
+function directoryMode(group: Group): number {
+  return group === undefined ? 0o755 : 0o2755;
 }

@@ -2,13 +2,17 @@
  * The mounts of one container: its volume mounts (with sub-paths, which must stay inside of their
  * volume), /etc/hosts and the file for its termination message.
  */
-import { chmod, lchown, lstat, mkdir, realpath, stat, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { chmod, mkdir, stat, writeFile } from "node:fs/promises";
+import { dirname, relative, resolve } from "node:path";
 import type { Mount } from "../cri/messages.ts";
 import type { AgentPaths } from "../paths.ts";
 import { ContainerConfigError } from "../plan/environment.ts";
 import { expand } from "../plan/expansion.ts";
+import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
+import { bindSubPath, ensureInside } from "./sub-path.ts";
+
+type VolumeMount = NonNullable<AnyContainer["volumeMounts"]>[number];
 
 export interface ContainerMountsInput {
   pod: Pod;
@@ -20,25 +24,21 @@ export interface ContainerMountsInput {
 }
 
 export async function containerMounts(input: ContainerMountsInput): Promise<Mount[]> {
-  const { pod, container, volumes, paths } = input;
+  const { pod, container, paths } = input;
   const uid = pod.metadata.uid ?? "";
   const mounts: Mount[] = [];
-  for (const mount of container.volumeMounts ?? []) {
-    const base = volumes.get(mount.name);
-    if (base === undefined)
-      throw new ContainerConfigError(
-        `cannot find volume ${JSON.stringify(mount.name)} to mount into container ${JSON.stringify(container.name)}`,
-      );
-    const subPath = mount.subPathExpr
-      ? expand(mount.subPathExpr, (name) => input.environment.get(name))
-      : (mount.subPath ?? "");
-    mounts.push({
-      containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
-      hostPath:
-        subPath === "" ? base : await insideOf(base, subPath, mount.name, pod.spec.securityContext?.fsGroup),
-      readonly: mount.readOnly === true,
-      propagation: propagations[mount.mountPropagation ?? "None"] ?? "PROPAGATION_PRIVATE",
-    });
+  const written = new Set<Mount>();
+  for (const [index, wanted] of (container.volumeMounts ?? []).entries()) {
+    const volume = pod.spec.volumes?.find(({ name }) => name === wanted.name);
+    const isWritten = volume !== undefined && isMadeOfObjects(volume);
+    const mount = {
+      containerPath: resolve("/", wanted.mountPath),
+      hostPath: await sourceOf(input, wanted, index),
+      readonly: isWritten || wanted.readOnly === true || volume?.persistentVolumeClaim?.readOnly === true,
+      propagation: propagations[wanted.mountPropagation ?? "None"] ?? "PROPAGATION_PRIVATE",
+    };
+    mounts.push(mount);
+    if (isWritten) written.add(mount);
   }
   const taken = (path: string) => mounts.some((mount) => mount.containerPath === path);
   if (!taken("/etc/hosts")) mounts.push(plainMount("/etc/hosts", paths.hosts(uid)));
@@ -50,13 +50,15 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
     await chmod(file, 0o666);
     mounts.push(plainMount(messagePath, file));
   }
+  await makeMountPoints(mounts, written);
   return mounts;
 }
 
 /** Writes in place: running containers have the file itself mounted. */
 export async function writeHosts(path: string, text: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
-  await writeFile(path, text, { mode: 0o644 });
+  await writeFile(path, text);
+  await chmod(path, 0o644);
 }
 
 const propagations: Readonly<Record<string, Mount["propagation"]>> = {
@@ -69,37 +71,56 @@ function plainMount(containerPath: string, hostPath: string): Mount {
   return { containerPath, hostPath, readonly: false, propagation: "PROPAGATION_PRIVATE" };
 }
 
-/**
- * The real path of a sub-path, made as a directory if missing. A symbolic link that a container planted
- * must not lead out of the volume: each step is resolved and compared before the next is made.
- */
-async function insideOf(
-  base: string,
-  subPath: string,
-  volume: string,
-  group: number | undefined,
-): Promise<string> {
-  const refuse = () =>
-    new ContainerConfigError(
-      `failed to prepare subPath for volumeMount ${JSON.stringify(volume)} of container`,
+async function sourceOf(input: ContainerMountsInput, mount: VolumeMount, index: number): Promise<string> {
+  const { pod, container, volumes, paths } = input;
+  const [volumeName, containerName] = [mount.name, container.name].map((name) => JSON.stringify(name));
+  const volume = volumes.get(mount.name);
+  if (volume === undefined)
+    throw new ContainerConfigError(
+      `cannot find volume ${volumeName} to mount into container ${containerName}`,
     );
-  if (subPath.startsWith("/") || subPath.split("/").includes("..")) throw refuse();
-  const root = await realpath(base);
-  let current = root;
-  for (const step of subPath.split("/").filter((each) => each !== "" && each !== ".")) {
-    const next = join(current, step);
-    const info = await lstat(next).catch(() => undefined);
-    if (!info) {
-      await mkdir(next);
-      // Like the directory that it stands in, so that the same users may write.
-      const { uid, gid, mode } = await stat(current);
-      await chmod(next, mode & 0o7777);
-      await lchown(next, uid, group ?? gid);
-      current = next;
-      continue;
-    }
-    current = info.isSymbolicLink() ? await realpath(next) : next;
-    if (current !== root && !current.startsWith(`${root}/`)) throw refuse();
+  const subPath = subPathOf(mount, input.environment);
+  if (subPath === "") return volume;
+  const target = paths.subPath(pod.metadata.uid ?? "", mount.name, container.name, index);
+  // The reason is not shown: it would tell the pod's owner of the node's files.
+  await bindSubPath(volume, subPath, target, mount.mountPropagation === "Bidirectional").catch(
+    (cause: unknown) => {
+      throw new ContainerConfigError(
+        `failed to prepare subPath for volumeMount ${volumeName} of container ${containerName}`,
+        { cause },
+      );
+    },
+  );
+  return target;
+}
+
+function subPathOf(mount: VolumeMount, environment: ReadonlyMap<string, string>): string {
+  const missing = new Set<string>();
+  const valueOf = (name: string) => {
+    // An empty value would give the container the directory above its own.
+    if (!environment.get(name)) missing.add(name);
+    return environment.get(name);
+  };
+  const subPath = mount.subPathExpr ? expand(mount.subPathExpr, valueOf) : (mount.subPath ?? "");
+  if (missing.size > 0) throw new ContainerConfigError(`missing value for ${[...missing].sort().join(", ")}`);
+  if (subPath.startsWith("/"))
+    throw new ContainerConfigError(`error SubPath \`${subPath}\` must not be an absolute path`);
+  if (subPath.split("/").includes(".."))
+    throw new ContainerConfigError(`unable to provision SubPath \`${subPath}\`: must not contain '..'`);
+  return subPath;
+}
+
+/** What the runtime mounts into each container by itself. */
+const runtimeFiles = ["/etc/hostname", "/etc/resolv.conf"];
+
+/** For what is mounted into a volume that the agent writes: it is read-only, so the runtime can't make them. */
+async function makeMountPoints(mounts: readonly Mount[], written: ReadonlySet<Mount>): Promise<void> {
+  const deepestFirst = mounts.toSorted((a, b) => b.containerPath.length - a.containerPath.length);
+  for (const path of [...mounts.map((each) => each.containerPath), ...runtimeFiles]) {
+    const outer = deepestFirst.find((each) => path.startsWith(`${each.containerPath}/`));
+    if (!outer || !written.has(outer)) continue;
+    const source = mounts.find((each) => each.containerPath === path)?.hostPath;
+    const type = source !== undefined && (await stat(source)).isDirectory() ? "directory" : "file";
+    await using _point = await ensureInside(outer.hostPath, relative(outer.containerPath, path), type);
   }
-  return current;
 }

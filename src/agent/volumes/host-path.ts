@@ -1,16 +1,21 @@
-/** hostPath volumes: checks, and where the type asks for it makes, what the path names. */
-import { mkdir, open, stat } from "node:fs/promises";
+/**
+ * Paths of the node that volumes name: checks them, and makes them where the type asks for it. They may
+ * lead through links, as /var/run does; but the agent makes or changes nothing behind a link that someone
+ * else than root can have put there, unless the place is that user's own.
+ */
+import { open, readlink, stat } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { getSystemErrorMessage } from "node:util";
+import { Pinned, ignoring } from "../files/pinned.ts";
+
+/** The kernel's limit. */
+const linksMax = 40;
 
 /** Resolves to the path. Rejects when what is there isn't what the type says. */
 export async function ensureHostPath(path: string, type = ""): Promise<string> {
-  if (type === "DirectoryOrCreate") await mkdir(path, { recursive: true, mode: 0o755 });
-  if (type === "FileOrCreate") await (await open(path, "a", 0o644)).close();
-  if (type === "") {
-    // The runtime would make a missing source too; made here it has upstream's mode.
-    if (!(await exists(path))) await mkdir(path, { recursive: true, mode: 0o755 });
-    return path;
-  }
-  const info = await stat(path).catch(() => undefined);
+  const look = () => stat(path).catch(ignoring("ENOENT", "ENOTDIR"));
+  const info = (await look()) ?? (await make(path, type).then(look));
+  if (type === "") return path;
   const checks: Record<string, boolean | undefined> = {
     Directory: info?.isDirectory(),
     DirectoryOrCreate: info?.isDirectory(),
@@ -35,6 +40,53 @@ const nouns: Readonly<Record<string, string>> = {
   BlockDevice: "a block device",
 };
 
-async function exists(path: string): Promise<boolean> {
-  return (await stat(path).catch(() => undefined)) !== undefined;
+/** Pins a path of the node that is to be changed. With `mode`, missing directories are made. */
+export async function pinHostPath(path: string, mode?: number): Promise<Pinned> {
+  await using root = await Pinned.trusted("/");
+  let links = 0;
+  return await root.descend(path, async (from, name) => {
+    await using found = await from.entry(name).catch(ignoring("ENOENT"));
+    return await (found || mode === undefined ? enter(from, name) : from.ensureDirectory(name, mode));
+  });
+
+  async function enter(from: Pinned, name: string): Promise<Pinned> {
+    if (name === "..") return Pinned.trusted(`${from.path}/..`);
+    const entry = await from.entry(name);
+    if (!entry.stats.isSymbolicLink()) return entry;
+    await using link = entry;
+    if (++links > linksMax) throw new Error(`${path}: too many levels of symbolic links`);
+    const text = await readlink(from.at(name));
+    await using target = await (text.startsWith("/") ? root : from).descend(text, enter);
+    if (!mayFollow(from, link, target))
+      throw new Error(
+        `${path} leads through the symbolic link ${JSON.stringify(name)}, which others than root can change`,
+      );
+    return await Pinned.trusted(target.path);
+  }
+}
+
+function mayFollow(directory: Pinned, link: Pinned, target: Pinned): boolean {
+  const { mode, uid } = directory.stats;
+  const isSticky = (mode & 0o1000) !== 0;
+  if ((mode & 0o022) !== 0 && !isSticky) return false;
+  return [uid, link.stats.uid].every((owner) => owner === 0 || owner === target.stats.uid);
+}
+
+async function make(path: string, type: string): Promise<void> {
+  try {
+    if (type === "FileOrCreate") {
+      await using directory = await pinHostPath(dirname(path));
+      // Exclusively, which no link leads elsewhere.
+      await using file = await open(directory.at(basename(path)), "wx", 0o644).catch(ignoring("EEXIST"));
+      await file?.chmod(0o644);
+    } else if (type === "DirectoryOrCreate" || type === "") {
+      // Without a type the runtime would make a missing source too; made here it has upstream's mode.
+      await using _made = await pinHostPath(path, 0o755);
+    }
+  } catch (error) {
+    const { errno } = error as NodeJS.ErrnoException;
+    if (errno === undefined) throw error;
+    const call = type === "FileOrCreate" ? "open" : "mkdir";
+    throw new Error(`${call} ${path}: ${getSystemErrorMessage(errno)}`, { cause: error });
+  }
 }

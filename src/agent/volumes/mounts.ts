@@ -1,22 +1,26 @@
 /** The kernel's mount table and the mount command: all that the agent mounts or unmounts goes through here. */
 import { execFile } from "node:child_process";
-import { readFile } from "node:fs/promises";
+import { readFile, realpath } from "node:fs/promises";
 import { promisify } from "node:util";
+import { ignoring } from "../files/pinned.ts";
+import type { Pinned } from "../files/pinned.ts";
 
 const run = promisify(execFile);
 
-/** Mount points at or below the path, deepest first. */
+/** Mount points at or below the path, deepest first, as the kernel names them: without links. */
 export async function mountsBelow(path: string): Promise<string[]> {
+  const real = await realpath(path).catch(ignoring("ENOENT"));
+  if (real === undefined) return [];
   const table = await readFile("/proc/self/mountinfo", "utf8");
   return table
     .split("\n")
     .map((line) => unescape(line.split(" ")[4] ?? ""))
-    .filter((point) => point === path || point.startsWith(`${path}/`))
+    .filter((point) => point === real || point.startsWith(`${real}/`))
     .sort((a, b) => b.length - a.length);
 }
 
 export async function isMountPoint(path: string): Promise<boolean> {
-  return (await mountsBelow(path)).includes(path);
+  return (await mountsBelow(path)).includes(await realpath(path));
 }
 
 /** `sizeBytes` undefined: half of the memory, the kernel's default. */
@@ -25,9 +29,31 @@ export async function mountTmpfs(path: string, sizeBytes: number | undefined, mo
   await run("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path]);
 }
 
-/** Unmounts everything at or below the path. */
+/**
+ * Mounts the very file that is held, without what is mounted below it. Later mounts and unmounts propagate
+ * from the source, and back to it only if `isBidirectional`.
+ */
+export async function bindMount(source: Pinned, target: string, isBidirectional: boolean): Promise<void> {
+  const descriptor = source.path.replace("self", String(process.pid));
+  // Else mount(8) would turn the descriptor into a path again.
+  await run("mount", [
+    "--no-canonicalize",
+    "--bind",
+    ...(isBidirectional ? [] : ["--make-slave"]),
+    descriptor,
+    target,
+  ]);
+}
+
+/** Unmounts everything at or below the path, and nothing that these mounts are copies of. */
 export async function unmountBelow(path: string): Promise<void> {
-  for (const point of await mountsBelow(path)) await run("umount", ["-l", point]);
+  for (let points = await mountsBelow(path); points.length > 0; points = await mountsBelow(path)) {
+    const top = points.pop()!;
+    // Below a shared bind mount, an unmount would propagate to the source and take the node's own mounts.
+    if (points.some((point) => point.startsWith(`${top}/`)))
+      await run("mount", ["--no-canonicalize", "--make-rprivate", top]);
+    await run("umount", ["--no-canonicalize", "--lazy", top]);
+  }
 }
 
 /** mountinfo writes blanks and backslashes as octal. */

@@ -3,21 +3,26 @@
  * time: what is there and right is left alone, so the same call also carries updates of ConfigMaps,
  * Secrets and tokens into running pods.
  */
-import { chmod, chown, lchown, mkdir, readdir, rm, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { createHash } from "node:crypto";
+import { chmod, mkdir, readdir, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { Pinned, ignoring } from "../files/pinned.ts";
+import { removeTree } from "../files/remove-tree.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { NodeFacts } from "../plan/field-ref.ts";
 import { quantityBytes } from "../plan/quantity.ts";
-import { volumeFiles } from "../plan/volume-files.ts";
+import { isMadeOfObjects, volumeFiles } from "../plan/volume-files.ts";
+import type { VolumeFiles } from "../plan/volume-files.ts";
 import type { References } from "../references.ts";
 import type { Tokens } from "../tokens.ts";
 import { persistentVolumeClaims, persistentVolumes } from "../types.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
-import { ensureHostPath } from "./host-path.ts";
+import { ensureHostPath, pinHostPath } from "./host-path.ts";
 import { isMountPoint, mountTmpfs, unmountBelow } from "./mounts.ts";
+import { giveToGroup } from "./ownership.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
 
@@ -41,6 +46,8 @@ export interface VolumeManagerOptions {
 
 export class VolumeManager {
   #options: VolumeManagerOptions;
+  /** By pod and volume, the digest of what was written: a sync that changes nothing reads no files. */
+  #written = new Map<string, Map<string, string>>();
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
@@ -50,30 +57,39 @@ export class VolumeManager {
   async start(): Promise<void> {
     const { paths } = this.#options;
     await mkdir(paths.pods, { recursive: true, mode: 0o750 });
-    await mkdir(paths.memory, { recursive: true, mode: 0o755 });
-    if (!(await isMountPoint(paths.memory))) await mountTmpfs(paths.memory, undefined, "0755");
+    await mkdir(paths.memory, { recursive: true });
+    if (!(await isMountPoint(paths.memory))) await mountTmpfs(paths.memory, undefined, "0750");
+    // Files below have the modes that containers need: only these two keep the machine's users out.
+    for (const directory of [paths.pods, paths.memory]) await chmod(directory, 0o750);
   }
 
-  /** Host paths by volume name. Rejects with VolumeError. */
+  /**
+   * Host paths by volume name. Rejects with the first VolumeError, but only after all volumes had their
+   * turn: a ConfigMap that was deleted must not let the token of a running pod expire.
+   */
   async prepare(pod: Pod, podIps: readonly string[]): Promise<Map<string, string>> {
     const result = new Map<string, string>();
     if (pod.spec.volumes === undefined) return result;
+    let failure: VolumeError | undefined;
     for (const volume of pod.spec.volumes) {
       try {
         result.set(volume.name, await this.#prepareOne(pod, volume, podIps));
       } catch (error) {
-        throw new VolumeError(volume.name, error);
+        failure ??= new VolumeError(volume.name, error);
       }
     }
+    if (failure) throw failure;
     return result;
   }
 
   /** Removes everything of the pod but its logs. What the pod only borrowed (hostPath) stays. */
   async remove(uid: string): Promise<void> {
     const { paths } = this.#options;
-    await unmountBelow(paths.pod(uid));
-    await rm(paths.podMemory(uid), { recursive: true, force: true });
-    await rm(paths.pod(uid), { recursive: true, force: true });
+    this.#written.delete(uid);
+    for (const directory of [paths.pod(uid), paths.podMemory(uid)]) {
+      await unmountBelow(directory);
+      await removeTree(directory);
+    }
   }
 
   /** Uids that still have something on this node's disk. */
@@ -82,18 +98,13 @@ export class VolumeManager {
     return [...new Set([...(await readdir(pods)), ...(await readdir(memory))])];
   }
 
-  /** For tests and for `reset`: unmounts the memory volume too. */
-  async unmountAll(): Promise<void> {
-    await unmountBelow(this.#options.paths.dataDir);
-  }
-
   async #prepareOne(pod: Pod, volume: Volume, podIps: readonly string[]): Promise<string> {
     const { paths } = this.#options;
     const uid = pod.metadata.uid ?? "";
     const group = pod.spec.securityContext?.fsGroup;
     if (volume.emptyDir) return this.#emptyDir(pod, volume);
     if (volume.hostPath) return ensureHostPath(volume.hostPath.path, volume.hostPath.type);
-    if (volume.configMap || volume.downwardAPI || volume.secret || volume.projected) {
+    if (isMadeOfObjects(volume)) {
       const directory =
         volume.configMap || volume.downwardAPI
           ? paths.volume(uid, volume.configMap ? "configmap" : "downward-api", volume.name)
@@ -101,21 +112,25 @@ export class VolumeManager {
       await this.#writeFiles(pod, volume, podIps, directory, group);
       return directory;
     }
-    if (volume.persistentVolumeClaim) return this.#claim(pod, volume.persistentVolumeClaim.claimName, group);
-    if (volume.ephemeral) return this.#claim(pod, `${pod.metadata.name}-${volume.name}`, group);
+    if (volume.persistentVolumeClaim) return this.#claim(pod, volume, volume.persistentVolumeClaim.claimName);
+    if (volume.ephemeral) return this.#claim(pod, volume, `${pod.metadata.name}-${volume.name}`);
     const plugin = Object.keys(volume).find((key) => key !== "name") ?? "unknown";
     throw new Error(`volume plugin ${plugin} is not implemented`);
   }
 
   async #emptyDir(pod: Pod, volume: Volume): Promise<string> {
     const directory = this.#options.paths.volume(pod.metadata.uid ?? "", "empty-dir", volume.name);
-    const fresh = await mkdir(directory, { recursive: true });
-    if (volume.emptyDir?.medium === "Memory" && !(await isMountPoint(directory)))
-      await mountTmpfs(directory, quantityBytes(volume.emptyDir.sizeLimit), "0777");
-    if (fresh === undefined) return directory;
+    const isMade = (await mkdir(directory, { recursive: true })) !== undefined;
+    // After a reboot the directory is there, but its tmpfs is not.
+    const needsMount = volume.emptyDir?.medium === "Memory" && !(await isMountPoint(directory));
+    if (needsMount) await mountTmpfs(directory, quantityBytes(volume.emptyDir?.sizeLimit), "0777");
+    if (!isMade && !needsMount) return directory;
     await chmod(directory, 0o777);
     const group = pod.spec.securityContext?.fsGroup;
-    if (group !== undefined) await giveToGroup(directory, group);
+    if (group !== undefined) {
+      await using empty = await Pinned.trusted(directory);
+      await giveToGroup(empty, group);
+    }
     return directory;
   }
 
@@ -138,10 +153,15 @@ export class VolumeManager {
       secret: (name) => references.secret(namespace, name),
       token: (source) => tokens.known(pod, source) ?? "",
     });
+    const written = this.#written.getOrInsert(pod.metadata.uid ?? "", new Map());
+    const digest = digestOf(files);
+    if (written.get(volume.name) === digest && (await exists(join(directory, "..data")))) return;
+    written.delete(volume.name);
     await writeFilesAtomically(directory, files, group);
+    written.set(volume.name, digest);
   }
 
-  async #claim(pod: Pod, claimName: string, group: number | undefined): Promise<string> {
+  async #claim(pod: Pod, source: Volume, claimName: string): Promise<string> {
     const { client } = this.#options;
     const claim = await client.get<
       KubeObject & { spec: { volumeName?: string }; status?: { phase?: string } }
@@ -155,26 +175,30 @@ export class VolumeManager {
     const { local, hostPath } = volume.spec;
     if (hostPath) return ensureHostPath(hostPath.path, hostPath.type || "DirectoryOrCreate");
     if (!local) throw new Error(`the source of persistent volume ${volumeName} is not implemented`);
-    if (!(await stat(local.path).catch(() => undefined)))
-      throw new Error(`path ${JSON.stringify(local.path)} does not exist`);
-    if (group !== undefined) await giveToGroup(local.path, group);
+    if (!(await exists(local.path))) throw new Error(`path ${JSON.stringify(local.path)} does not exist`);
+    if (!source.persistentVolumeClaim?.readOnly) await this.#applyFsGroup(pod, source, local.path);
     return local.path;
+  }
+
+  /** Once in a pod's life: the modes that its programs then give their files are theirs to keep. */
+  async #applyFsGroup(pod: Pod, volume: Volume, path: string): Promise<void> {
+    const { fsGroup, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
+    const mark = this.#options.paths.ownershipMark(pod.metadata.uid ?? "", volume.name);
+    if (fsGroup === undefined || (await exists(mark))) return;
+    await using root = await pinHostPath(path);
+    await giveToGroup(root, fsGroup, fsGroupChangePolicy);
+    await mkdir(dirname(mark), { recursive: true });
+    await writeFile(mark, "");
   }
 }
 
-/** fsGroup: everything is the group's, readable and writable by it, and new files inherit that. */
-async function giveToGroup(path: string, group: number): Promise<void> {
-  const info = await stat(path);
-  await chown(path, -1, group);
-  await chmod(path, (info.mode & 0o7777) | 0o2770);
-  for (const entry of await readdir(path, { withFileTypes: true })) {
-    const child = join(path, entry.name);
-    if (entry.isDirectory()) await giveToGroup(child, group);
-    else if (entry.isSymbolicLink()) await lchown(child, -1, group);
-    else {
-      const { mode } = await stat(child);
-      await chown(child, -1, group);
-      await chmod(child, (mode & 0o7777) | 0o660);
-    }
-  }
+function digestOf(files: VolumeFiles): string {
+  const hash = createHash("sha256");
+  for (const [path, { data, ...rights }] of files)
+    hash.update(JSON.stringify([path, rights, data.length])).update(data);
+  return hash.digest("base64");
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await stat(path).catch(ignoring("ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG"))) !== undefined;
 }

@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { PodSpec } from "../types.ts";
+import { container, podOf } from "./pod-fixture.test-support.ts";
+import { volumeFiles } from "./volume-files.ts";
+
+function tokenFile(spec: Partial<PodSpec>, path = "token") {
+  const files = volumeFiles(
+    { name: "v", projected: { sources: [{ serviceAccountToken: { path } }] } },
+    {
+      pod: podOf(spec),
+      podIps: [],
+      node: { nodeName: "n", hostIps: [], allocatable: { cpu: 1, memory: 1, "ephemeral-storage": 1 } },
+      configMap: () => undefined,
+      secret: () => undefined,
+      token: () => "t",
+    },
+  );
+  return [...files].flatMap(([name, { mode, user }]) => [name, mode, user]);
+}
+
+test("a token is private where it is known who reads it", () => {
+  const as = (runAsUser: number) => ({ securityContext: { runAsUser } });
+  assert.deepEqual(tokenFile({}), ["token", 0o644, undefined]);
+  assert.deepEqual(tokenFile(as(7)), ["token", 0o600, 7]);
+  assert.deepEqual(tokenFile({ ...as(7), containers: [container("a", as(8))] }), ["token", 0o600, 8]);
+  assert.deepEqual(tokenFile({ ...as(7), initContainers: [container("a", as(8))] }), [
+    "token",
+    0o644,
+    undefined,
+  ]);
+  assert.deepEqual(tokenFile({ initContainers: [container("a", as(8))] }), ["token", 0o644, undefined]);
+  assert.deepEqual(tokenFile({ securityContext: { fsGroup: 9 } }), ["token", 0o600, undefined]);
+});
+
+test("paths are cleaned, and can't name what is the writer's or lies outside", () => {
+  assert.equal(tokenFile({}, "./a//b/")[0], "a/b");
+  for (const path of [".", "/a", "a/../../b", "./..data"])
+    assert.throws(() => tokenFile({}, path), /invalid path/);
+});

@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { chmod, mkdir, readlink, stat, symlink, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Pinned } from "../files/pinned.ts";
+import { makeFifo, scene } from "../files/scene.test-support.ts";
+import { ensureHostPath } from "./host-path.ts";
+import { giveToGroup } from "./ownership.ts";
+import { ensureInside } from "./sub-path.ts";
+
+const modeOf = async (path: string) => (await stat(path)).mode & 0o7777;
+
+test("a sub-path may lead through links, but only within its volume", async (t) => {
+  const { inside, outside } = await scene(t);
+  await mkdir(join(inside, "real"));
+  await chmod(join(inside, "real"), 0o2777);
+  const links = { within: "real", up: "..", out: outside, dangling: `${outside}/new`, loop: "loop" };
+  for (const [name, target] of Object.entries(links)) await symlink(target, join(inside, name));
+  await using made = await ensureInside(inside, "within/./a/b", "directory");
+  assert.equal(await readlink(made.path), join(inside, "real/a/b"));
+  assert.equal(await modeOf(made.path), 0o2777);
+  for (const path of ["up", "up/outside/new", "out/precious", "out/new", "dangling", "dangling/a", "loop"])
+    for (const type of ["directory", "file"] as const)
+      await assert.rejects(ensureInside(inside, path, type), { code: /EXDEV|ENOTDIR|EEXIST|ELOOP/ }, path);
+});
+
+test("a hostPath is made behind the administrator's links", async (t) => {
+  const { inside } = await scene(t);
+  await mkdir(join(inside, "run"));
+  await symlink("../inside/run", join(inside, "link"));
+  await ensureHostPath(join(inside, "link/a/b"), "DirectoryOrCreate");
+  await ensureHostPath(join(inside, "link/a/lock"), "FileOrCreate");
+  assert.equal(await modeOf(join(inside, "run/a/b")), 0o755);
+  assert.equal(await modeOf(join(inside, "run/a/lock")), 0o644);
+  await assert.rejects(ensureHostPath(join(inside, "no/file"), "FileOrCreate"), {
+    message: `open ${inside}/no/file: no such file or directory`,
+  });
+});
+
+test("a hostPath is not made behind anybody's link, and a FIFO is not waited for", async (t) => {
+  const { inside, outside } = await scene(t);
+  await chmod(inside, 0o777);
+  await symlink(outside, join(inside, "out"));
+  await symlink(join(outside, "new"), join(inside, "dangling"));
+  makeFifo(join(inside, "fifo"));
+  for (const type of ["", "DirectoryOrCreate", "FileOrCreate"]) {
+    await assert.rejects(ensureHostPath(join(inside, "out/new"), type), /which others than root can change/);
+    await assert.rejects(ensureHostPath(join(inside, "dangling"), type), /no such file|is not a file/);
+  }
+  await assert.rejects(ensureHostPath(join(inside, "fifo"), "FileOrCreate"), /is not a file/);
+});
+
+test("fsGroup reaches all of a volume and nothing beyond; OnRootMismatch looks at the root only", async (t) => {
+  const { inside, outside } = await scene(t);
+  const file = join(inside, "a/file");
+  await mkdir(join(inside, "a"), 0o700);
+  await writeFile(file, "");
+  await writeFile(Buffer.concat([Buffer.from(file), Buffer.from([0xff])]), "");
+  await symlink(outside, join(inside, "a/out"));
+  await symlink(join(outside, "precious"), join(inside, "precious"));
+  makeFifo(join(inside, "fifo"));
+  const modeAfter = async (policy: string) => {
+    await chmod(file, 0o400);
+    await using volume = await Pinned.trusted(inside);
+    await giveToGroup(volume, process.getgid!(), policy);
+    return await modeOf(file);
+  };
+  assert.equal(await modeAfter("OnRootMismatch"), 0o660);
+  assert.equal(await modeOf(join(inside, "a")), 0o2770);
+  assert.equal(await modeAfter("OnRootMismatch"), 0o400);
+  assert.equal(await modeAfter("Always"), 0o660);
+});

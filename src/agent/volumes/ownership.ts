@@ -1,0 +1,39 @@
+/**
+ * fsGroup: gives a volume to a group. Containers of other pods may write there meanwhile, so each file is
+ * pinned before it is looked at; links, and what is mounted into the volume, are left as they are.
+ */
+import { chmod, chown } from "node:fs/promises";
+import { ignoring } from "../files/pinned.ts";
+import type { Pinned } from "../files/pinned.ts";
+
+/** Each level holds a descriptor. No path that the kernel takes has more steps. */
+const depthMax = 2048;
+
+/** Everything becomes the group's, readable and writable by it, and new files inherit the group. */
+export async function giveToGroup(volume: Pinned, group: number, changePolicy = "Always"): Promise<void> {
+  if (changePolicy === "OnRootMismatch" && belongsTo(volume, group)) return;
+  const mountId = await volume.mountId();
+  await give(volume, 0);
+
+  async function give(file: Pinned, depth: number): Promise<void> {
+    const { stats } = file;
+    if (stats.isSymbolicLink() || (!stats.isDirectory() && belongsTo(file, group))) return;
+    if ((await file.mountId()) !== mountId) return;
+    if (depth > depthMax) throw new Error(`applyFSGroup failed: more than ${depthMax} levels of directories`);
+    for (const name of stats.isDirectory() ? await file.names() : []) {
+      await using entry = await file.entry(name).catch(ignoring("ENOENT"));
+      if (entry) await give(entry, depth + 1);
+    }
+    // A directory after its contents: a root that is right then says that no walk was cut short.
+    await chown(file.path, -1, group);
+    await chmod(file.path, (stats.mode & 0o7777) | groupBits(file));
+  }
+}
+
+function belongsTo(file: Pinned, group: number): boolean {
+  return file.stats.gid === group && (file.stats.mode & groupBits(file)) === groupBits(file);
+}
+
+function groupBits(file: Pinned): number {
+  return file.stats.isDirectory() ? 0o2770 : 0o660;
+}
