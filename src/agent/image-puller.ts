@@ -8,7 +8,8 @@ import type { RuntimeClient } from "./cri/runtime-client.ts";
 import type { ImageAuth, RuntimeImage, SandboxConfig } from "./cri/messages.ts";
 import { backoffLeftMs, goDuration, nextBackoff } from "./plan/backoff.ts";
 import type { BackoffEntry } from "./plan/backoff.ts";
-import { isValidImageName, pullPolicy, registryOf } from "./plan/image-policy.ts";
+import { isValidImageName, pullPolicy } from "./plan/image-policy.ts";
+import { credentialsFor } from "./plan/keyring.ts";
 import type { AnyContainer, Pod, Secret } from "./types.ts";
 
 /** The image can't be had now. `reason` is what the container waits with. */
@@ -106,6 +107,7 @@ export class ImagePuller {
       const message = `Back-off pulling image ${JSON.stringify(image)}: ErrImagePull: ${failure.message}`;
       throw new ImageError("ImagePullBackOff", message, leftMs);
     }
+    warnOfMissingSecrets(request);
     event("Normal", "Pulling", `Pulling image ${JSON.stringify(image)}`);
     const startedMs = this.#clock.monotonicMs();
     try {
@@ -142,15 +144,16 @@ export class ImagePuller {
 
   async #tryAll(request: ImageRequest, image: string, credentials: ImageAuth[]): Promise<string> {
     if (credentials.length === 0) return this.#runtime.pullImage(image, undefined, request.sandbox);
-    let last: unknown;
+    const failures = new Set<string>();
     for (const auth of credentials) {
       try {
         return await this.#runtime.pullImage(image, auth, request.sandbox);
       } catch (error) {
-        last = error;
+        failures.add(errorText(error));
       }
     }
-    throw last;
+    const all = [...failures].join(", ");
+    throw new Error(failures.size > 1 ? `[${all}]` : all);
   }
 }
 
@@ -171,36 +174,20 @@ async function unlessAborted(work: Promise<unknown>, signal: AbortSignal): Promi
 
 /** Credentials for the image's registry from the pod's imagePullSecrets, best match first. */
 export function pullCredentials(request: Pick<ImageRequest, "pod" | "secret">, image: string): ImageAuth[] {
-  const registry = registryOf(image);
-  const found: { auth: ImageAuth; length: number }[] = [];
-  for (const { name } of request.pod.spec.imagePullSecrets ?? []) {
-    const data = request.secret(name ?? "")?.data;
-    const modern = data?.[".dockerconfigjson"];
-    const legacy = data?.[".dockercfg"];
-    const entries = modern
-      ? (parse(modern) as { auths?: Entries }).auths
-      : legacy
-        ? (parse(legacy) as Entries)
-        : {};
-    for (const [key, entry] of Object.entries(entries ?? {})) {
-      const server = key.replace(/^https?:\/\//, "").replace(/\/(?:v1|v2)?\/?$/, "");
-      const host = server.split("/")[0]!;
-      const same = host === registry || (registry === "docker.io" && host === "index.docker.io");
-      if (!same || (server.includes("/") && host !== "index.docker.io" && !image.startsWith(`${server}/`)))
-        continue;
-      found.push({ auth: { ...entry, serverAddress: key }, length: server.length });
-    }
-  }
-  return found.sort((a, b) => b.length - a.length).map((each) => each.auth);
+  return credentialsFor(
+    image,
+    pullSecretNames(request.pod).flatMap((name) => request.secret(name) ?? []),
+  );
 }
 
-type Entries = Record<string, { username?: string; password?: string; auth?: string }>;
+function warnOfMissingSecrets(request: ImageRequest): void {
+  const missing = pullSecretNames(request.pod).filter((name) => !request.secret(name));
+  if (missing.length === 0) return;
+  const message = `Unable to retrieve some image pull secrets (${missing.join(", ")}); attempting to pull the image may not succeed.`;
+  request.event("Warning", "FailedToRetrieveImagePullSecret", message);
+}
 
-function parse(base64: string): unknown {
-  try {
-    return JSON.parse(Buffer.from(base64, "base64").toString("utf8"));
-  } catch {
-    // A secret that isn't JSON gives no credentials; the pull then says what the registry says.
-    return {};
-  }
+/** Charts often leave an entry without a name. */
+function pullSecretNames(pod: Pod): string[] {
+  return (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
 }

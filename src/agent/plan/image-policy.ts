@@ -22,3 +22,12 @@ export function registryOf(image: string): string {
   const first = image.split("/")[0]!;
   return image.includes("/") && (/[.:]/.test(first) || first === "localhost") ? first : "docker.io";
 }
+
+/** The full name without tag and digest: "docker.io/library/busybox" for "busybox:1". */
+export function repositoryOf(image: string): string {
+  const registry = registryOf(image);
+  const name = image.replace(/@.*/, "").replace(/:[^/:]*$/, "");
+  if (registry !== "docker.io" && registry !== "index.docker.io") return name;
+  const path = name.startsWith(`${registry}/`) ? name.slice(registry.length + 1) : name;
+  return `docker.io/${path.includes("/") ? "" : "library/"}${path}`;
+}
