@@ -6,6 +6,7 @@ import type { Random } from "#base/ports.ts";
 import { pathSegmentErrors } from "#kinds/names.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { randomSuffix } from "../api-core.ts";
+import { mountedTokenSeconds } from "../auth/service-account-tokens.ts";
 import type { WatchHub } from "../cache/watch-hub.ts";
 import { objectKey } from "../registry.ts";
 import type { ResourceRegistry } from "../registry.ts";
@@ -32,7 +33,6 @@ interface ServiceAccountObject extends KubeObject {
 }
 
 const mountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
-const tokenSeconds = 3607;
 const mirrorAnnotation = "kubernetes.io/config.mirror";
 
 export function serviceAccount(registry: ResourceRegistry, hub: WatchHub, random: Random): AdmissionPlugin {
@@ -100,7 +100,7 @@ function tokenVolume(name: string): { name: string; projected: { sources: object
     name,
     projected: {
       sources: [
-        { serviceAccountToken: { expirationSeconds: tokenSeconds, path: "token" } },
+        { serviceAccountToken: { expirationSeconds: mountedTokenSeconds, path: "token" } },
         { configMap: { name: "kube-root-ca.crt", items: [{ key: "ca.crt", path: "ca.crt" }] } },
         {
           downwardAPI: {

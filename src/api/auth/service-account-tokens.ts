@@ -49,6 +49,8 @@ interface KubernetesClaim {
   pod?: { name: string; uid: string };
   node?: { name: string; uid: string };
   secret?: { name: string; uid: string };
+  /** Of a token whose life was extended: when it was meant to end, in seconds since the epoch. */
+  warnafter?: number;
 }
 
 interface Verified {
@@ -60,6 +62,9 @@ interface Verified {
 }
 
 const verifiedLimit = 4096;
+/** The odd life that admission asks for marks the token which every pod mounts by itself. */
+export const mountedTokenSeconds = 3607;
+const extendedSeconds = 365 * 24 * 3600;
 
 export class ServiceAccountTokens {
   readonly #keys: ServiceAccountKeys;
@@ -97,7 +102,11 @@ export class ServiceAccountTokens {
     return this.#keys.audiences ?? [this.#keys.issuer];
   }
 
-  /** Signs a token. Returns it with its expiration in milliseconds since the epoch. */
+  /**
+   * Signs a token. Returns it with the expiration that was asked for, in milliseconds since the epoch. The
+   * token that a pod mounts by itself is renewed by that time, but holds for a year: many programs read it
+   * only once (upstream's --service-account-extend-token-expiration).
+   */
   async issue(claims: TokenClaims): Promise<{ token: string; expiresMs: number }> {
     const nowSeconds = Math.floor(this.#clock.nowMs() / 1000);
     const kubernetes: KubernetesClaim = {
@@ -110,6 +119,11 @@ export class ServiceAccountTokens {
     };
     const key = this.#publicKeys[0];
     const expiresSeconds = nowSeconds + claims.expirationSeconds;
+    const isExtended =
+      claims.bound?.kind === "Pod" &&
+      claims.expirationSeconds === mountedTokenSeconds &&
+      claims.audiences.every((each) => this.defaultAudiences.includes(each));
+    if (isExtended) kubernetes.warnafter = expiresSeconds;
     const { SignJWT } = await jose();
     const token = await new SignJWT({ "kubernetes.io": kubernetes })
       .setProtectedHeader({ alg: this.#algorithm, kid: key === undefined ? "" : await keyId(key) })
@@ -118,7 +132,7 @@ export class ServiceAccountTokens {
       .setAudience([...claims.audiences])
       .setIssuedAt(nowSeconds)
       .setNotBefore(nowSeconds)
-      .setExpirationTime(expiresSeconds)
+      .setExpirationTime(isExtended ? nowSeconds + extendedSeconds : expiresSeconds)
       .setJti(newUid(this.#random))
       .sign(this.#privateKey);
     return { token, expiresMs: expiresSeconds * 1000 };
