@@ -21,6 +21,7 @@ import type { AgentContext } from "./context.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { ImagePuller } from "./image-puller.ts";
+import { linkAdoptedLogs, removeLogsExcept } from "./log-directories.ts";
 import { readLoad, readMachine } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
 import { Registration } from "./node/registration.ts";
@@ -51,8 +52,10 @@ export interface AgentOptions {
   logger: Logger;
   clock?: Clock;
   random?: Random;
-  /** Where pods' logs go. Default /var/log/pods. */
-  logDir?: string;
+  /** The agent's own directory for pods' logs, or for links to them. */
+  logDir: string;
+  /** The machine's /var/log, where collectors look for pods' logs. Undefined: they stay in `logDir`. */
+  nodeLogDir?: string;
   /** The cgroup above all pods. Default "/kubepods". */
   cgroupParent?: string;
   /** The listener for logs, exec and the like. Undefined: none (then the API can't reach pods' logs). */
@@ -88,7 +91,7 @@ export interface Agent {
 
 /** Starts once containerd answers; rejects if it doesn't. The API may come later. */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
-  const paths = new AgentPaths(options.dataDir, options.logDir ?? "/var/log/pods");
+  const paths = new AgentPaths(options.dataDir, options.logDir, options.nodeLogDir);
   await mkdir(paths.logDir, { recursive: true, mode: 0o755 });
   await mkdir(paths.dataDir, { recursive: true });
   const agent = new NodeAgent(options, paths, await readMachine(options.dataDir));
@@ -216,6 +219,9 @@ class NodeAgent implements Agent {
     this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
     await volumes.start();
     await cache.start();
+    await linkAdoptedLogs(this.#context.paths, cache.all()).catch((error: unknown) => {
+      this.#context.logger.warn("logs could not be linked for collectors", { error: String(error) });
+    });
     cache.onChange((uid) => {
       const worker = this.#workers.get(uid);
       if (worker) worker.poke();
@@ -299,6 +305,7 @@ class NodeAgent implements Agent {
       await volumes.remove(uid);
       await cgroups.remove(uid);
     }
+    await removeLogsExcept(this.#context.paths, (uid) => this.#closed || this.#workers.has(uid));
   }
 
   #keepLogsSmall(): void {

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { removeLog, rotateLogs } from "./container-logs.ts";
+import { scene } from "./files/scene.test-support.ts";
 import { AgentPaths } from "./paths.ts";
 import { instance, sandbox } from "./plan/pod-fixture.test-support.ts";
 
@@ -44,4 +45,26 @@ test("a large log is turned over, the oldest files go", async () => {
   await removeLog(join(logs, "0.log"));
   assert.deepEqual(await readdir(logs), []);
   await rm(dir, { recursive: true });
+});
+
+test("a container that ends as its log is turned over keeps it; a log that was deleted is opened anew", async (t) => {
+  const { inside } = await scene(t);
+  const paths = new AgentPaths(inside, inside);
+  const logs = paths.podLogs("shop", "web", "u-1");
+  await mkdir(join(logs, "ended"), { recursive: true });
+  await writeFile(join(logs, "ended/0.log"), "long enough to be turned over");
+  const pod = {
+    uid: "u-1",
+    name: "web",
+    namespace: "shop",
+    sandboxes: [],
+    containers: [instance("ended"), instance("main")],
+  };
+  const reopenLog = async (id: string) => {
+    if (id === "ended-0") throw new Error("container is not running");
+    await writeFile(join(logs, "main/0.log"), "");
+  };
+  const context = { paths, cache: { all: () => [pod] }, runtime: { reopenLog } };
+  await assert.rejects(rotateLogs(context, 0, { maximumBytes: 10, maximumFiles: 3 }), /not running/);
+  for (const name of ["ended", "main"]) assert.deepEqual(await readdir(join(logs, name)), ["0.log"]);
 });

@@ -1,53 +1,88 @@
 /**
- * The log files of containers on disk: turns a large one over to a new file and removes what is too old.
- * The runtime writes them; reading is `stream/logs.ts`'s.
+ * The files of a container's log: turns a large one over to a new file and removes what is too old. The
+ * runtime writes them; reading is `stream/logs.ts`'s, their place `log-directories.ts`'s. A log's path is
+ * POD/CONTAINER/RESTARTS.log in the agent's `logDir`.
  */
-import { readdir, rename, rm, stat } from "node:fs/promises";
+import { lstat, mkdir, readdir, readlink, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
+import { Pinned, ignoring } from "./files/pinned.ts";
+import { removeEntry } from "./files/remove-tree.ts";
 import { containerLogPath } from "./paths.ts";
 import type { AgentPaths } from "./paths.ts";
 
 /** Upstream's defaults: containerLogMaxSize and containerLogMaxFiles. */
 export const logLimits = { maximumBytes: 10 * 1024 * 1024, maximumFiles: 5 };
 
-/** One look at the logs of all running containers. */
+/** One look at the logs of all running containers. Rejects with the first failure, after all had their turn. */
 export async function rotateLogs(
   context: { runtime: Pick<RuntimeClient, "reopenLog">; cache: Pick<RuntimeCache, "all">; paths: AgentPaths },
   nowMs: number,
   limits = logLimits,
 ): Promise<void> {
+  const failures: unknown[] = [];
   for (const pod of context.cache.all()) {
     const directory = context.paths.podLogs(pod.namespace, pod.name, pod.uid);
     for (const container of pod.containers) {
       if (container.phase !== "running") continue;
       const path = join(directory, containerLogPath(container.name, container.restartCount));
-      const size = await stat(path).then(
-        (info) => info.size,
-        () => 0,
-      );
-      if (size < limits.maximumBytes) continue;
-      await rename(path, `${path}.${stamp(nowMs)}`);
-      // The runtime goes on writing to the old file until it is told.
-      await context.runtime.reopenLog(container.id);
-      const old = await rotatedFiles(path);
-      for (const name of old.slice(0, Math.max(0, old.length - (limits.maximumFiles - 1))))
-        await rm(join(dirname(path), name), { force: true });
+      const reopen = () => context.runtime.reopenLog(container.id);
+      await rotate(path, reopen, nowMs, limits).catch((error: unknown) => failures.push(error));
     }
   }
+  if (failures.length > 0) throw failures[0];
 }
 
 /** Removes the log of one instance of a container, with what was turned over. */
 export async function removeLog(path: string): Promise<void> {
-  await rm(path, { force: true });
-  for (const name of await rotatedFiles(path)) await rm(join(dirname(path), name), { force: true });
+  await using directory = await logDirectory(path).catch(ignoring("ENOENT", "ENOTDIR"));
+  if (!directory) return;
+  for (const name of await logFiles(directory, basename(path))) await removeEntry(directory, name);
 }
 
-/** Oldest first. */
-async function rotatedFiles(path: string): Promise<string[]> {
-  const names = await readdir(dirname(path)).catch(() => []);
-  return names.filter((name) => name.startsWith(`${basename(path)}.`)).sort();
+/** The directory of a log, made if so asked. Of links it follows only the agent's own, to the pod's directory. */
+export async function logDirectory(path: string, ifMissing: "make" | "reject" = "reject"): Promise<Pinned> {
+  const own = dirname(dirname(path));
+  const pod = (await readlink(own).catch(ignoring("EINVAL", "ENOENT"))) ?? own;
+  if (ifMissing === "make") await mkdir(dirname(pod), { recursive: true, mode: 0o755 });
+  await using pods = await Pinned.trusted(dirname(pod));
+  return await pods.descend(join(basename(pod), basename(dirname(path))), (from, name) =>
+    ifMissing === "make" ? from.ensureDirectory(name, 0o755) : from.directory(name),
+  );
+}
+
+/** The names of the files that a log has, oldest first: those that were turned over, then `name` itself. */
+export async function logFiles(directory: Pinned, name: string): Promise<string[]> {
+  const names = await readdir(directory.path);
+  const rotated = names.filter((each) => each.startsWith(`${name}.`)).sort();
+  return names.includes(name) ? [...rotated, name] : rotated;
+}
+
+async function rotate(
+  path: string,
+  reopen: () => Promise<void>,
+  nowMs: number,
+  limits: typeof logLimits,
+): Promise<void> {
+  const found = await lstat(path).catch(ignoring("ENOENT"));
+  if (found && found.size < limits.maximumBytes) return;
+  await using directory = await logDirectory(path, "make");
+  // The runtime goes on writing to a file that was deleted or renamed until it is told.
+  if (!found) return await reopen();
+  const name = basename(path);
+  const rotated = `${name}.${stamp(nowMs)}`;
+  await rename(directory.at(name), directory.at(rotated));
+  try {
+    await reopen();
+  } catch (error) {
+    // As when the container has just ended: the old file is its log still.
+    if (!(await logFiles(directory, name)).includes(name))
+      await rename(directory.at(rotated), directory.at(name));
+    throw error;
+  }
+  for (const old of (await logFiles(directory, name)).slice(0, -limits.maximumFiles))
+    await removeEntry(directory, old);
 }
 
 /** As upstream names them: 20260102-150405. */

@@ -2,15 +2,13 @@
  * Starts one container of a pod: image, environment, mounts, create, start, postStart; with the events
  * and the reasons that users know. What goes wrong is thrown as StartError and shown as waiting reason.
  */
-import { mkdir, rm } from "node:fs/promises";
-import { dirname, join } from "node:path";
 import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
 import type { ContainerConfig, SandboxConfig } from "./cri/messages.ts";
 import { errorText } from "./cri/runtime-client.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
-import { containerLogPath } from "./paths.ts";
+import { linkContainerLog, prepareContainerLog } from "./log-directories.ts";
 import { containerFieldPath } from "./plan/containers.ts";
 import { ContainerConfigError, containerEnvironment } from "./plan/environment.ts";
 import { qosClass } from "./plan/qos.ts";
@@ -178,13 +176,17 @@ async function create(
   event: Recorder,
 ): Promise<string> {
   const { pod, step } = input;
-  const log = join(context.paths.podLogsOf(pod), containerLogPath(step.container.name, step.restartCount));
-  await mkdir(dirname(log), { recursive: true, mode: 0o755 });
-  // A log of an instance that never ran would mix with the new one's.
-  await rm(log, { force: true });
+  const instance = { name: step.container.name, restartCount: step.restartCount };
   try {
+    await prepareContainerLog(context.paths, pod, instance);
     const id = await context.runtime.createContainer(input.sandboxId, config, input.sandboxConfig);
     event("Normal", "Created", `Created container: ${step.container.name}`);
+    await linkContainerLog(context.paths, pod, { ...instance, id }).catch((error: unknown) =>
+      context.logger.warn("a container's log could not be linked for collectors", {
+        id,
+        error: errorText(error),
+      }),
+    );
     return id;
   } catch (error) {
     event("Warning", "Failed", `Error: ${errorText(error)}`);

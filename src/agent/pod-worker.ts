@@ -3,11 +3,11 @@
  * how it stands. One sync at a time; every change pokes the next. States only go forward:
  * running, terminating (asked to stop), ended (nothing runs any more), finished (nothing is left).
  */
-import { readFile, rm } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { StatusError } from "#base/errors.ts";
 import type { Timer } from "#base/ports.ts";
 import { StartError, recordPodEvent, startContainer } from "./container-starter.ts";
-import { removeLog } from "./container-logs.ts";
+import { removeContainerLog, removePodLogs } from "./log-directories.ts";
 import type { AgentContext } from "./context.ts";
 import { errorText, isNotFound } from "./cri/runtime-client.ts";
 import { sandboxConfig } from "./cri/sandbox-config.ts";
@@ -405,8 +405,7 @@ export class PodWorker {
     const old = garbage(view);
     for (const container of old.containers) {
       await ignoreMissing(runtime.removeContainer(container.id));
-      const log = `${paths.podLogsOf(this.#pod)}/${container.name}/${container.restartCount}.log`;
-      await removeLog(log);
+      await removeContainerLog(paths, this.#pod, container);
     }
     for (const id of old.sandboxes) await ignoreMissing(runtime.removeSandbox(id));
   }
@@ -472,7 +471,7 @@ export class PodWorker {
     const { runtime, paths, cache } = this.#context;
     for (const container of view.containers) await ignoreMissing(runtime.removeContainer(container.id));
     for (const sandbox of view.sandboxes) await ignoreMissing(runtime.removeSandbox(sandbox.id));
-    await rm(paths.podLogsOf(this.#pod), { recursive: true, force: true });
+    await removePodLogs(paths, this.#pod);
     await cache.refresh(this.uid);
   }
 

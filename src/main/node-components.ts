@@ -62,6 +62,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     containerdSocket: containerd.socket,
     dataDir: paths.agent,
     logDir: paths.podLogs,
+    nodeLogDir: "/var/log",
     serving: {
       host: "0.0.0.0",
       port: identity.ports.agent,

@@ -1,9 +1,10 @@
 /** What a container left as its last words: its termination message file, or the end of its log. */
-import { open } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
+import { Pinned, ignoring } from "../files/pinned.ts";
 import { containerLogPath } from "../paths.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { ContainerView } from "../plan/runtime-view.ts";
+import { readLog } from "../stream/logs.ts";
 import { messagePolicyAnnotation, podNameLabel, podNamespaceLabel, podUidLabel } from "./labels.ts";
 import type { RuntimeContainer } from "./messages.ts";
 
@@ -11,6 +12,7 @@ const messageLimitBytes = 4096;
 const logLimitBytes = 2048;
 const logLimitLines = 80;
 
+/** Never rejects: one container's files must not keep the agent from seeing the others. */
 export async function readTerminationMessage(
   paths: AgentPaths,
   container: RuntimeContainer,
@@ -19,39 +21,40 @@ export async function readTerminationMessage(
   const { labels, annotations } = container;
   const uid = labels[podUidLabel] ?? "";
   const file = paths.terminationMessage(uid, view.name, view.restartCount);
-  const message = await readEnd(file, messageLimitBytes, "start");
+  const message = await endOfFile(file).catch(
+    (error: Error) => `Error on reading termination log ${file}: ${error.message}`,
+  );
   if (message !== "" || annotations[messagePolicyAnnotation] !== "FallbackToLogsOnError") return message;
   if (view.exitCode === 0) return "";
   const logs = paths.podLogs(labels[podNamespaceLabel] ?? "", labels[podNameLabel] ?? "", uid);
-  const text = await readEnd(
-    join(logs, containerLogPath(view.name, view.restartCount)),
-    16 * logLimitBytes,
-    "end",
+  return endOfLog(join(logs, containerLogPath(view.name, view.restartCount))).catch(
+    (error: Error) => `Error on reading termination message from logs: ${error.message}`,
   );
-  const lines = text
-    .split("\n")
-    .filter((line) => line !== "")
-    .slice(-logLimitLines)
-    // Each line of a CRI log: time, stream, flags, text.
-    .map((line) => line.split(" ").slice(3).join(" "));
-  return lines.join("\n").slice(-logLimitBytes);
 }
 
-async function readEnd(path: string, limitBytes: number, from: "start" | "end"): Promise<string> {
-  let file;
-  try {
-    file = await open(path, "r");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";
-    throw error;
-  }
-  try {
-    const { size } = await file.stat();
-    const length = Math.min(size, limitBytes);
-    const buffer = Buffer.alloc(length);
-    await file.read(buffer, 0, length, from === "start" ? 0 : size - length);
-    return buffer.toString("utf8");
-  } finally {
-    await file.close();
-  }
+async function endOfFile(path: string): Promise<string> {
+  await using directory = await Pinned.trusted(dirname(path)).catch(ignoring("ENOENT"));
+  await using entry = await directory?.entry(basename(path)).catch(ignoring("ENOENT"));
+  if (!entry) return "";
+  await using file = await entry.read();
+  const position = Math.max(0, entry.stats.size - messageLimitBytes);
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(messageLimitBytes), { position });
+  return buffer.toString("utf8", 0, bytesRead);
+}
+
+async function endOfLog(path: string): Promise<string> {
+  const chunks = readLog({
+    path,
+    tailLines: logLimitLines,
+    follow: false,
+    timestamps: false,
+    sinceMs: undefined,
+    limitBytes: undefined,
+    running: () => false,
+    signal: new AbortController().signal,
+  });
+  const read = await Array.fromAsync(chunks).catch(ignoring("ENOENT"));
+  return Buffer.concat(read ?? [])
+    .subarray(-logLimitBytes)
+    .toString("utf8");
 }

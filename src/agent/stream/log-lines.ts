@@ -1,4 +1,4 @@
-/** The format of CRI logs: "TIME STREAM FLAG text", where flag P marks a part of a longer line. Pure. */
+/** The format of CRI logs: "TIME STREAM FLAG text", where flag P marks a part of a longer line. No IO. */
 
 export interface LogSelection {
   timestamps: boolean;
@@ -6,15 +6,42 @@ export interface LogSelection {
   sinceMs: number | undefined;
 }
 
-/** What a reader is shown of one raw line (without its newline); undefined: nothing. */
-export function renderLogLine(line: string, selection: LogSelection): string | undefined {
-  const first = line.indexOf(" ");
-  const second = line.indexOf(" ", first + 1);
-  const third = line.indexOf(" ", second + 1);
-  if (first === -1 || second === -1 || third === -1) return undefined;
-  const time = line.slice(0, first);
-  if (selection.sinceMs !== undefined && Date.parse(time) < selection.sinceMs) return undefined;
-  const text = line.slice(third + 1);
-  const partial = line.slice(second + 1, third).split(":")[0] === "P";
-  return `${selection.timestamps ? `${time} ` : ""}${text}${partial ? "" : "\n"}`;
+/** The runtime cuts lines into records of 16 KiB: what is much longer is not its writing. */
+const recordBytesMax = 1024 * 1024;
+
+/**
+ * Turns a log, block by block, into what a reader is shown. A container writes bytes, and the runtime cuts
+ * them without regard for characters: as Latin-1 each byte comes out as it went in.
+ */
+export class LogRenderer {
+  readonly #selection: LogSelection;
+  #unfinished = "";
+  #isInLine = false;
+
+  constructor(selection: LogSelection) {
+    this.#selection = selection;
+  }
+
+  render(block: Buffer): Buffer {
+    const records = (this.#unfinished + block.toString("latin1")).split("\n");
+    this.#unfinished = records.pop()!.slice(0, recordBytesMax);
+    return Buffer.from(records.map((record) => this.#renderRecord(record)).join(""), "latin1");
+  }
+
+  #renderRecord(record: string): string {
+    const head = /^(\S+) \S+ (\S+) /.exec(record);
+    if (!head) return "";
+    const [{ length }, time = "", flags = ""] = head;
+    const { timestamps, sinceMs } = this.#selection;
+    const beginsLine = !this.#isInLine;
+    this.#isInLine = flags.split(":")[0] === "P";
+    if (sinceMs !== undefined && Date.parse(time) < sinceMs) return "";
+    const prefix = timestamps && beginsLine ? `${withNanoseconds(time)} ` : "";
+    return `${prefix}${record.slice(length)}${this.#isInLine ? "" : "\n"}`;
+  }
+}
+
+/** The runtime leaves out zeros at the end; readers get times of one width, which sort as text. */
+function withNanoseconds(time: string): string {
+  return time.replace(/(?<=T\d\d:\d\d:\d\d)\.?(\d*)/, (_, digits: string) => `.${digits.padEnd(9, "0")}`);
 }

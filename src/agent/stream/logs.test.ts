@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { appendFile, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
+import { appendFile, mkdtemp, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { makeFifo, scene } from "../files/scene.test-support.ts";
 import { readLog } from "./logs.ts";
 import type { LogRequest } from "./logs.ts";
 
@@ -67,4 +68,56 @@ test("following sees new lines, a rotation, and ends with the container", async 
     }
   }
   assert.deepEqual(seen, ["one\n", "two\n", "three\n", "four\n"]);
+});
+
+test("bytes come as they were written, also of a character that the runtime has cut in two", async () => {
+  await writeFile(path, line(1, "\xff\0\xa0\r") + line(2, "\xc3", "P") + line(2, "\xa4"), "latin1");
+  assert.equal(Buffer.concat(await Array.fromAsync(readLog(request()))).toString("hex"), "ff00a00d0ac3a40a");
+});
+
+test("a line has one timestamp, and all have one width", async () => {
+  await writeFile(
+    path,
+    `2026-01-01T00:00:01.5Z stdout P a\n${line(2, "b")}2026-01-01T01:00:03+01:00 stderr F \n`,
+  );
+  assert.equal(
+    await read({ timestamps: true }),
+    "2026-01-01T00:00:01.500000000Z ab\n2026-01-01T01:00:03.000000000+01:00 \n",
+  );
+});
+
+test("a log that was turned over after its last line still shows it", async (t) => {
+  const log = join((await scene(t)).inside, "0.log");
+  await writeFile(`${log}.20260101-000000`, line(1, "older"));
+  await writeFile(`${log}.20260101-000010`, line(2, "one") + line(3, "last"));
+  assert.equal(await read({ path: log }), "one\nlast\n");
+  await writeFile(log, "");
+  assert.equal(await read({ path: log, tailLines: 1, follow: true }), "last\n");
+});
+
+test("a slow follower misses neither a file nor the end of one, and outlives a truncation", async (t) => {
+  const log = join((await scene(t)).inside, "0.log");
+  await writeFile(log, line(1, "one"));
+  let seen = "";
+  for await (const chunk of readLog(
+    request({ path: log, follow: true, running: () => !seen.endsWith("5\n") }),
+  )) {
+    seen += chunk.toString();
+    if (seen.endsWith("four\n")) await writeFile(log, line(5, "5"));
+    if (seen !== "one\n") continue;
+    await appendFile(log, line(2, "two"));
+    await rename(log, `${log}.20260101-000000`);
+    await writeFile(`${log}.20260101-000010`, line(3, "three"));
+    await writeFile(log, line(4, "four"));
+  }
+  assert.equal(seen, "one\ntwo\nthree\nfour\n5\n");
+});
+
+test("a link or a FIFO in the place of a log is not read", async (t) => {
+  const { inside, outside } = await scene(t);
+  await symlink(join(outside, "precious"), join(inside, "0.log"));
+  makeFifo(join(inside, "1.log"));
+  await symlink(outside, join(inside, "main"));
+  for (const name of ["0.log", "1.log", "main/precious"])
+    await assert.rejects(read({ path: join(inside, name) }), /not a regular file|not a directory/);
 });

@@ -1,9 +1,12 @@
 /** Reads a container's log: from the end, since a time, following while the container runs. */
 import { watch } from "node:fs";
-import { open, stat } from "node:fs/promises";
+import { lstat } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
-import { dirname } from "node:path";
-import { renderLogLine } from "./log-lines.ts";
+import { basename } from "node:path";
+import { logDirectory, logFiles } from "../container-logs.ts";
+import { ignoring } from "../files/pinned.ts";
+import type { Pinned } from "../files/pinned.ts";
+import { LogRenderer } from "./log-lines.ts";
 import type { LogSelection } from "./log-lines.ts";
 
 export interface LogRequest extends LogSelection {
@@ -19,57 +22,74 @@ export interface LogRequest extends LogSelection {
 const blockBytes = 64 * 1024;
 const pollMs = 1_000;
 
-/** Chunks of text for the client. Ends with the log, or with the container when following. */
+/** The container's bytes, for the client. Ends with the log, or with the container when following. */
 export async function* readLog(request: LogRequest): AsyncGenerator<Buffer> {
   let left = request.limitBytes ?? Infinity;
-  for await (const raw of rawLines(request)) {
-    const text = renderLogLine(raw, request);
-    if (text === undefined) continue;
-    const bytes = Buffer.from(text);
+  const renderer = new LogRenderer(request);
+  for await (const block of blocks(request)) {
+    const bytes = renderer.render(block);
+    if (bytes.length === 0) continue;
     yield bytes.length > left ? bytes.subarray(0, left) : bytes;
     left -= bytes.length;
     if (left <= 0) return;
   }
 }
 
-async function* rawLines(request: LogRequest): AsyncGenerator<string> {
-  let file = await open(request.path, "r");
-  const changes = request.follow ? watchFor(request.path, request.signal) : undefined;
+/** Each block is valid until the next is asked for. */
+async function* blocks(request: LogRequest): AsyncGenerator<Buffer> {
+  await using directory = await logDirectory(request.path);
+  const name = basename(request.path);
+  using changes = request.follow ? watchFor(directory.path, request.signal) : undefined;
+  const buffer = Buffer.alloc(blockBytes);
+  let file = await openNewest(directory, name);
   try {
     let position = request.tailLines === undefined ? 0 : await tailStart(file, request.tailLines);
-    const buffer = Buffer.alloc(blockBytes);
-    let rest: Buffer = Buffer.alloc(0);
     while (!request.signal.aborted) {
-      // Asked before reading: what was written before the end is then read.
+      // Both are asked before reading: what was written before the end, or the turn, is then read.
       const running = request.running();
-      const { bytesRead } = await file.read(buffer, 0, blockBytes, position);
-      position += bytesRead;
-      const data = Buffer.concat([rest, buffer.subarray(0, bytesRead)]);
-      let start = 0;
-      for (let end = data.indexOf(10); end !== -1; end = data.indexOf(10, start)) {
-        yield data.toString("utf8", start, end);
-        start = end + 1;
+      await using next = changes && (await successor(directory, name, file));
+      const { size } = await file.stat();
+      // Somebody has emptied the file to make room.
+      if (size < position) position = 0;
+      while (position < size && !request.signal.aborted) {
+        const { bytesRead } = await file.read(buffer, 0, Math.min(blockBytes, size - position), position);
+        if (bytesRead === 0) break;
+        position += bytesRead;
+        yield buffer.subarray(0, bytesRead);
       }
-      rest = Buffer.from(data.subarray(start));
-      if (bytesRead > 0) continue;
-      if (!changes) return;
-      const rotated = await hasRotated(file, request.path);
-      if (rotated) {
+      if (next) {
         await file.close();
-        file = await open(request.path, "r");
+        file = await next.read();
         position = 0;
-      } else if (running) await changes.next();
+      } else if (changes && running) await changes.next();
       else return;
     }
   } finally {
-    changes?.close();
     await file.close();
   }
 }
 
-async function hasRotated(file: FileHandle, path: string): Promise<boolean> {
-  const now = await stat(path).catch(() => undefined);
-  return now !== undefined && now.ino !== (await file.stat()).ino;
+/** The current file; the one before it while nothing has been written since the log was turned over. */
+async function openNewest(directory: Pinned, name: string): Promise<FileHandle> {
+  await using current = await directory.entry(name).catch(ignoring("ENOENT"));
+  if (current && current.stats.size > 0) return await current.read();
+  const rotated = (await logFiles(directory, name)).findLast((each) => each !== name);
+  await using newest = await directory.entry(rotated ?? name);
+  return await newest.read();
+}
+
+/** The file that the runtime went on with after this one: a slow reader may be several behind. */
+async function successor(directory: Pinned, name: string, file: FileHandle): Promise<Pinned | undefined> {
+  const { ino } = await file.stat();
+  const look = (each: string) => lstat(directory.at(each)).catch(ignoring("ENOENT"));
+  if ((await look(name))?.ino === ino) return undefined;
+  let next: string | undefined;
+  for (const each of (await logFiles(directory, name)).reverse()) {
+    const found = await look(each);
+    if (found?.ino === ino) break;
+    if (found && found.size > 0) next = each;
+  }
+  return next === undefined ? undefined : directory.entry(next).catch(ignoring("ENOENT"));
 }
 
 /** The position at which the last `count` lines begin. */
@@ -101,11 +121,11 @@ async function tailStart(file: FileHandle, count: number): Promise<number> {
   return 0;
 }
 
-/** Resolves `next` at a change of the file, and at the latest after a second. */
-function watchFor(path: string, signal: AbortSignal): { next(): Promise<void>; close(): void } {
+/** Resolves `next` at a change in the directory, and at the latest after a second. */
+function watchFor(directory: string, signal: AbortSignal): Disposable & { next(): Promise<void> } {
   let wake: () => void = () => undefined;
   let changed = false;
-  const watcher = watch(dirname(path), () => {
+  const watcher = watch(directory, () => {
     changed = true;
     wake();
   });
@@ -124,7 +144,7 @@ function watchFor(path: string, signal: AbortSignal): { next(): Promise<void>; c
         });
       changed = false;
     },
-    close() {
+    [Symbol.dispose]() {
       signal.removeEventListener("abort", onAbort);
       watcher.close();
     },

@@ -19,6 +19,7 @@ import { UsageReader } from "../stats/usage.ts";
 import type { NodeView } from "../stats/usage.ts";
 import type { Pod } from "../types.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
+import { sendNodeLogs } from "./log-browser.ts";
 import { readLog } from "./logs.ts";
 import { logInstance, runningInstance } from "./log-source.ts";
 import { passThrough } from "./passthrough.ts";
@@ -139,6 +140,8 @@ async function handle(
     answerMetrics(response, await cadvisorFamilies(context, usage));
   else if (url.pathname === "/metrics/probes") answerMetrics(response, context.probes.families());
   else if (verb === "containerLogs") await sendLogs(context, route(node, url), response);
+  else if (verb === "logs" && context.paths.sharedLogs)
+    await sendNodeLogs(context.paths.sharedLogs.root, request, response);
   else if (verb === "run") await runCommand(context, route(node, url), response);
   else if (["exec", "attach", "portForward"].includes(verb ?? ""))
     throw new StatusError("BadRequest", "Upgrade request required");

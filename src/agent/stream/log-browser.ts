@@ -1,0 +1,72 @@
+/**
+ * The kubelet's /logs/: the node's /var/log as files and listings. Collectors' pods write there, so unlike
+ * upstream it serves only regular files, and follows only links that stay in the directory.
+ */
+import { readdir } from "node:fs/promises";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { basename } from "node:path";
+import { unescape } from "node:querystring";
+import { pipeline } from "node:stream/promises";
+import { Pinned, ignoring } from "../files/pinned.ts";
+
+const plainText = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
+/** What leads out is answered like what isn't there: the difference would tell which files the node has. */
+const notServed = ignoring("ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG", "EXDEV", "ERR_INVALID_ARG_VALUE");
+
+/** Answers a request for /logs or a path below it. */
+export async function sendNodeLogs(
+  directory: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  if (request.method !== "GET" && request.method !== "HEAD") {
+    response.writeHead(405, { ...plainText, allow: "GET, HEAD" }).end("405: Method Not Allowed");
+    return;
+  }
+  const { pathname, search } = new URL(request.url ?? "/", "https://agent");
+  await using root = await Pinned.trusted(directory);
+  await using found = await root.resolveInside(unescape(pathname.slice("/logs".length))).catch(notServed);
+  if (found?.stats.isFile()) await sendFile(found, request, response);
+  else if (!found?.stats.isDirectory()) response.writeHead(404, plainText).end("404 page not found\n");
+  else if (pathname.endsWith("/")) await sendListing(found, response);
+  else response.writeHead(301, { location: `./${basename(pathname)}/${search}` }).end();
+}
+
+async function sendListing(directory: Pinned, response: ServerResponse): Promise<void> {
+  const entries = await readdir(directory.path, { withFileTypes: true });
+  const links = entries.map((entry) => {
+    const slash = entry.isDirectory() ? "/" : "";
+    const shown = entry.name.replaceAll(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
+    return `<a href="${encodeURIComponent(entry.name)}${slash}">${shown}${slash}</a>\n`;
+  });
+  const head = '<!doctype html>\n<meta name="viewport" content="width=device-width">\n';
+  response.writeHead(200, { "content-type": "text/html; charset=utf-8" });
+  response.end(`${head}<pre>\n${links.sort().join("")}</pre>\n`);
+}
+
+async function sendFile(file: Pinned, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { size, mtime } = file.stats;
+  const range = byteRange(request.headers.range ?? "", size);
+  if (range && range.start > range.end) {
+    response.writeHead(416, { ...plainText, "content-range": `bytes */${size}` });
+    response.end("invalid range: failed to overlap\n");
+    return;
+  }
+  await using handle = await file.read();
+  // No length is promised: logrotate may cut the file short meanwhile.
+  response.writeHead(range ? 206 : 200, {
+    ...plainText,
+    "accept-ranges": "bytes",
+    "last-modified": mtime.toUTCString(),
+    ...(range && { "content-range": `bytes ${range.start}-${range.end}/${size}` }),
+  });
+  if (request.method === "HEAD" || size === 0) response.end();
+  else await pipeline(handle.createReadStream(range ?? { end: size - 1 }), response);
+}
+
+/** A single range (RFC 9110, 14.1.2), its end included. For anything else a server may send the whole. */
+function byteRange(header: string, size: number): { start: number; end: number } | undefined {
+  const [, first, last] = /^bytes=(\d*)-(\d*)$/.exec(header) ?? [];
+  if (first) return { start: Number(first), end: Math.min(last ? Number(last) : size, size - 1) };
+  return last ? { start: Math.max(0, size - Number(last)), end: size - 1 } : undefined;
+}
