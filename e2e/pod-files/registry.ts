@@ -1,0 +1,72 @@
+/** A private registry on loopback (the pull side of the OCI distribution API) in which every name is the pause image. */
+import { createHash, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { buffer } from "node:stream/consumers";
+import { extract } from "tar-stream";
+import { buildPauseImage } from "#agent/images/images.ts";
+
+const manifestType = "application/vnd.oci.image.manifest.v1+json";
+
+/**
+ * Resolves to its HOST:PORT. `login` is USER:PASSWORD. With TLS it gives a token for the login, as the large
+ * registries do; without, it wants the login with each request.
+ */
+export async function startRegistry(
+  stack: AsyncDisposableStack,
+  login: string,
+  tls?: { cert: string; key: string },
+): Promise<string> {
+  const { manifest, blobs } = await image();
+  const basic = `Basic ${btoa(login)}`;
+  const token = randomUUID();
+  const server = tls ? createTlsServer(tls, answer) : createServer(answer);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(stack.use(server).address() as AddressInfo).port}`;
+  return address;
+
+  function answer({ url = "", headers }: IncomingMessage, response: ServerResponse): void {
+    if (url.startsWith("/token") && headers.authorization === basic) {
+      response.end(JSON.stringify({ token }));
+    } else if (headers.authorization !== (tls ? `Bearer ${token}` : basic)) {
+      const challenge = tls ? `Bearer realm="https://${address}/token",service="test"` : 'Basic realm="test"';
+      response.writeHead(401, { "www-authenticate": challenge }).end();
+    } else {
+      const body = blobs.find((blob) => url.includes(digestOf(blob))) ?? manifest;
+      response.writeHead(200, {
+        "content-type": body === manifest ? manifestType : "application/octet-stream",
+        "content-length": body.length,
+        "docker-content-digest": digestOf(body),
+      });
+      response.end(body);
+    }
+  }
+}
+
+async function image(): Promise<{ manifest: Buffer; blobs: Buffer[] }> {
+  const archive = extract();
+  archive.end(await buildPauseImage());
+  const [config, layer] = (await Array.fromAsync(archive, (entry) => buffer(entry))) as Buffer[] as [
+    Buffer,
+    Buffer,
+  ];
+  const describe = (type: string, blob: Buffer) => ({
+    mediaType: `application/vnd.oci.image.${type}`,
+    digest: digestOf(blob),
+    size: blob.length,
+  });
+  const manifest = {
+    schemaVersion: 2,
+    mediaType: manifestType,
+    config: describe("config.v1+json", config),
+    layers: [describe("layer.v1.tar", layer)],
+  };
+  return { manifest: Buffer.from(JSON.stringify(manifest)), blobs: [config, layer] };
+}
+
+function digestOf(blob: Buffer): string {
+  return `sha256:${createHash("sha256").update(blob).digest("hex")}`;
+}

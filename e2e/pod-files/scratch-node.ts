@@ -1,0 +1,112 @@
+/** A control plane and one agent in the test's process, with a real containerd; all files lie in a scratch directory. */
+import { mkdir, mkdtemp } from "node:fs/promises";
+import { join } from "node:path";
+import { startAgent } from "#agent/agent.ts";
+import { Cgroups } from "#agent/cgroups.ts";
+import { removeTree } from "#agent/files/remove-tree.ts";
+import { demoImageName } from "#agent/images/images.ts";
+import { pods, serviceAccounts } from "#agent/types.ts";
+import type { Container, Pod, PodSpec } from "#agent/types.ts";
+import { unmountBelow } from "#agent/volumes/mounts.ts";
+import { createClient } from "#client/client.ts";
+import { issue } from "#cluster/certificates.ts";
+import { tlsAgentDialer } from "#main/agent-dialer.ts";
+import { startControlPlane } from "../../scripts/serve-control-plane.ts";
+import { quiet, startContainers } from "../containers.ts";
+import { Kubectl, must, waitFor } from "../harness.ts";
+
+export type ScratchNode = Awaited<ReturnType<typeof startScratchNode>>;
+
+export const nodeName = "scratch";
+
+/** Whatever it has started, also if it fails half-way, ends with `stack`. */
+export async function startScratchNode(stack: AsyncDisposableStack, subnet: string) {
+  const closing = <T extends { close(): Promise<void> }>(part: T) => stack.adopt(part, () => part.close());
+  const directory = stack.adopt(await mkdtemp("/tmp/trivet-files-"), removeTree);
+  // A node makes all of its machine's mounts shared; a test only its own.
+  stack.defer(() => unmountBelow(directory));
+  await must("mount", ["--bind", "--make-private", directory, directory]);
+  await must("mount", ["--make-shared", directory]);
+  const tls = { ca: "", cert: "", key: "" };
+  const agentDialer = tlsAgentDialer(() => tls);
+  const plane = closing(
+    await startControlPlane({ directory, port: 0, serviceCidr: "10.96.0.0/16", verbose: false, agentDialer }),
+  );
+  // One certificate serves the agent, the API server that calls it, and servers of the tests.
+  const { certificate, key } = await issue(plane.authority, {
+    commonName: nodeName,
+    organizations: ["system:masters"],
+    hosts: [nodeName, "127.0.0.1"],
+    usages: ["server", "client"],
+    validDays: 1,
+  });
+  Object.assign(tls, { ca: plane.authority.certificate, cert: certificate, key });
+  const clientOf = (name: string, group: string) =>
+    createClient({
+      transport: plane.api.handler,
+      userAgent: name,
+      user: { name, groups: [group, "system:authenticated"] },
+    });
+  const cgroupParent = `/trivet-test-${process.pid}`;
+  stack.defer(() => new Cgroups(cgroupParent).removeAll());
+  const { containerd } = closing(await startContainers(directory, subnet));
+  const varLog = join(directory, "log");
+  await mkdir(varLog);
+  closing(
+    await startAgent({
+      client: clientOf(`system:node:${nodeName}`, "system:nodes"),
+      nodeName,
+      nodeIPs: ["127.0.0.1"],
+      containerdSocket: containerd.socket,
+      dataDir: join(directory, "agent"),
+      logDir: join(directory, "pod-logs"),
+      nodeLogDir: varLog,
+      cgroupParent,
+      logger: quiet,
+      leaseDurationSeconds: 40,
+      leaseRenewMs: 10_000,
+      clusterDns: ["10.96.0.10"],
+      clusterDomain: "cluster.local",
+      serving: { port: 0, host: "127.0.0.1", cert: certificate, key, clientCa: tls.ca },
+    }),
+  );
+  const client = clientOf("admin", "system:masters");
+  const kubectl = new Kubectl(plane.kubeconfigPath);
+  await waitFor("the default ServiceAccount", () => client.get(serviceAccounts, "default", "default"));
+  return {
+    directory,
+    varLog,
+    tls,
+    kubectl,
+    /** Creates a pod. Resolves once each container has started, or waits for a reason. */
+    async run(name: string, spec: PodSpec): Promise<Pod> {
+      const metadata = { name, namespace: "default" };
+      await client.create<Pod>(pods, {
+        apiVersion: "v1",
+        kind: "Pod",
+        metadata,
+        spec: { nodeName, terminationGracePeriodSeconds: 1, ...spec },
+      });
+      return waitFor(`the containers of ${name}`, async () => {
+        const pod = await client.get<Pod>(pods, "default", name);
+        const reasons = pod.status?.containerStatuses?.map(({ state }) => state?.waiting?.reason);
+        return (
+          reasons?.every((reason) => reason !== "ContainerCreating" && reason !== "PodInitializing") && pod
+        );
+      });
+    },
+    sh: (pod: string, script: string, container = "main") =>
+      kubectl.ok(["exec", pod, "-c", container, "--", "sh", "-ec", script]),
+  };
+}
+
+/** A container that runs the script; by default it waits for its end. */
+export function shell(more: Partial<Container>, script = "trap exit TERM; sleep 3600 & wait"): Container {
+  return {
+    name: "main",
+    image: demoImageName,
+    imagePullPolicy: "Never",
+    command: ["sh", "-c", script],
+    ...more,
+  };
+}

@@ -1,0 +1,263 @@
+/** Volumes and logs as real containers see them, and what of the node's own files they can't reach through the agent. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { mkdir, readFile, readdir, readlink, rename, stat, symlink, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { removeTree } from "#agent/files/remove-tree.ts";
+import { AgentPaths } from "#agent/paths.ts";
+import { podOf } from "#agent/plan/pod-fixture.test-support.ts";
+import type { Pod } from "#agent/types.ts";
+import { containerMounts } from "#agent/volumes/container-mounts.ts";
+import { mountTmpfs, mountsBelow } from "#agent/volumes/mounts.ts";
+import { missingContainers } from "../containers.ts";
+import { kubectlPath, must, waitFor } from "../harness.ts";
+import { nodeName, shell, startScratchNode } from "./scratch-node.ts";
+import type { ScratchNode } from "./scratch-node.ts";
+
+describe("the files of pods", { skip: missingContainers, concurrency: true }, () => {
+  const stack = new AsyncDisposableStack();
+  let node: ScratchNode;
+
+  before(async () => {
+    node = await startScratchNode(stack, "10.199.91.0/24");
+  });
+
+  after(() => stack.disposeAsync());
+
+  const object = (kind: string, name: string, more: object) => ({
+    apiVersion: "v1",
+    kind,
+    metadata: { name },
+    ...more,
+  });
+  const configMap = (name: string, key: string) => object("ConfigMap", name, { data: { key } });
+  const at = (name: string, mountPath: string, more = {}) => ({ name, mountPath, ...more });
+
+  /** A directory of the node with one file, "precious". */
+  async function onNode(name: string): Promise<string> {
+    const path = join(node.directory, name);
+    await mkdir(path, { recursive: true });
+    await writeFile(join(path, "precious"), name, { mode: 0o600 });
+    return path;
+  }
+
+  async function remove({ metadata }: Pod): Promise<void> {
+    await node.kubectl.ok(["delete", "pod", metadata.name!]);
+    assert.equal(existsSync(join(node.directory, "agent/pods", metadata.uid!)), false);
+  }
+
+  test("what the agent writes is read-only, takes mounts, and is updated though another volume fails", async () => {
+    await node.kubectl.apply(
+      configMap("gone", ""),
+      configMap("settings", "one"),
+      object("Secret", "keys", { stringData: { key: "secret" } }),
+    );
+    const volumes = [
+      { name: "projected", projected: { sources: [{ configMap: { name: "gone" } }] } },
+      { name: "map", configMap: { name: "settings" } },
+      { name: "secret", secret: { secretName: "keys" } },
+      {
+        name: "downward",
+        downwardAPI: { items: [{ path: "./key", fieldRef: { fieldPath: "metadata.name" } }] },
+      },
+    ];
+    const volumeMounts = [
+      ...volumes.map(({ name }) => at(name, `/${name}`, { readOnly: false })),
+      at("secret", "/map/file", { subPath: "key" }),
+      at("empty", "/map/deep/empty"),
+      at("downward", "/etc"),
+    ];
+    const pod = await node.run("written", {
+      volumes: [...volumes, { name: "empty", emptyDir: {} }],
+      containers: [shell({ volumeMounts })],
+    });
+    const refusals = await node.sh(
+      "written",
+      "touch /projected/x /map/x /secret/x /downward/x /map/file 2>&1 || true",
+    );
+    assert.equal(refusals.match(/Read-only file system/g)?.length, 5, refusals);
+    await node.kubectl.ok(["delete", "configmap", "gone"]);
+    await node.kubectl.apply(configMap("settings", "two"));
+    await waitFor("the update", async () => (await node.sh("written", "cat /map/key")) === "two");
+    assert.equal(
+      await node.sh("written", "touch /map/deep/empty/x; cat /map/file /downward/key"),
+      "secretwritten",
+    );
+    assert.equal((await stat(join(node.directory, "agent/memory"))).mode & 0o777, 0o750);
+    await remove(pod);
+  });
+
+  test("a token is its user's, and its group's", async () => {
+    const script =
+      "cd /var/run/secrets/kubernetes.io/serviceaccount; test -r token; stat -Lc '%a %u:%g' . token ca.crt";
+    await node.run("user", { securityContext: { runAsUser: 7 }, containers: [shell({})] });
+    assert.equal(await node.sh("user", script), "755 0:0\n600 7:0\n644 0:0\n");
+    await node.run("group", { securityContext: { runAsUser: 7, fsGroup: 9 }, containers: [shell({})] });
+    assert.equal(await node.sh("group", script), "2755 0:9\n640 7:9\n644 0:9\n");
+  });
+
+  test("a sub-path stays in its volume, and a borrowed one keeps its data", async () => {
+    const [outside, borrowed] = [await onNode("outside"), await onNode("borrowed")];
+    const pod = await node.run("sub", {
+      volumes: [
+        { name: "empty", emptyDir: {} },
+        { name: "host", hostPath: { path: borrowed } },
+      ],
+      initContainers: [shell({ name: "init", volumeMounts: [at("empty", "/v")] }, `ln -s ${outside} /v/out`)],
+      containers: [
+        shell({ name: "link", volumeMounts: [at("empty", "/v", { subPath: "out" })] }),
+        shell({ volumeMounts: [at("host", "/v", { subPath: "a/b" })] }),
+        shell({ name: "unset", volumeMounts: [at("host", "/v", { subPathExpr: "a/$(TENANT)" })] }),
+      ],
+    });
+    assert.deepEqual(
+      pod.status?.containerStatuses?.map(({ state }) => state?.waiting?.message),
+      [
+        'failed to prepare subPath for volumeMount "empty" of container "link"',
+        undefined,
+        "missing value for TENANT",
+      ],
+    );
+    await node.sh("sub", "touch /v/kept");
+    await remove(pod);
+    assert.deepEqual(
+      [await readdir(outside), await readdir(join(borrowed, "a/b"))],
+      [["precious"], ["kept"]],
+    );
+  });
+
+  test("a sub-path that is swapped after its check is mounted as it was, and found anew at a restart", async () => {
+    const [checked, other] = [await onNode("swap/sub"), await onNode("swap/other")];
+    const source = async () => {
+      const [mount] = await containerMounts({
+        pod: podOf({}),
+        container: shell({ volumeMounts: [at("v", "/v", { subPath: "sub" })] }),
+        restartCount: 0,
+        volumes: new Map([["v", join(node.directory, "swap")]]),
+        environment: new Map(),
+        paths: new AgentPaths(join(node.directory, "swap-agent"), node.varLog),
+      });
+      return join(mount!.hostPath, "precious");
+    };
+    const given = await source();
+    await rename(checked, `${checked}.old`);
+    await symlink(other, checked);
+    assert.equal(await readFile(given, "utf8"), "swap/sub");
+    assert.equal(await readFile(await source(), "utf8"), "swap/other");
+  });
+
+  test("fsGroup is applied once; it and removal stop at mount points", async () => {
+    const [disk, foreign] = [await onNode("disk"), await onNode("foreign")];
+    await must("mount", ["--bind", foreign, await onNode("disk/point")]);
+    const [size, accessModes] = [{ storage: "1Gi" }, ["ReadWriteOnce"]];
+    const here = {
+      matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }],
+    };
+    await node.kubectl.apply(
+      configMap("tick", "one"),
+      object("PersistentVolume", "disk", {
+        spec: {
+          capacity: size,
+          accessModes,
+          local: { path: disk },
+          nodeAffinity: { required: { nodeSelectorTerms: [here] } },
+        },
+      }),
+      object("PersistentVolumeClaim", "disk", { spec: { accessModes, resources: { requests: size } } }),
+    );
+    await node.run("owner", {
+      securityContext: { fsGroup: 9 },
+      volumes: [
+        { name: "disk", persistentVolumeClaim: { claimName: "disk" } },
+        { name: "view", persistentVolumeClaim: { claimName: "disk", readOnly: true } },
+        { name: "tick", configMap: { name: "tick" } },
+      ],
+      containers: [shell({ volumeMounts: [at("disk", "/disk"), at("view", "/view"), at("tick", "/tick")] })],
+    });
+    const look = "stat -c '%a %g' /disk/precious /disk/point/precious";
+    assert.equal(
+      await node.sh("owner", `${look}; chmod 400 /disk/precious; ! touch /view/x`),
+      "660 9\n600 0\n",
+    );
+    await node.kubectl.apply(configMap("tick", "two"));
+    await waitFor("another sync", async () => (await node.sh("owner", "cat /tick/key")) === "two");
+    assert.equal(await node.sh("owner", look), "400 9\n600 0\n");
+    await assert.rejects(removeTree(disk), /disk\/point is a mount point/);
+    assert.deepEqual(await readdir(foreign), ["precious"]);
+  });
+
+  test("mounts propagate as asked, and the node's own outlive the pod", async () => {
+    const later = await onNode("shared/sub/later");
+    const mounts = (mountPropagation: string) => [
+      at("host", "/host", { mountPropagation }),
+      at("host", "/sub", { mountPropagation, subPath: "sub" }),
+      at("empty", "/empty", { mountPropagation }),
+    ];
+    const pod = await node.run("mounter", {
+      volumes: [
+        { name: "host", hostPath: { path: join(node.directory, "shared") } },
+        { name: "empty", emptyDir: {} },
+      ],
+      containers: [
+        shell({ volumeMounts: mounts("Bidirectional"), securityContext: { privileged: true } }),
+        shell({ name: "follower", volumeMounts: mounts("HostToContainer") }),
+        shell({ name: "private", volumeMounts: mounts("None") }),
+      ],
+    });
+    assert.deepEqual(
+      pod.status?.containerStatuses?.filter(({ state }) => !state?.running),
+      [],
+    );
+    await mountTmpfs(later, undefined, "0755");
+    await writeFile(join(later, "seen"), "");
+    await node.sh(
+      "mounter",
+      "for d in /host/m /empty/m; do mkdir $d; mount -t tmpfs none $d; touch $d/seen; done",
+    );
+    const find = "find /empty /host /sub -name seen | sort | xargs";
+    for (const name of ["main", "follower"])
+      assert.equal(
+        await node.sh("mounter", find, name),
+        "/empty/m/seen /host/m/seen /host/sub/later/seen /sub/later/seen\n",
+      );
+    assert.equal(await node.sh("mounter", find, "private"), "\n");
+    await remove(pod);
+    assert.deepEqual(await mountsBelow(join(node.directory, "shared")), [
+      later,
+      join(node.directory, "shared/m"),
+    ]);
+  });
+
+  test("logs keep their bytes, lie where collectors look, and go with their pod", async () => {
+    const created = await node.run("talker", {
+      restartPolicy: "Never",
+      containers: [
+        shell({ terminationMessagePolicy: "FallbackToLogsOnError" }, String.raw`printf 'a\377b\n'; exit 1`),
+        shell({ name: "wordy" }, "printf '%5000s' end > /dev/termination-log"),
+      ],
+    });
+    const [main, wordy] = await waitFor("its end", async () => {
+      const { status } = await node.kubectl.json<Pod>(["get", "pod", "talker"]);
+      return status?.phase === "Failed" && status.containerStatuses;
+    });
+    assert.equal(main?.state?.terminated?.message, "a\ufffdb\n");
+    assert.equal(wordy?.state?.terminated?.message, "end".padStart(4096));
+    const env = { KUBECONFIG: node.kubectl.kubeconfig };
+    assert.equal(
+      await must("sh", ["-c", '"$0" logs talker -c main | od -An -tx1', kubectlPath()], { env }),
+      " 61 ff 62 0a\n",
+    );
+    const link = `containers/talker_default_main-${main.containerID?.replace("containerd://", "")}.log`;
+    assert.equal(
+      await readlink(join(node.varLog, link)),
+      `${node.varLog}/pods/default_talker_${created.metadata.uid}/main/0.log`,
+    );
+    const browse = (path: string) =>
+      node.kubectl.ok(["get", "--raw", `/api/v1/nodes/${nodeName}/proxy/logs/${path}`]);
+    assert.match(await browse(""), /<a href="containers\/">containers\/<\/a>/);
+    assert.match(await browse(link), /stdout F a.b\n$/);
+    await remove(created);
+    for (const directory of ["pods", "containers/"]) assert.doesNotMatch(await browse(directory), /talker/);
+  });
+});
