@@ -58,7 +58,13 @@ test("upstream's service proxy serves the Services of Trivet's API", { skip }, a
       });
     const status = { addresses: [{ type: "InternalIP", address: nodeAddress }] };
     await kubectl("patch", "node", "proxied", "--subresource=status", "-p", JSON.stringify({ status }));
-    const flags = { kubeconfig, "hostname-override": "proxied", "proxy-mode": "nftables" };
+    const flags = {
+      kubeconfig,
+      "hostname-override": "proxied",
+      "proxy-mode": "nftables",
+      // Or it would raise nf_conntrack_max, which is the whole machine's and can't be written from a namespace.
+      "conntrack-max-per-core": "0",
+    };
     running.push(startUpstreamProgram("kube-proxy", directory, flags, inHost));
     const ask = `fetch("http://${serviceAddress}", { signal: AbortSignal.timeout(1000) }).then(async (answer) => console.log(await answer.text()))`;
     const answer = await waitFor("the Service answers", () => call(process.execPath, "--eval", ask));
