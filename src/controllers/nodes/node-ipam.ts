@@ -1,7 +1,11 @@
-/** Node addresses: each node gets a /24 of the cluster's range for its pods, once and for ever. */
+/**
+ * Node addresses: each node gets a /24 of the cluster's range for its pods. One that was deleted and registers
+ * again gets the block that its pods still live in, if that is free.
+ */
+import { cidrContains, formatIp, parseCidr, parseIp } from "#kinds/ip.ts";
 import { on, patch, record, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
-import { nodes } from "../kubernetes.ts";
+import { nodes, pods } from "../kubernetes.ts";
 
 const nodeBits = 24;
 
@@ -13,6 +17,7 @@ export function nodeIpamController(clusterCidr: string): Controller {
     name: "node-ipam-controller",
     eventSource: "cidrAllocator",
     triggers: [on(nodes, self, (node, old) => old === undefined || node?.spec.podCIDR === undefined)],
+    reads: [pods],
     writes: [nodes],
     concurrency: 1,
     plan: (view, key) => planBlock(view, key, clusterCidr, place),
@@ -23,7 +28,10 @@ function* planBlock(view: View, key: string, clusterCidr: string, place: { next:
   const node = view.get(nodes, undefined, key);
   if (node === undefined || (node.spec.podCIDR ?? "") !== "" || node.metadata.deletionTimestamp !== undefined)
     return;
-  const block = freeBlock(clusterCidr, place, (each) => view.byIndex(nodes, "podBlock", each).length > 0);
+  const isTaken = (block: string) => view.byIndex(nodes, "podBlock", block).length > 0;
+  const block =
+    blocksInUse(view, key, clusterCidr).find((each) => !isTaken(each)) ??
+    freeBlock(clusterCidr, place, isTaken);
   if (block === undefined) {
     yield* record(node, "Normal", "CIDRNotAvailable", `Node ${key} status is now: CIDRNotAvailable`);
     return;
@@ -31,6 +39,17 @@ function* planBlock(view: View, key: string, clusterCidr: string, place: { next:
   yield* patch(nodes, node, "merge", {
     metadata: { resourceVersion: node.metadata.resourceVersion },
     spec: { podCIDR: block, podCIDRs: [block] },
+  });
+}
+
+function blocksInUse(view: View, nodeName: string, clusterCidr: string): string[] {
+  const range = parseCidr(clusterCidr)!;
+  const hostBits = BigInt(32 - nodeBits);
+  return view.byIndex(pods, "node", nodeName).flatMap(({ spec, status }) => {
+    const ip = parseIp(status?.podIP ?? "");
+    const hasEnded = status?.phase === "Succeeded" || status?.phase === "Failed";
+    if (ip === undefined || spec.hostNetwork || hasEnded || !cidrContains(range, ip)) return [];
+    return `${formatIp({ ...ip, value: (ip.value >> hostBits) << hostBits })}/${nodeBits}`;
   });
 }
 
