@@ -4,7 +4,7 @@
  * one that both know is adopted as it is.
  */
 import { kubernetesVersion } from "#base/version.ts";
-import { mkdir, readFile } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import type { EventTarget } from "#client/event-recorder.ts";
@@ -27,7 +27,7 @@ import type { Machine } from "./node/machine.ts";
 import { Registration } from "./node/registration.ts";
 import { AgentPaths } from "./paths.ts";
 import { containerFieldPath, findContainer } from "./plan/containers.ts";
-import { parseResolvConf } from "./plan/dns-config.ts";
+import { readHostDns } from "./host-dns.ts";
 import { nodeStatus } from "./plan/node-status.ts";
 import { PodWorker } from "./pod-worker.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
@@ -171,8 +171,7 @@ class NodeAgent implements Agent {
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
       paths,
       clusterDns: { servers: options.clusterDns, domain: options.clusterDomain },
-      hostDns: async () =>
-        parseResolvConf(await readFile(options.resolvConf ?? "/etc/resolv.conf", "utf8").catch(() => "")),
+      hostDns: () => readHostDns(options.resolvConf),
       node,
       memoryCapacityBytes: machine.memoryBytes,
       services: () => this.#services.list(),

@@ -1,4 +1,5 @@
 /** A pod's resolver configuration and its /etc/hosts, from its dnsPolicy, dnsConfig and hostAliases. */
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { Pod } from "../types.ts";
 
 export interface DnsConfig {
@@ -7,12 +8,17 @@ export interface DnsConfig {
   options: string[];
 }
 
+export interface HostDns extends DnsConfig {
+  /** Where `servers` is a resolver on loopback, such as systemd-resolved: those that it asks. */
+  behindStub?: string[];
+}
+
 export interface ClusterDns {
   servers: readonly string[];
   domain: string;
 }
 
-export function podDns(pod: Pod, cluster: ClusterDns, host: DnsConfig): DnsConfig {
+export function podDns(pod: Pod, cluster: ClusterDns, host: HostDns): DnsConfig {
   const config = basis(pod, cluster, host);
   const own = pod.spec.dnsConfig;
   if (!own) return config;
@@ -22,15 +28,16 @@ export function podDns(pod: Pod, cluster: ClusterDns, host: DnsConfig): DnsConfi
   for (const { name, value } of own.options ?? [])
     options.set(name ?? "", value === undefined || value === "" ? (name ?? "") : `${name}:${value}`);
   return {
-    servers: unique([...config.servers, ...(own.nameservers ?? [])]),
+    servers: unique([...config.servers, ...(own.nameservers ?? []).map(canonicalAddress)]),
     searches: unique([...config.searches, ...(own.searches ?? [])]),
     options: [...options.values()],
   };
 }
 
-function basis(pod: Pod, cluster: ClusterDns, host: DnsConfig): DnsConfig {
+function basis(pod: Pod, cluster: ClusterDns, host: HostDns): DnsConfig {
   const policy = pod.spec.dnsPolicy ?? "ClusterFirst";
-  const copy = { servers: [...host.servers], searches: [...host.searches], options: [...host.options] };
+  const servers = pod.spec.hostNetwork ? host.servers : serversForPods(host, cluster);
+  const copy = { servers: [...servers], searches: [...host.searches], options: [...host.options] };
   if (policy === "None") return { servers: [], searches: [], options: [] };
   const fromHost = policy === "Default" || (policy === "ClusterFirst" && pod.spec.hostNetwork === true);
   if (fromHost || cluster.servers.length === 0) return copy;
@@ -42,14 +49,29 @@ function basis(pod: Pod, cluster: ClusterDns, host: DnsConfig): DnsConfig {
   };
 }
 
+/** Where the host knows none that a pod can reach, the cluster's DNS asks them for it. */
+function serversForPods(host: HostDns, cluster: ClusterDns): readonly string[] {
+  const reachable = host.behindStub ?? host.servers.filter(isReachableFromPods);
+  return reachable.length > 0 ? reachable : cluster.servers;
+}
+
+/** A pod has a loopback of its own, and no IPv6. */
+export function isReachableFromPods(server: string): boolean {
+  return !/^(127|0)\.|:/.test(server);
+}
+
 /** Reads the parts of a resolv.conf. */
 export function parseResolvConf(text: string): DnsConfig {
   const config: DnsConfig = { servers: [], searches: [], options: [] };
   for (const line of text.split("\n")) {
-    const [keyword, ...values] = line.trim().split(/\s+/);
+    const [keyword, ...values] = line
+      .replace(/[#;].*/, "")
+      .trim()
+      .split(/\s+/);
     if (keyword === "nameserver" && values[0]) config.servers.push(values[0]);
-    if (keyword === "search") config.searches = values;
-    if (keyword === "options") config.options = values;
+    // systemd-resolved writes "search ." for none, and with that in its list an older musl finds no name at all.
+    if (keyword === "search") config.searches = values.map((each) => each.replace(/\.$/, "")).filter(Boolean);
+    if (keyword === "options") config.options.push(...values);
   }
   return config;
 }
@@ -73,7 +95,7 @@ export function hostsFile(
   hostFile: string,
 ): string {
   const aliases = (pod.spec.hostAliases ?? []).map(
-    (alias) => `${alias.ip}\t${(alias.hostnames ?? []).join("\t")}\n`,
+    (alias) => `${canonicalAddress(alias.ip ?? "")}\t${(alias.hostnames ?? []).join("\t")}\n`,
   );
   const added = aliases.length > 0 ? `\n# Entries added by HostAliases.\n${aliases.join("")}` : "";
   if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${hostFile}${added}`;
