@@ -10,10 +10,12 @@ import { createLab, openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { waitUntil } from "#lab/processes.ts";
 import { patienceMs } from "./harness.ts";
+import { iptablesFirewall, nftablesFirewall } from "./network/firewalls.ts";
 
 const dir = "/tmp/trivet-network-e2e";
 const node = process.execPath;
 const source = import.meta.dirname;
+const sysctls = ["ipv4/ip_forward", "ipv4/conf/all/accept_redirects"].map((name) => `/proc/sys/net/${name}`);
 let lab: Lab;
 
 interface TestPod {
@@ -30,6 +32,7 @@ before(async () => {
   );
   lab = await createLab({ dir, nodes: 3, subnet: "10.66.77.0/24" });
   await publish();
+  for (const { name } of lab.hosts) await lab.must(name, ["tee", ...sysctls], { input: "0" });
   for (const { name, address } of lab.hosts)
     await lab.spawn(name, "trivet", [node, `${source}/network/node.ts`, name, address]);
   for (const { name } of lab.hosts) await nodeReady(name);
@@ -123,11 +126,93 @@ test("a changed endpoint is followed, and a removed one is gone", async () => {
   await eventually(async () => assert.match(await ask("b1", "10.43.0.100", 80), /^a/));
 });
 
-test("someone else's flush of all rules is repaired", async () => {
-  await lab.must("n2", ["nft", "flush", "ruleset"]);
-  await publish({ without: ["a1"] });
-  await eventually(async () => assert.match(await ask("b1", "10.43.0.100", 80), /^(a2|c1) /));
+test("a UDP client that keeps its port follows a Service's pod, at every kind of address", async () => {
+  const expect = (answer: RegExp) =>
+    eventually(async () => {
+      const answers = await Promise.all([
+        inPod("b1", steadyClient("10.43.0.11", 80, 4001)),
+        inPod("b1", steadyClient("10.66.77.200", 80, 4002)),
+        lab.run("n3", steadyClient(lab.host("n2").address, 30082, 4003)),
+      ]);
+      for (const { stdout } of answers) assert.match(stdout, answer);
+    });
+  await expect(/^$/);
+  for (const pod of ["a1", "a2", undefined, "a1"]) {
+    await publish({ moving: pod === undefined ? [] : [pod] });
+    await expect(pod === undefined ? /^$/ : new RegExp(`^${pod} `));
+  }
+  const reverse = await inPod("b1", ["timeout", "5", "busybox", "nslookup", "10.43.0.11", "10.43.0.10"]);
+  assert.match(reverse.stdout, /moving\.default\.svc/, "DNS reads the address as the proxy does");
   await publish();
+  await expect(/^$/);
+});
+
+test("a UDP client that keeps its port follows a host port to its next pod", async () => {
+  for (const pod of ["h1", "h2"]) {
+    await startPod(pod, "n1", 5000);
+    await eventually(async () =>
+      assert.match(
+        await lab.must("n2", steadyClient(lab.host("n1").address, 5000, 4004)),
+        new RegExp(`^${pod} `),
+      ),
+    );
+    if (pod === "h1") await callPlugins("DEL", pod, "n1", 5000);
+  }
+});
+
+test("the proxy tells its health and its mode where kube-proxy does", async () => {
+  const get = (url: string) => lab.must("n1", ["busybox", "wget", "-Y", "off", "-qO-", url]);
+  assert.match(await get(`http://${lab.host("n2").address}:10256/healthz`), /"nodeEligible": true/);
+  assert.equal(await get("http://127.0.0.1:10249/proxyMode"), "nftables");
+});
+
+test("the tunnel leaves no checksum to the network card", async () => {
+  const script = `const { hasChecksumOffload } = await import("${source}/../src/network/kernel/offload.ts");
+    console.log(["lo", "trivet-vxlan"].map(hasChecksumOffload).join())`;
+  assert.equal(await lab.must("n1", [node, "--eval", script]), "true,false\n");
+});
+
+test("someone else's flush of all rules, or of the table, is repaired", async () => {
+  await lab.must("n2", ["nft", "flush ruleset"]);
+  await lab.must("n3", ["nft", "flush table ip trivet-services"]);
+  for (const pod of ["b1", "c1"])
+    await eventually(async () => assert.match(await ask(pod, "10.43.0.100", 80), /^(a1|a2|c1) /));
+});
+
+// These firewalls stay for the tests that follow.
+test("firewalls that refuse everything let the cluster pass, also after a reload, and nothing else", async () => {
+  for (const { name } of lab.hosts)
+    for (const port of [10_250, 2222]) {
+      const server = ["busybox", "nc", "-ll", "-p", String(port), "-e", "echo", "host"];
+      await lab.spawn(name, `port-${port}`, server, { once: true });
+      await eventually(async () => assert.equal(await askFromHost(name, "127.0.0.1", port), "host"));
+    }
+  const onEachNode = (check: (pod: string, address: string) => Promise<void>) =>
+    Promise.all(["a1", "b1", "c1"].map((pod) => check(pod, lab.host(pods.get(pod)!.host).address)));
+  for (let load = 0; load < 2; load++) {
+    await lab.must("n1", ["iptables-nft-restore"], { input: iptablesFirewall });
+    await lab.must("n2", ["iptables-legacy-restore"], { input: iptablesFirewall });
+    await lab.must("n3", ["nft", "-f", "-"], { input: nftablesFirewall });
+    await onEachNode((pod, address) =>
+      eventually(async () => {
+        assert.match(await ask(pod, ip("a2"), 8080), /^a2 /);
+        assert.match(await ask(pod, "10.43.0.102", 80), /^b1 /);
+        assert.match(await askFromMachine(address, 30080), /^(a1|a2|c1) /);
+        assert.equal(await ask(pod, address, 10_250), "host");
+        assert.equal(await ask("a2", address, 10_250), "host");
+        const lookUp = ["timeout", "2", "busybox", "nslookup", "web.default.svc.cluster.local", "10.43.0.10"];
+        assert.match((await inPod(pod, lookUp)).stdout, /10\.43\.0\.100/);
+      }),
+    );
+  }
+  await onEachNode(async (pod, address) => {
+    const forbidden = [
+      ask(pod, address, 2222),
+      askFromMachine(address, 10_250),
+      ask(pod, ip("a2"), 8080, "udp"),
+    ];
+    assert.deepEqual(await Promise.all(forbidden), ["", "", ""]);
+  });
 });
 
 test("a network policy lets in and out only whom it names, and the node's probes", async () => {
@@ -168,10 +253,21 @@ test("a node that comes back after a power cut has its network again", async () 
   await eventually(async () => assert.match(await ask("c1", "10.43.0.102", 80), /^b1 /));
 });
 
-test("a removed network leaves no device and no rule", async () => {
-  await lab.stop("n1");
-  const { stdout } = await lab.run("n1", ["sh", "-c", "nft list tables; ip -br link"]);
-  assert.doesNotMatch(stdout, /trivet/);
+test("a removed network leaves no device, rule or sysctl, but forwarding for a Docker that needs it", async () => {
+  await lab.must("n2", ["ip", "link", "add", "docker0", "type", "bridge"]);
+  await lab.must("n3", ["nft", "-f", "-"], { input: nftablesFirewall });
+  await eventually(async () =>
+    assert.match(await lab.must("n3", ["nft", "list ruleset"]), /jump trivet-input/),
+  );
+  assert.match(await lab.must("n1", ["iptables-save"]), /CNI-HOSTPORT/);
+  for (const { name } of lab.hosts) {
+    await lab.stop(name);
+    const left = await lab.must(name, ["sh", "-ec", "nft list ruleset; iptables-legacy-save; ip -br link"]);
+    assert.doesNotMatch(left, /trivet|CNI-/i);
+    assert.match(left, /dport 9999/, "the firewall's own rules stay");
+  }
+  assert.equal(await lab.must("n1", ["cat", ...sysctls]), "0\n0\n");
+  assert.equal(await lab.must("n2", ["cat", ...sysctls]), "1\n0\n");
 });
 
 function ip(pod: string): string {
@@ -189,27 +285,40 @@ async function nodeReady(name: string): Promise<void> {
   throw new Error(await readFile(`${dir}/logs/${name}-trivet.log`, "utf8"));
 }
 
-/** Runs the CNI plugins as containerd would, and the echo program in the pod's namespace. */
-async function startPod(name: string, host: string): Promise<void> {
-  await lab.must(host, ["ip", "netns", "add", name]);
+/** Runs the CNI plugins as containerd would. Resolves with the address of a pod that is added. */
+async function callPlugins(command: "ADD" | "DEL", name: string, host: string, hostPort?: number) {
+  const runtimeConfig = {
+    portMappings: hostPort ? [{ hostPort, containerPort: 8080, protocol: "udp" }] : [],
+  };
   const text = await lab.must(host, ["cat", "/etc/cni/net.d/10-trivet.conflist"]);
   const list = JSON.parse(text) as { cniVersion: string; name: string; plugins: object[] };
   let prevResult: { ips: { address: string }[] } | undefined;
-  for (const plugin of list.plugins) {
-    const input = JSON.stringify({ cniVersion: list.cniVersion, name: list.name, ...plugin, prevResult });
+  for (const plugin of command === "ADD" ? list.plugins : list.plugins.toReversed()) {
+    const input = JSON.stringify({
+      cniVersion: list.cniVersion,
+      name: list.name,
+      ...plugin,
+      runtimeConfig,
+      prevResult,
+    });
     const type = (plugin as { type: string }).type;
     const env = {
-      CNI_COMMAND: "ADD",
+      CNI_COMMAND: command,
       CNI_CONTAINERID: name,
       CNI_NETNS: `/run/netns/${name}`,
       CNI_IFNAME: "eth0",
       CNI_PATH: "/usr/lib/cni",
     };
-    prevResult = JSON.parse(
-      await lab.must(host, [`/usr/lib/cni/${type}`], { input, env }),
-    ) as typeof prevResult;
+    const output = await lab.must(host, [`/usr/lib/cni/${type}`], { input, env });
+    if (command === "ADD") prevResult = JSON.parse(output) as typeof prevResult;
   }
-  pods.set(name, { name, host, ip: prevResult!.ips[0]!.address.split("/")[0]! });
+  return prevResult?.ips[0]!.address.split("/")[0];
+}
+
+/** A network namespace with the echo program in it. */
+async function startPod(name: string, host: string, hostPort?: number): Promise<void> {
+  await lab.must(host, ["ip", "netns", "add", name]);
+  pods.set(name, { name, host, ip: (await callPlugins("ADD", name, host, hostPort))! });
   await lab.must(host, ["ip", "-n", name, "link", "set", "dev", "lo", "up"]);
   const program = [node, `${source}/network/echo.ts`, name, "8080"];
   await lab.spawn(host, `pod-${name}`, ["nsenter", `--net=/run/netns/${name}`, ...program], { once: true });
@@ -224,6 +333,10 @@ function inPod(pod: string, argv: string[]) {
 function client(address: string, port: number, protocol = "tcp"): string[] {
   if (protocol === "tcp") return ["timeout", "2", "busybox", "nc", address, String(port)];
   return [node, `${source}/network/ask.ts`, address, String(port)];
+}
+
+function steadyClient(address: string, port: number, sourcePort: number): string[] {
+  return [...client(address, port, "udp"), String(sourcePort)];
 }
 
 async function ask(pod: string, address: string, port: number, protocol = "tcp"): Promise<string> {
@@ -256,8 +369,15 @@ async function eventually(check: () => Promise<void>): Promise<void> {
   if (!ok) throw last;
 }
 
+interface Published {
+  without?: string[];
+  policies?: object[];
+  /** The pods of one more Service. */
+  moving?: string[];
+}
+
 /** Gives all nodes the same objects. */
-async function publish({ without = [] as string[], policies = [] as object[] } = {}): Promise<void> {
+async function publish({ without = [], policies = [], moving }: Published = {}): Promise<void> {
   const objects = {
     "/api/v1/nodes": lab.hosts.map(({ name, address, index }) => ({
       metadata: { name },
@@ -282,9 +402,14 @@ async function publish({ without = [] as string[], policies = [] as object[] } =
       service("empty", "10.43.0.101", {}),
       service("self", "10.43.0.102", { type: "NodePort", externalTrafficPolicy: "Local" }, 30081),
       service("sticky", "10.43.0.103", { sessionAffinity: "ClientIP" }),
+      // nft by itself would read the address as 10.43.0.9.
+      ...(moving
+        ? [service("moving", "10.43.0.011", { type: "NodePort", externalIPs: ["10.66.77.200"] }, 30082)]
+        : []),
     ],
     "/apis/discovery.k8s.io/v1/endpointslices": [
       slice("web", ["a1", "a2", "c1"]),
+      slice("moving", moving ?? []),
       slice("self", ["b1"]),
       slice("sticky", ["a1", "a2", "b1", "c1"]),
     ],

@@ -1,12 +1,17 @@
-/** Asks over UDP and prints the answer, or nothing if none comes in time. */
+/** Asks over UDP (ADDRESS PORT [SOURCE-PORT]) and prints the answer, or nothing if none comes in time. */
 import { createSocket } from "node:dgram";
 
+const [address, port, sourcePort = 0] = process.argv.slice(2);
 const socket = createSocket("udp4");
-const timer = setTimeout(() => socket.close(), 1500);
-socket.on("error", () => socket.close());
+const timer = setTimeout(end, 1500);
+socket.on("error", end);
 socket.once("message", (answer) => {
   process.stdout.write(answer);
+  end();
+});
+socket.bind(Number(sourcePort), () => socket.connect(Number(port), address, () => socket.send("hello")));
+
+function end(): void {
   clearTimeout(timer);
   socket.close();
-});
-socket.connect(Number(process.argv[3]), process.argv[2], () => socket.send("hello"));
+}

@@ -47,6 +47,7 @@ const network = await startNetwork({
   clusterCidr: "10.42.0.0/16",
   serviceCidr: "10.43.0.0/16",
   ownServiceIPs: ["10.43.0.10"],
+  servedPorts: [10_250],
   cniConfDir: "/etc/cni/net.d",
   cniDataDir: "/var/lib/trivet/cni/data",
   clock: systemClock,

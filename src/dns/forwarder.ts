@@ -13,9 +13,13 @@ import type { Query } from "./message.ts";
 import { questionBytes, readRawReply, rewrite } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
 
+/** Addresses, with `:port` or `#port` behind an IPv4 address if it isn't 53; or how to read those of the moment. */
+export type Upstreams = readonly string[] | (() => Promise<readonly string[]>);
+
 export interface ForwarderOptions {
-  /** Addresses, with `:port` or `#port` behind an IPv4 address if it isn't 53. */
-  upstreams: readonly string[];
+  upstreams: Upstreams;
+  /** Where this server listens: a host that uses the cluster's DNS names it among its servers. */
+  ownAddresses?: readonly string[];
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -25,6 +29,7 @@ const attemptTimeoutMs = 2_000;
 const attempts = 2;
 const keepSecondsMax = 30;
 const cacheEntriesMax = 10_000;
+const upstreamsKeepMs = 1_000;
 const pendingMax = 1_000;
 
 interface Kept {
@@ -37,6 +42,7 @@ export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #cache = new Map<string, Kept>();
   readonly #pending = new Map<string, Promise<RawReply | undefined>>();
+  #upstreams: { list: Promise<readonly string[]>; untilMs: number } | undefined;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -64,7 +70,8 @@ export class Forwarder {
   }
 
   async #ask(query: Query): Promise<RawReply | undefined> {
-    const { upstreams, random, logger } = this.#options;
+    const { random, logger, ownAddresses } = this.#options;
+    const upstreams = (await this.#currentUpstreams()).filter((each) => !ownAddresses?.includes(each));
     const id = random.integer(65_536);
     const packet = encode({
       id,
@@ -89,6 +96,16 @@ export class Forwarder {
       if (refused !== undefined) return refused;
     }
     return undefined;
+  }
+
+  /** Read when a question needs them, so that following them costs an idle node nothing. */
+  async #currentUpstreams(): Promise<readonly string[]> {
+    const { upstreams, clock } = this.#options;
+    if (typeof upstreams !== "function") return upstreams;
+    const nowMs = clock.monotonicMs();
+    if (this.#upstreams === undefined || this.#upstreams.untilMs <= nowMs)
+      this.#upstreams = { list: upstreams(), untilMs: nowMs + upstreamsKeepMs };
+    return this.#upstreams.list;
   }
 
   #keep(key: string, reply: RawReply): void {
@@ -120,7 +137,8 @@ function askOverUdp(upstream: string, packet: Buffer): Promise<RawReply> {
       end(reply);
     });
     // Connected: the kernel drops what other addresses send, and reports that nobody listens.
-    socket.connect(port, host, () => socket.send(packet));
+    socket.once("connect", () => socket.send(packet));
+    socket.connect(port, host);
   });
 }
 

@@ -42,7 +42,7 @@ export async function ensureDnsService(client: Client, dnsServiceIP: string): Pr
 /** This node's part of the Service's endpoints. It goes with the Node, by its owner reference. */
 export async function publishEndpoint(client: Client, nodeName: string, address: string): Promise<void> {
   const node = await client.get(nodes, undefined, nodeName);
-  const name = `kube-dns-${nodeName}`;
+  const name = sliceName(nodeName);
   const slice: KubeObject = {
     apiVersion: "discovery.k8s.io/v1",
     kind: "EndpointSlice",
@@ -68,6 +68,15 @@ export async function publishEndpoint(client: Client, nodeName: string, address:
     endpoints,
     ports: slicePorts,
   });
+}
+
+/** Whether this EndpointSlice is that node's. */
+export function isPublishedBy(nodeName: string, { metadata }: KubeObject): boolean {
+  return metadata.namespace === namespace && metadata.name === sliceName(nodeName);
+}
+
+function sliceName(nodeName: string): string {
+  return `kube-dns-${nodeName}`;
 }
 
 /**

@@ -19,10 +19,12 @@ export async function listen(
   handle: MessageHandler,
 ): Promise<{ close(): Promise<void> }> {
   const udp = createSocket({ type: address.includes(":") ? "udp6" : "udp4" });
+  // Sending on a closed socket throws, and a forwarded question may be answered that late.
+  let closed = false;
   udp.on("message", (message, client) => {
     void handle(message, "udp").then((answer) => {
       // An answer that can't be sent is as good as lost on the way; the asker asks again.
-      if (answer !== undefined) udp.send(answer, client.port, client.address, () => {});
+      if (answer !== undefined && !closed) udp.send(answer, client.port, client.address, () => {});
     });
   });
   const connections = new Set<Socket>();
@@ -54,6 +56,7 @@ export async function listen(
   }
   return {
     async close() {
+      closed = true;
       for (const socket of connections) socket.destroy();
       await Promise.all([
         new Promise<void>((resolve) => udp.close(() => resolve())),

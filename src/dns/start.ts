@@ -2,16 +2,17 @@
  * Composes the node's DNS server: a view of Services, EndpointSlices and Namespaces, the sockets, the
  * forwarder, and the objects by which others find it. Holds no decisions of its own.
  */
-import { readFile } from "node:fs/promises";
-
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { systemRandom } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { Forwarder } from "./forwarder.ts";
-import { ensureDnsService, publishEndpoint } from "./kube-dns.ts";
+import type { Upstreams } from "./forwarder.ts";
+import { ensureDnsService, isPublishedBy, publishEndpoint } from "./kube-dns.ts";
 import { listen } from "./listener.ts";
 import { createResolver } from "./resolver.ts";
+import { clusterIPs } from "./zone.ts";
 import type { EndpointSlice, Service, ZoneView } from "./zone.ts";
 
 export interface DnsOptions {
@@ -23,7 +24,7 @@ export interface DnsOptions {
   clusterDomain: string;
   dnsServiceIP: string;
   /** For names outside of the cluster. */
-  upstreams: readonly string[];
+  upstreams: Upstreams;
   clock: Clock;
   random?: Random;
   logger: Logger;
@@ -40,14 +41,14 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   const services = createInformer<Service>({
     ...common,
     resource: { group: "", version: "v1", plural: "services" },
-    indexes: { address: (service) => service.spec?.clusterIPs ?? [service.spec?.clusterIP ?? ""] },
+    indexes: { address: clusterIPs },
   });
   const slices = createInformer<EndpointSlice>({
     ...common,
     resource: { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" },
     indexes: {
       service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.["kubernetes.io/service-name"]}`],
-      address: (slice) => (slice.endpoints ?? []).flatMap(({ addresses }) => addresses),
+      address: (slice) => (slice.endpoints ?? []).flatMap(({ addresses }) => addresses.map(canonicalAddress)),
     },
   });
   const namespaces = createInformer({
@@ -63,12 +64,12 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     servicesByAddress: (ip) => services.byIndex("address", ip),
     slicesByAddress: (ip) => slices.byIndex("address", ip),
   };
-  const upstreams = options.upstreams.filter((upstream) => !options.bindAddresses.includes(upstream));
+  const { upstreams, bindAddresses: ownAddresses } = options;
   const handle = createResolver({
     view,
     zone: { clusterDomain, dnsServiceIP, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
-    forwarder: new Forwarder({ upstreams, clock, random, logger }),
+    forwarder: new Forwarder({ upstreams, ownAddresses, clock, random, logger }),
     random,
     logger,
   });
@@ -96,10 +97,15 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     } catch (error) {
       if (closed) return;
       logger.warn("the kube-dns Service can't be published yet", { error: String(error) });
+      timer?.cancel();
       timer = clock.setTimer(publishRetryMs, () => void publish());
     }
   };
   void publish();
+  slices.onChange((slice, old) => {
+    // It goes with a deleted Node, which registers again.
+    if (slice === undefined && isPublishedBy(options.nodeName, old!)) void publish();
+  });
 
   return {
     async close() {
@@ -108,13 +114,4 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
       await stop();
     },
   };
-}
-
-/** The name servers that a host uses. */
-export async function nameServersOf(resolvConf = "/etc/resolv.conf"): Promise<string[]> {
-  const text = await readFile(resolvConf, "utf8").catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return "";
-    throw error;
-  });
-  return [...text.matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1]!);
 }

@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import type { Answer, Question, SrvAnswer, StringAnswer } from "dns-packet";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type * as core from "kubernetes-types/core/v1.d.ts";
 import type * as discovery from "kubernetes-types/discovery/v1.d.ts";
@@ -212,7 +213,8 @@ function endpointsOf(slices: readonly EndpointSlice[]): NamedEndpoint[] {
     if (slice.addressType === "FQDN") continue;
     for (const { addresses: ips, conditions, hostname } of slice.endpoints ?? []) {
       if (conditions?.ready === false) continue;
-      for (const ip of ips) found.push({ label: hostname ?? ip.replaceAll(/[.:]/g, "-"), ip });
+      for (const ip of ips.map(canonicalAddress))
+        found.push({ label: hostname ?? ip.replaceAll(/[.:]/g, "-"), ip });
     }
   }
   return found;
@@ -222,9 +224,9 @@ function isHeadless(service: Service): boolean {
   return service.spec?.clusterIP === "None";
 }
 
-function clusterIPs(service: Service): string[] {
+export function clusterIPs(service: Service): string[] {
   const { clusterIP, clusterIPs: all } = service.spec ?? {};
-  return all ?? (clusterIP ? [clusterIP] : []);
+  return (all ?? (clusterIP ? [clusterIP] : [])).map(canonicalAddress);
 }
 
 function nameOf(service: Service, { clusterDomain }: ZoneOptions): string {

@@ -1,15 +1,17 @@
 /** What every node that runs pods has, worker or not: containerd, images, network, DNS and the agent. */
-import type { Logger, Timer } from "#base/ports.ts";
+import type { Logger } from "#base/ports.ts";
 import { startAgent } from "#agent/agent.ts";
+import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
+import { readHostDns } from "#agent/host-dns.ts";
 import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { addressInBlock } from "#cluster/identity.ts";
 import type { KeyAndCertificate } from "#cluster/certificates.ts";
-import { nameServersOf, startDns } from "#dns/start.ts";
+import { startDns } from "#dns/start.ts";
+import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
-import type { Network } from "#network/start.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
@@ -38,7 +40,6 @@ const leaseTimes = {
   seenByPeers: { leaseDurationSeconds: 40, leaseRenewMs: 20_000 },
   alone: { leaseDurationSeconds: 12, leaseRenewMs: 4_000 },
 };
-const dnsRetryMs = 2_000;
 /** Index of the DNS Service's address in the service block. */
 const dnsServiceIndex = 10;
 
@@ -78,6 +79,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clock,
     logger,
   });
+  const dns = movableDns(options, dnsServiceIP);
   const network = await startNetwork({
     client: options.systemClient,
     nodeName: identity.name,
@@ -85,6 +87,9 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clusterCidr: settings.clusterCidr,
     serviceCidr: settings.serviceCidr,
     ownServiceIPs: [dnsServiceIP],
+    servedPorts: [identity.ports.agent, ...(identity.role === "worker" ? [] : [identity.ports.api])],
+    onPodCIDR: ({ gatewayIP }) => dns.moveTo(gatewayIP),
+    stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     cniConfDir: paths.cniConf,
     cniDataDir: paths.cniData,
     clock,
@@ -92,7 +97,6 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   });
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
-  const dns = startDnsWhenPossible(options, network, dnsServiceIP);
   return {
     setAgentCertificate: ({ certificate, key }) => agent.setCertificate(certificate, key),
     async close() {
@@ -104,44 +108,50 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   };
 }
 
-/** DNS needs the pod bridge's address, and port 53 there, which an earlier process may still hold. */
-function startDnsWhenPossible(
+/** DNS needs the pod bridge's address, which follows the pod CIDR, and port 53 there, which an earlier process may still hold. */
+function movableDns(
   options: NodeComponentsOptions,
-  network: Network,
   dnsServiceIP: string,
-): Running {
+): Running & { moveTo(gatewayIP: string): void } {
   const { identity, logger } = options;
-  let running: Running | undefined;
-  let closed = false;
-  let timer: Timer | undefined;
-  const start = async (): Promise<void> => {
-    const { gatewayIP } = await network.ready;
-    if (closed) return;
-    running = await startDns({
-      client: options.systemClient,
-      nodeName: identity.name,
-      bindAddresses: [gatewayIP, dnsServiceIP],
-      clusterDomain: identity.settings.clusterDomain,
-      dnsServiceIP,
-      upstreams: await nameServersOf(),
-      clock: systemClock,
-      random: systemRandom,
-      logger,
-    });
-  };
-  const attempt = (): void => {
-    start().catch((error: unknown) => {
-      if (closed) return;
-      logger.warn("the cluster's DNS can't start yet, it is tried again", { error: String(error) });
-      timer = systemClock.setTimer(dnsRetryMs, attempt);
-    });
-  };
-  attempt();
+  const clock = systemClock;
+  let wantedIP: string | undefined;
+  let running: { gatewayIP: string; server: Running } | undefined;
+  const reconciler = new Reconciler(
+    { name: "starting the cluster's DNS", clock, logger, gatherMs: 0, resyncMs: 3_600_000 },
+    async () => {
+      const gatewayIP = wantedIP;
+      if (gatewayIP === undefined || gatewayIP === running?.gatewayIP) return;
+      await running?.server.close();
+      running = undefined;
+      const server = await startDns({
+        client: options.systemClient,
+        nodeName: identity.name,
+        bindAddresses: [gatewayIP, dnsServiceIP],
+        clusterDomain: identity.settings.clusterDomain,
+        dnsServiceIP,
+        upstreams: hostNameServers,
+        clock,
+        random: systemRandom,
+        logger,
+      });
+      running = { gatewayIP, server };
+    },
+  );
   return {
+    moveTo(gatewayIP) {
+      wantedIP = gatewayIP;
+      reconciler.trigger();
+    },
     async close() {
-      closed = true;
-      timer?.cancel();
-      await running?.close();
+      await reconciler.close();
+      await running?.server.close();
     },
   };
+}
+
+/** Unlike a pod, the node reaches a resolver on loopback, and only that one knows which names belong to a VPN. */
+async function hostNameServers(): Promise<string[]> {
+  const { servers, behindStub = [] } = await readHostDns();
+  return [...servers, ...behindStub];
 }

@@ -15,11 +15,17 @@ export interface CniSettings {
   dataDir: string;
 }
 
+export const networkName = "trivet";
+
+const network = { cniVersion: "1.0.0", name: networkName };
+const portmap = { type: "portmap", capabilities: { portMappings: true }, snat: true };
+/** As a runtime hands it to the plugin. */
+export const portmapConfig = { ...network, ...portmap };
+
 /** The network configuration list, by the CNI specification 1.0.0. */
 export function cniConflist({ podCIDR, gatewayIP, mtu, dataDir }: CniSettings): object {
   return {
-    cniVersion: "1.0.0",
-    name: "trivet",
+    ...network,
     plugins: [
       {
         type: "bridge",
@@ -36,7 +42,7 @@ export function cniConflist({ podCIDR, gatewayIP, mtu, dataDir }: CniSettings): 
           routes: [{ dst: "0.0.0.0/0" }],
         },
       },
-      { type: "portmap", capabilities: { portMappings: true }, snat: true },
+      portmap,
     ],
   };
 }

@@ -3,6 +3,8 @@
  * its pods, the hardware address of its device and the machine it stands on. Everything about a peer
  * follows from its pod CIDR and its InternalIP, so no node has to publish anything.
  */
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { isIPv4 } from "#kinds/ip.ts";
 import type { Node } from "./objects.ts";
 
 export const overlay = { device: "trivet-vxlan", bridge: "trivet0", vni: 116, port: 8472 } as const;
@@ -46,9 +48,7 @@ export function compileOverlay(nodes: readonly Node[], self: OverlaySelf): Overl
   for (const node of nodes) {
     const name = node.metadata.name!;
     const peerCIDR = podCIDROf(node);
-    const nodeIP = node.status?.addresses?.find(
-      ({ type, address }) => type === "InternalIP" && address.includes("."),
-    )?.address;
+    const nodeIP = internalIPOf(node);
     if (name === self.name || peerCIDR === undefined || nodeIP === undefined || nodeIP === self.nodeIP)
       continue;
     const tunnelIP = peerCIDR.split("/")[0]!;
@@ -69,8 +69,26 @@ export function compileOverlay(nodes: readonly Node[], self: OverlaySelf): Overl
   };
 }
 
+/** Of all other nodes, also of those without a pod CIDR; sorted. */
+export function peerAddresses(nodes: readonly Node[], self: OverlaySelf): string[] {
+  const others = nodes.filter(({ metadata }) => metadata.name !== self.name);
+  return [...new Set(others.flatMap((node) => internalIPOf(node) ?? []))].sort();
+}
+
 function podCIDROf(node: Node): string | undefined {
-  return [node.spec?.podCIDR, ...(node.spec?.podCIDRs ?? [])].find((cidr) => cidr?.includes("."));
+  return firstIPv4([node.spec?.podCIDR ?? "", ...(node.spec?.podCIDRs ?? [])]);
+}
+
+/** The API takes any text for an address, and this one ends up in the commands of every other node. */
+function internalIPOf(node: Node): string | undefined {
+  const internal = (node.status?.addresses ?? []).filter(
+    ({ type, address }) => type === "InternalIP" && isIPv4(address),
+  );
+  return firstIPv4(internal.map(({ address }) => address));
+}
+
+function firstIPv4(addresses: string[]): string | undefined {
+  return addresses.map(canonicalAddress).find((address) => address.includes("."));
 }
 
 /** Locally administered, unicast, and unique as long as pod CIDRs are. */

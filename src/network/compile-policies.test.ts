@@ -107,3 +107,17 @@ function expectGolden(name: string, actual: string): void {
   if (process.env["UPDATE_GOLDEN"]) writeFileSync(path, actual);
   assert.equal(actual, readFileSync(path, "utf8"));
 }
+
+test("leading zeros in a block are decimal", () => {
+  const metadata = { name: "web", namespace: "shop" };
+  const ipBlock = { cidr: "010.0.0.0/8", except: ["10.011.0.0/16"] };
+  const { chains } = compilePolicies(
+    [{ metadata, spec: { podSelector: {}, ingress: [{ from: [{ ipBlock }] }] } }],
+    [{ metadata, spec: { nodeName: "n1", containers: [] }, status: { podIP: "10.42.1.2" } }],
+    [],
+    { name: "n1", ownServiceIPs: [] },
+  );
+  assert.deepEqual(chains.get("ingress/shop/web")!.rules, [
+    "ip saddr 10.0.0.0/8 ip saddr != 10.11.0.0/16 accept",
+  ]);
+});

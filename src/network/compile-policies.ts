@@ -7,6 +7,7 @@
  * Always free, as in other implementations: what belongs to a connection that was let through, a node's
  * own traffic to its pods (probes), a pod to itself, and DNS at this node's own Service addresses.
  */
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
 import { protocolOf } from "./objects.ts";
@@ -136,7 +137,8 @@ function matchPeer(
 ): string {
   const address = direction === "ingress" ? "ip saddr" : "ip daddr";
   if (peer.ipBlock !== undefined) {
-    const { cidr, except = [] } = peer.ipBlock;
+    const cidr = canonicalAddress(peer.ipBlock.cidr);
+    const except = (peer.ipBlock.except ?? []).map(canonicalAddress);
     // One match each: in a set they must not overlap.
     const excluded = except.map((part) => ` ${address} != ${part}`).join("");
     // An IPv6 block means no IPv4 address.

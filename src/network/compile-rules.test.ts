@@ -134,6 +134,30 @@ test("hints keep traffic in the zone, if every endpoint has one", () => {
   assert.match(rules(), /numgen random mod 2/);
 });
 
+test("a label takes a Service away from the proxy, and its removal brings it back", () => {
+  for (const label of ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]) {
+    const labelled = { ...web, metadata: { ...web.metadata, labels: { [label]: "" } } };
+    assert.equal(change([web], [webSlice], [labelled], [webSlice]), change([web], [webSlice], [], []));
+    assert.equal(change([labelled], [webSlice], [web], [webSlice]), change([], [], [web], [webSlice]));
+  }
+});
+
+test("leading zeros mean nothing, in any address", () => {
+  const objects = (byte: string): [Service[], EndpointSlice[]] => {
+    const spec = {
+      type: "LoadBalancer",
+      externalIPs: [`192.0.2.${byte}`],
+      loadBalancerSourceRanges: [`10.${byte}.0.0/16`],
+    };
+    const status = { loadBalancer: { ingress: [{ ip: `198.51.100.${byte}` }] } };
+    return [
+      [{ ...service("web", `10.43.158.${byte}`, spec, [{ port: 80 }]), status }],
+      [slice("web", [{ port: 8080 }], [[`10.42.1.${byte}`, "n1"]])],
+    ];
+  };
+  assert.equal(change(...objects("11"), ...objects("011")), "");
+});
+
 function change(
   services: Service[],
   slices: EndpointSlice[],

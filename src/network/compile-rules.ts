@@ -24,7 +24,7 @@ export interface ProxyNode extends NodeView {
 export const serviceTable = "ip trivet-services";
 
 /** Set on packets whose source is to be hidden; cleared in postrouting. The bit is kube-proxy's. */
-const masqueradeMark = "0x4000";
+export const masqueradeMark = "0x4000";
 const setMark = `meta mark set meta mark or ${masqueradeMark}`;
 
 export function compileRules(
@@ -58,6 +58,9 @@ function skeleton(node: ProxyNode): Ruleset {
   collection("hairpins", "set", "type ipv4_addr . ipv4_addr;");
 
   const toNodePort = "fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport vmap";
+  // What conntrack can't place, such as a segment far out of its window, is not rewritten, and its receiver would reset
+  // the connection. Only the pods': what else the host routes may well pass in one direction alone.
+  const dropInvalid = (end: string) => `ip ${end} ${node.clusterCidr} ct state invalid drop`;
   const chains: Record<string, Chain> = {
     refuse: { rules: ["meta l4proto tcp reject with tcp reset", "reject with icmp port-unreachable"] },
     discard: { rules: ["drop"] },
@@ -93,11 +96,15 @@ function skeleton(node: ProxyNode): Ruleset {
     },
     "filter-input": {
       hook: "type filter hook input priority 0; policy accept;",
-      rules: ["ct state new jump refusals", `ct state new ${toNodePort} @refused-node-ports`],
+      rules: [
+        dropInvalid("saddr"),
+        "ct state new jump refusals",
+        `ct state new ${toNodePort} @refused-node-ports`,
+      ],
     },
     "filter-forward": {
       hook: "type filter hook forward priority 0; policy accept;",
-      rules: ["ct state new jump refusals"],
+      rules: [dropInvalid("saddr"), dropInvalid("daddr"), "ct state new jump refusals"],
     },
     "filter-output": {
       hook: "type filter hook output priority 0; policy accept;",

@@ -1,31 +1,45 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { flushStaleFlows, staleFlows } from "./conntrack.ts";
+import { isStale, udpTargets, unsettledTargets } from "./conntrack.ts";
 import type { ServicePort } from "./service-port.ts";
 
-test("a UDP endpoint that went takes its flows along", () => {
-  assert.deepEqual(staleFlows([port("a", "b")], [port("b")]), [
-    { serviceIP: "10.43.0.5", port: 53, endpointIP: "a" },
-    { serviceIP: undefined, port: 30053, endpointIP: "a" },
-  ]);
+const toA = ["10.43.0.5:53 a:5353", "192.0.2.7:53 a:5353", "node:30053 a:5353"];
+const toB = "10.43.0.5:53 b:5353";
+const toNobody = "node:30053 node:30053";
+const flows = [...toA, toB, toNobody, "elsewhere:30053 elsewhere:30053", "a:5353 a:5353"];
+
+test("a UDP endpoint that went takes its flows along, at every address", () => {
+  assert.deepEqual(stale([port("a", "b")], [port("b")]), [...toA, toNobody]);
+  assert.deepEqual(stale([port("a", "b")], []), [...toA, toB, toNobody]);
 });
 
-test("the first endpoint of a Service ends the flows that found none", () => {
-  assert.equal(staleFlows([port()], [port("a")])[0]!.endpointIP, undefined);
+test("a new Service, or its first endpoint, ends the flows that found none", () => {
+  for (const before of [[], [port()]]) assert.deepEqual(stale(before, [port("a", "b")]), [toNobody]);
 });
 
-test("TCP ends by itself", () => {
-  assert.deepEqual(staleFlows([{ ...port("a"), protocol: "tcp" }], []), []);
+test("a traffic policy that becomes Local ends the flows to other nodes", () => {
+  const local = { ...port("a", "b"), internalLocal: true, localEndpoints: port("a").endpoints };
+  assert.deepEqual(stale([port("a", "b")], [local]), [toB]);
 });
 
-test("without the tool, or without such a flow, all is well", async () => {
-  const failing = (text: string) => () => Promise.reject(new Error(text));
-  const flows = staleFlows([port("a")], []);
-  await flushStaleFlows(failing("spawn conntrack ENOENT"), flows);
-  await flushStaleFlows(failing("0 flow entries have been deleted."), flows);
-  await assert.rejects(flushStaleFlows(failing("Operation not permitted"), flows));
+test("TCP ends by itself, and one more endpoint disturbs nobody", () => {
+  assert.deepEqual(stale([{ ...port("a"), protocol: "tcp" }], []), []);
+  assert.deepEqual(stale([port("a")], [port("a", "b")]), []);
 });
+
+function stale(before: ServicePort[], after: ServicePort[]): string[] {
+  const targets = unsettledTargets(udpTargets(before), udpTargets(after));
+  const address = (text = "") => ({ ip: text.split(":")[0]!, port: Number(text.split(":")[1]) });
+  return flows.filter((flow) => {
+    const [destination, target] = flow.split(" ");
+    return isStale(
+      { destination: address(destination), target: address(target) },
+      targets,
+      new Set(["node"]),
+    );
+  });
+}
 
 function port(...endpoints: string[]): ServicePort {
   return {
@@ -33,7 +47,7 @@ function port(...endpoints: string[]): ServicePort {
     protocol: "udp",
     port: 53,
     clusterIP: "10.43.0.5",
-    externalIPs: [],
+    externalIPs: ["192.0.2.7"],
     loadBalancerIPs: [],
     nodePort: 30053,
     sourceRanges: [],

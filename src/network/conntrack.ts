@@ -1,51 +1,53 @@
 /**
  * UDP has no connections that end: a client that keeps sending from one port stays with the endpoint that
- * connection tracking chose for it, even when that endpoint is gone. So the entries of endpoints that went,
- * and of Services that had been without any, are deleted, if the host has the `conntrack` tool.
+ * connection tracking chose for it, even when that endpoint is gone, or with none if there was none. This
+ * decides which flows are to be forgotten, so that their next packet meets the rules again. Pure.
  */
-import type { RunCommand } from "./command.ts";
+import type { Address, Flow } from "./kernel/flows.ts";
 import type { ServicePort } from "./service-port.ts";
 
-/** UDP flows to one Service address (or node port), those to one endpoint, or all of them. */
-export interface StaleFlows {
-  /** Undefined for a node port. */
-  serviceIP: string | undefined;
-  port: number;
-  endpointIP: string | undefined;
+/** For each `ip:port` of a UDP Service, and `:port` of a node port, the endpoints that its flows may lead to. */
+export type UdpTargets = ReadonlyMap<string, ReadonlySet<string>>;
+
+export function udpTargets(ports: readonly ServicePort[]): UdpTargets {
+  const targets = new Map<string, Set<string>>();
+  for (const each of ports) {
+    if (each.protocol !== "udp") continue;
+    const { port, endpoints, localEndpoints } = each;
+    const inside = each.internalLocal ? localEndpoints : endpoints;
+    targets.set(key({ ip: each.clusterIP, port }), new Set(inside.map(key)));
+    // Under the policy Local too, the cluster's own clients are taken anywhere.
+    const outside = new Set([...endpoints, ...(each.externalLocal ? localEndpoints : [])].map(key));
+    for (const ip of [...each.externalIPs, ...each.loadBalancerIPs]) targets.set(key({ ip, port }), outside);
+    if (each.nodePort !== undefined) targets.set(`:${each.nodePort}`, outside);
+  }
+  return targets;
 }
 
-export function staleFlows(before: readonly ServicePort[], after: readonly ServicePort[]): StaleFlows[] {
-  const afterById = new Map(after.map((port) => [port.id, port]));
-  const stale: StaleFlows[] = [];
-  for (const old of before) {
-    if (old.protocol !== "udp") continue;
-    const now = afterById.get(old.id);
-    const kept = new Set(now?.endpoints.map(({ ip, port }) => `${ip}:${port}`));
-    const gone = new Set(
-      old.endpoints.filter(({ ip, port }) => !kept.has(`${ip}:${port}`)).map(({ ip }) => ip),
-    );
-    const targets: (string | undefined)[] = [...gone];
-    if (old.endpoints.length === 0 && kept.size > 0) targets.push(undefined);
-    for (const endpointIP of targets) {
-      for (const serviceIP of [old.clusterIP, ...old.externalIPs, ...old.loadBalancerIPs])
-        stale.push({ serviceIP, port: old.port, endpointIP });
-      if (old.nodePort !== undefined) stale.push({ serviceIP: undefined, port: old.nodePort, endpointIP });
-    }
+/** The addresses that can have stale flows after this change: they are new or gone, lost an endpoint or got their first. */
+export function unsettledTargets(before: UdpTargets, after: UdpTargets): UdpTargets {
+  const unsettled = new Map<string, ReadonlySet<string>>();
+  for (const address of before.keys()) if (!after.has(address)) unsettled.set(address, new Set());
+  for (const [address, now] of after) {
+    const old = before.get(address);
+    if (old === undefined || (old.size === 0 ? now.size > 0 : [...old].some((each) => !now.has(each))))
+      unsettled.set(address, now);
   }
-  return stale;
+  return unsettled;
 }
 
-export async function flushStaleFlows(run: RunCommand, flows: readonly StaleFlows[]): Promise<void> {
-  for (const { serviceIP, port, endpointIP } of flows) {
-    const args = ["-D", "-p", "udp", "--orig-port-dst", String(port)];
-    if (serviceIP !== undefined) args.push("--orig-dst", serviceIP);
-    if (endpointIP !== undefined) args.push("--dst-nat", endpointIP);
-    try {
-      await run("conntrack", args);
-    } catch (error) {
-      const text = String(error);
-      if (/ENOENT/.test(text)) return; // the tool is not installed: the entries time out by themselves
-      if (!/0 flow entries/.test(text)) throw error;
-    }
-  }
+/** `nodeIPs`: where node ports answer. The same port of another machine is not the proxy's business. */
+export function isStale(
+  { destination, target }: Flow,
+  targets: UdpTargets,
+  nodeIPs: ReadonlySet<string>,
+): boolean {
+  const allowed =
+    targets.get(key(destination)) ??
+    (nodeIPs.has(destination.ip) ? targets.get(`:${destination.port}`) : undefined);
+  return allowed !== undefined && !allowed.has(key(target));
+}
+
+function key({ ip, port }: Address): string {
+  return `${ip}:${port}`;
 }

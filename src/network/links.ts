@@ -1,38 +1,17 @@
 /**
- * The node's network devices: pod bridge, VXLAN device, routes, and the kernel switches they need. The
+ * The node's network devices: pod bridge, VXLAN device and routes. The
  * shell around compile-overlay.ts; every function may be called again at any time.
  */
-import { writeFile } from "node:fs/promises";
-
-import type { Logger } from "#base/ports.ts";
 import type { RunCommand } from "./command.ts";
 import { overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
 import type { Overlay, OverlayState } from "./compile-overlay.ts";
+import { disableChecksumOffload, hasChecksumOffload } from "./kernel/offload.ts";
+import { disableIPv6 } from "./sysctls.ts";
 
 export interface ServiceAddresses {
   serviceCidr: string;
   /** Service addresses that this node answers itself. */
   ownServiceIPs: readonly string[];
-}
-
-/** Lets the kernel forward, and makes it show bridged packets to the rules: answers between pods of one bridge must be rewritten too. */
-export async function setKernelSwitches(run: RunCommand, logger: Logger): Promise<void> {
-  await writeFile("/proc/sys/net/ipv4/ip_forward", "1");
-  const bridged = "/proc/sys/net/bridge/bridge-nf-call-iptables";
-  try {
-    await writeFile(bridged, "1");
-  } catch {
-    await run("modprobe", ["br_netfilter"])
-      .then(() => writeFile(bridged, "1"))
-      .catch((error: unknown) => {
-        logger.error(
-          "the kernel lacks br_netfilter: pods can't reach Services whose pods are on the same node",
-          {
-            error: String(error),
-          },
-        );
-      });
-  }
 }
 
 /** The largest packet pods may send: that of the device which bears the node's address, less the tunnel's headers. */
@@ -61,15 +40,18 @@ export async function reconcileBridge(
     // A hardware address of its own: otherwise it would change with the pods that come and go.
     await run("ip", ["link", "add", "name", bridge, "address", desired.gatewayMac, "type", "bridge"]);
   }
+  // By its link-local address pods would reach the node past all rules, which are for IPv4.
+  disableIPv6(bridge);
   const wanted = [
     `${desired.gatewayIP}/${desired.prefixLength}`,
     ...services.ownServiceIPs.map((ip) => `${ip}/32`),
   ];
   const present = links.find(({ ifname }) => ifname === bridge)?.addresses ?? [];
-  for (const address of present)
-    if (!wanted.includes(address)) lines.push(`addr del ${address} dev ${bridge}`);
-  for (const address of wanted)
-    if (!present.includes(address)) lines.push(`addr add ${address} dev ${bridge}`);
+  // The bridge plugin refuses every pod unless the gateway is the bridge's first address.
+  const kept = present[0] === wanted[0] ? present.filter((address) => wanted.includes(address)) : [];
+  for (const address of present.toReversed())
+    if (!kept.includes(address)) lines.push(`addr del ${address} dev ${bridge}`);
+  for (const address of wanted) if (!kept.includes(address)) lines.push(`addr add ${address} dev ${bridge}`);
   lines.push(`link set dev ${bridge} mtu ${mtu} up`);
   // The source is one that pods anywhere can answer through the overlay.
   lines.push(`route replace ${services.serviceCidr} dev ${bridge} src ${desired.gatewayIP}`);
@@ -94,6 +76,9 @@ export async function reconcileVxlan(run: RunCommand, desired: Overlay, mtu: num
     );
     await run("ip", ["link", "add", "name", device, "address", desired.mac, ...vxlan]);
   }
+  // Some drivers (vmxnet3 is known for it) spoil checksums inside of a tunnel: pings pass, TCP and UDP don't. The
+  // sender can't tell, so the kernel computes them everywhere.
+  if (hasChecksumOffload(device)) disableChecksumOffload(device);
   const address = `${desired.tunnelIP}/32`;
   const lines = fits && existing.addresses.includes(address) ? [] : [`addr replace ${address} dev ${device}`];
   lines.push(`link set dev ${device} mtu ${mtu} up`);

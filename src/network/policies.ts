@@ -5,13 +5,15 @@
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { Client, Informer } from "#client/types.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { RunCommand } from "./command.ts";
-import { compilePolicies } from "./compile-policies.ts";
+import { compilePolicies, policyTable } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
+import { listTables } from "./kernel/nftables.ts";
 import { resources } from "./objects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
 import { Reconciler } from "./reconciler.ts";
-import { RulesetApplier } from "./ruleset-applier.ts";
+import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
 
 export interface PoliciesOptions {
   client: Client;
@@ -21,7 +23,8 @@ export interface PoliciesOptions {
   run: RunCommand;
 }
 
-export function startPolicies(options: PoliciesOptions): { close(): Promise<void> } {
+/** `repair` writes the rules again if someone has taken them away. */
+export function startPolicies(options: PoliciesOptions): { repair(): void; close(): Promise<void> } {
   const { client, clock, logger, node, run } = options;
   const applier = new RulesetApplier(run, logger);
   const policies = createInformer<NetworkPolicy>({
@@ -35,7 +38,12 @@ export function startPolicies(options: PoliciesOptions): { close(): Promise<void
   const reconciler = new Reconciler(
     { name: "network policies", clock, logger, gatherMs: 20, resyncMs: 30_000 },
     async () => {
-      if (!policies.synced || subjects === undefined) return;
+      if (!policies.synced) return;
+      if (subjects === undefined) {
+        // The last policy was deleted while this node did not run.
+        if (listTables().some(({ table }) => table === policyTable)) await removeTable(run, policyTable);
+        return;
+      }
       const { pods, namespaces } = subjects;
       if (!pods.synced || !namespaces.synced) return;
       await applier.apply(compilePolicies(policies.list(), pods.list(), namespaces.list(), node));
@@ -61,8 +69,12 @@ export function startPolicies(options: PoliciesOptions): { close(): Promise<void
     followSubjects();
     trigger();
   });
+  policies.whenSynced().then(trigger, () => {});
 
   return {
+    repair() {
+      if (applier.isLost()) trigger();
+    },
     async close() {
       policies.stop();
       subjects?.pods.stop();
@@ -85,6 +97,6 @@ function essentialPod({ metadata, spec, status }: Pod): Pod {
       hostNetwork: spec?.hostNetwork,
       containers: (spec?.containers ?? []).map((each) => ({ name: each.name, ports: each.ports })),
     },
-    status: { phase: status?.phase, podIP: status?.podIP },
+    status: { phase: status?.phase, podIP: status?.podIP && canonicalAddress(status.podIP) },
   } as Pod;
 }

@@ -15,14 +15,13 @@ function withRule(rule: string): Ruleset {
 /** A kernel that knows only whether the table exists, and what it was told. */
 function fakeNft() {
   const nft = { exists: false, refuse: false, applied: [] as string[] };
-  const run = async (_command: string, args: readonly string[], input = "") => {
-    if (args[0] === "list") return nft.exists ? `table ${table}\n` : "";
+  const run = async (_command: string, _args: readonly string[], input = "") => {
     if (nft.refuse) throw new Error("refused");
     nft.applied.push(input);
     nft.exists = true;
     return "";
   };
-  return { nft, applier: new RulesetApplier(run, logger) };
+  return { nft, applier: new RulesetApplier(run, logger, () => (nft.exists ? 1n : undefined)) };
 }
 
 test("first the whole table, then only what differs, then nothing", async () => {

@@ -1,48 +1,56 @@
 /**
- * The service proxy's shell: compiles the current objects and hands the difference to nftables in one
- * transaction. The first application replaces the table, and so does every one after a refusal, because
+ * Hands the difference between two rulesets to nftables in one transaction. The first application replaces the
+ * table, and so does every one after a refusal, or after someone else has removed, emptied or restored it, because
  * then the kernel's state is no longer known. Connections live on through both.
  */
 import type { Logger } from "#base/ports.ts";
 import type { RunCommand } from "./command.ts";
+import { filledTableHandle } from "./kernel/nftables.ts";
 import { renderChange, renderRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
 
 export class RulesetApplier {
   readonly #run: RunCommand;
   readonly #logger: Logger;
+  readonly #readHandle: typeof filledTableHandle;
   #applied: Ruleset | undefined;
+  #handle: bigint | undefined;
 
-  constructor(run: RunCommand, logger: Logger) {
+  constructor(run: RunCommand, logger: Logger, readHandle = filledTableHandle) {
     this.#run = run;
     this.#logger = logger;
+    this.#readHandle = readHandle;
   }
 
-  async apply(desired: Ruleset): Promise<void> {
+  /** The kernel no longer holds the table that was applied. */
+  isLost(): boolean {
+    if (this.#applied === undefined) return false;
+    return this.#handle === undefined || this.#handleOf(this.#applied) !== this.#handle;
+  }
+
+  /** The ruleset's first chain must have rules: by them an emptied table is told. */
+  async apply(desired: Ruleset): Promise<"replaced" | "changed"> {
+    if (this.isLost()) {
+      this.#logger.warn("nftables table was removed by someone else, restoring it", { table: desired.table });
+      this.#applied = undefined;
+    }
     const before = this.#applied;
     this.#applied = undefined;
-    if (before !== undefined && !(await this.#tableExists(desired.table))) {
-      this.#logger.warn("nftables table was removed by someone else, restoring it", { table: desired.table });
-      return this.#replace(desired);
-    }
-    if (before === undefined) return this.#replace(desired);
-    const change = renderChange(before, desired);
-    if (change !== "") await this.#run("nft", ["-f", "-"], change);
+    const transaction = before === undefined ? renderRuleset(desired) : renderChange(before, desired);
+    if (transaction !== "") await this.#run("nft", ["-f", "-"], transaction);
+    if (before === undefined) this.#handle = this.#handleOf(desired);
     this.#applied = desired;
+    // While nft ran, `isLost` had nothing to compare, and whoever asked it will not ask again.
+    if (this.isLost()) throw new Error(`table ${desired.table} was removed while it was written`);
+    return before === undefined ? "replaced" : "changed";
   }
 
-  /** Removes the table, whether it is there or not. */
-  async remove(table: string): Promise<void> {
-    this.#applied = undefined;
-    await this.#run("nft", ["-f", "-"], `add table ${table}\ndelete table ${table}\n`);
+  #handleOf({ table, chains }: Ruleset): bigint | undefined {
+    return this.#readHandle(table, chains.keys().next().value!);
   }
+}
 
-  async #replace(desired: Ruleset): Promise<void> {
-    await this.#run("nft", ["-f", "-"], renderRuleset(desired));
-    this.#applied = desired;
-  }
-
-  async #tableExists(table: string): Promise<boolean> {
-    return (await this.#run("nft", ["list", "tables"])).split("\n").includes(`table ${table}`);
-  }
+/** Whether it is there or not. */
+export async function removeTable(run: RunCommand, table: string): Promise<void> {
+  await run("nft", ["-f", "-"], `add table ${table}\ndelete table ${table}\n`);
 }

@@ -26,6 +26,10 @@ export interface Ruleset {
   chains: Map<string, Chain>;
 }
 
+export function isOwnTable(table: string): boolean {
+  return /^\w+ trivet-/.test(table);
+}
+
 export function emptyRuleset(table: string): Ruleset {
   return { table, collections: new Map(), chains: new Map() };
 }

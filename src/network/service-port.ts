@@ -2,6 +2,7 @@
  * What the proxy must know of one port of one Service: where clients reach it and which endpoints answer.
  * Joins Services and EndpointSlices; the rules themselves are made in compile-rules.ts. Pure.
  */
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { protocolOf } from "./objects.ts";
 import type { EndpointSlice, Protocol, Service } from "./objects.ts";
 
@@ -51,9 +52,9 @@ export function servicePorts(
   slices: readonly EndpointSlice[],
   node: NodeView,
 ): ServicePort[] {
-  const slicesOf = groupByService(slices);
+  const slicesOf = groupByService(slices.filter(isProxied));
   const ports: ServicePort[] = [];
-  for (const service of services) {
+  for (const service of services.filter(isProxied)) {
     const clusterIP = ipv4ClusterIP(service);
     if (clusterIP === undefined) continue;
     const namespacedName = `${service.metadata.namespace}/${service.metadata.name}`;
@@ -63,6 +64,14 @@ export function servicePorts(
     }
   }
   return ports.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+}
+
+/** Either label, whatever its value, hides a Service or an EndpointSlice from kube-proxy. */
+function isProxied({ metadata: { labels } }: Service | EndpointSlice): boolean {
+  return (
+    labels?.["service.kubernetes.io/service-proxy-name"] === undefined &&
+    labels?.["service.kubernetes.io/headless"] === undefined
+  );
 }
 
 type Port = NonNullable<NonNullable<Service["spec"]>["ports"]>[number];
@@ -82,7 +91,7 @@ function servicePort(
     spec.type === "LoadBalancer"
       ? (service.status?.loadBalancer?.ingress ?? [])
           .filter((ingress) => ingress.ip !== undefined && ingress.ipMode !== "Proxy")
-          .map((ingress) => ingress.ip!)
+          .map((ingress) => canonicalAddress(ingress.ip!))
           .filter(isIPv4)
       : [];
   return {
@@ -90,9 +99,11 @@ function servicePort(
     protocol,
     port: port.port,
     clusterIP,
-    externalIPs: (spec.externalIPs ?? []).filter(isIPv4),
+    externalIPs: (spec.externalIPs ?? []).map(canonicalAddress).filter(isIPv4),
     nodePort: externallyReachable && port.nodePort ? port.nodePort : undefined,
-    sourceRanges: (spec.loadBalancerSourceRanges ?? []).map((range) => range.trim()).filter(isIPv4),
+    sourceRanges: (spec.loadBalancerSourceRanges ?? [])
+      .map((range) => canonicalAddress(range.trim()))
+      .filter(isIPv4),
     loadBalancerIPs,
     internalLocal: spec.internalTrafficPolicy === "Local",
     externalLocal: spec.externalTrafficPolicy === "Local",
@@ -137,8 +148,8 @@ function endpointsOf(
     )?.port;
     if (port === undefined || slice.addressType !== "IPv4") continue;
     for (const endpoint of slice.endpoints ?? []) {
-      const ip = endpoint.addresses[0];
-      if (ip === undefined) continue;
+      const ip = canonicalAddress(endpoint.addresses[0] ?? "");
+      if (!isIPv4(ip)) continue;
       const ready = endpoint.conditions?.ready ?? true;
       const candidate: Candidate = {
         ip,
@@ -173,7 +184,7 @@ function groupByService(slices: readonly EndpointSlice[]): Map<string, EndpointS
 function ipv4ClusterIP(service: Service): string | undefined {
   const spec = service.spec;
   if (spec === undefined || spec.type === "ExternalName") return undefined;
-  return [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""].find((ip) => isIPv4(ip));
+  return [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""].map(canonicalAddress).find(isIPv4);
 }
 
 function isIPv4(address: string): boolean {

@@ -1,27 +1,32 @@
 /**
  * Composes the node's networking: devices and overlay from the Nodes, Service rules from Services and
- * EndpointSlices, policies, and, once devices and rules stand, the CNI configuration. Holds no decisions of its own.
+ * EndpointSlices, policies, openings in the host's firewalls, and, once devices and rules stand, the CNI
+ * configuration. Holds no decisions of its own.
  */
 import { rm } from "node:fs/promises";
 
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { Client } from "#client/types.ts";
+import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
 import { writeCniConfig } from "./cni-config.ts";
-import { runCommand } from "./command.ts";
+import { readLeases } from "./cni-state.ts";
+import { attemptAll, runCommand } from "./command.ts";
 import type { RunCommand } from "./command.ts";
-import { compileOverlay } from "./compile-overlay.ts";
-import { compileServicePorts, serviceTable } from "./compile-rules.ts";
+import { compileOverlay, peerAddresses } from "./compile-overlay.ts";
+import { serviceTable } from "./compile-rules.ts";
 import { policyTable } from "./compile-policies.ts";
-import { flushStaleFlows, staleFlows } from "./conntrack.ts";
-import { podMtu, reconcileBridge, reconcileVxlan, removeLinks, setKernelSwitches } from "./links.ts";
+import { reconcileFirewalls } from "./firewall/firewalls.ts";
+import { reconcileHostPorts, removeHostPorts } from "./host-ports.ts";
+import { podMtu, reconcileBridge, reconcileVxlan, removeLinks } from "./links.ts";
+import { watchNetfilter } from "./netfilter-watch.ts";
 import { resources } from "./objects.ts";
-import type { EndpointSlice, Node, Service } from "./objects.ts";
+import type { Node } from "./objects.ts";
 import { startPolicies } from "./policies.ts";
+import { startProxy } from "./proxy.ts";
 import { Reconciler } from "./reconciler.ts";
-import { RulesetApplier } from "./ruleset-applier.ts";
-import { servicePorts } from "./service-port.ts";
-import type { ServicePort } from "./service-port.ts";
+import { removeTable } from "./ruleset-applier.ts";
+import { loadBridgeFilter, restoreSysctls, setSysctls } from "./sysctls.ts";
 
 export interface NetworkOptions {
   client: Client;
@@ -32,6 +37,12 @@ export interface NetworkOptions {
   serviceCidr: string;
   /** Service addresses that the node answers itself, such as the DNS Service's: they stand on the pod bridge. */
   ownServiceIPs?: readonly string[];
+  /** TCP ports of this node that the host's firewall must let pods and other nodes reach. */
+  servedPorts?: readonly number[];
+  /** The network stands: for the first time, or with another pod CIDR, which a Node that registers again can get. */
+  onPodCIDR?(network: NodeNetwork): void;
+  /** These have addresses of an earlier pod CIDR, which nobody reaches any more. */
+  stopSandboxes?(ids: string[]): Promise<void>;
   cniConfDir: string;
   /** Where host-local keeps the addresses in use. */
   cniDataDir: string;
@@ -54,103 +65,131 @@ export interface Network {
   close(): Promise<void>;
 }
 
+/** For what the watch of netfilter triggers: it overlooks only a rule that is replaced in place. */
+const watchedResyncMs = 600_000;
+
 export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const { client, clock, logger, nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs = [] } = options;
   const run = options.run ?? runCommand;
-  await setKernelSwitches(run, logger);
+  await loadBridgeFilter(run, logger);
+  setSysctls();
 
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
-  const services = createInformer<Service>({ client, clock, logger, resource: resources.services });
-  const slices = createInformer<EndpointSlice>({ client, clock, logger, resource: resources.endpointSlices });
-  const informers = [nodes, services, slices];
+  const node = { name: nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs };
+  const proxy = startProxy({ client, clock, logger, run, node, nodes });
+  const policies = startPolicies({ client, clock, logger, run, node });
+  const reconciler = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
+    new Reconciler({ name, clock, logger, gatherMs: 20, resyncMs }, reconcile);
 
   const ready = Promise.withResolvers<NodeNetwork>();
   // Whoever waits for it learns of a failure; that nobody waits is no failure.
   ready.promise.catch(() => {});
-  const applier = new RulesetApplier(run, logger);
   let rulesStand = false;
+  let firewallTried = false;
   let bridgeSeen = false;
-  let portsBefore: ServicePort[] = [];
+  let current: NodeNetwork | undefined;
 
-  const proxy = new Reconciler(
-    { name: "service proxy", clock, logger, gatherMs: 20, resyncMs: 30_000 },
-    async () => {
-      if (!informers.every((informer) => informer.synced)) return;
-      const zone = nodes.get(nodeName)?.metadata.labels?.["topology.kubernetes.io/zone"];
-      const node = {
-        name: nodeName,
-        clusterCidr,
-        serviceCidr,
-        ownServiceIPs,
-        ...(zone === undefined ? {} : { zone }),
-      };
-      const ports = servicePorts(services.list(), slices.list(), node);
-      await applier.apply(compileServicePorts(ports, node));
-      if (!rulesStand) links.trigger();
-      rulesStand = true;
-      await flushStaleFlows(run, staleFlows(portsBefore, ports));
-      portsBefore = ports;
-    },
-  );
+  const links = reconciler("overlay", 60_000, async () => {
+    const overlay = nodes.synced ? compileOverlay(nodes.list(), node) : undefined;
+    if (overlay === undefined) return;
+    setSysctls();
+    const mtu = await podMtu(run, nodeIP);
+    const fresh = await reconcileBridge(run, overlay, mtu, node);
+    // Without a bridge no pod had a network: after a reboot the addresses that the files call taken are free.
+    if (fresh && !bridgeSeen) await rm(options.cniDataDir, { recursive: true, force: true });
+    bridgeSeen = true;
+    await reconcileVxlan(run, overlay, mtu);
+    if (!rulesStand || !firewallTried) return; // each triggers again
+    const network = { podCIDR: overlay.podCIDR, gatewayIP: overlay.gatewayIP, mtu };
+    await writeCniConfig(options.cniConfDir, { ...network, dataDir: options.cniDataDir });
+    if (current?.podCIDR === network.podCIDR) return;
+    current = network;
+    ready.resolve(network);
+    options.onPodCIDR?.(network);
+    sandboxes.trigger();
+  });
 
-  const links = new Reconciler(
-    { name: "overlay", clock, logger, gatherMs: 20, resyncMs: 60_000 },
-    async () => {
-      if (!nodes.synced) return;
-      const overlay = compileOverlay(nodes.list(), { name: nodeName, nodeIP });
-      if (overlay === undefined) return;
-      const mtu = await podMtu(run, nodeIP);
-      const fresh = await reconcileBridge(run, overlay, mtu, { serviceCidr, ownServiceIPs });
-      // Without a bridge no pod had a network: after a reboot the addresses that the files call taken are free.
-      if (fresh && !bridgeSeen) await rm(options.cniDataDir, { recursive: true, force: true });
-      bridgeSeen = true;
-      await reconcileVxlan(run, overlay, mtu);
-      if (!rulesStand) return; // the proxy triggers again
-      const { podCIDR, gatewayIP } = overlay;
-      await writeCniConfig(options.cniConfDir, { podCIDR, gatewayIP, mtu, dataDir: options.cniDataDir });
-      ready.resolve({ podCIDR, gatewayIP, mtu });
-    },
-  );
-
-  const policies = startPolicies({ client, clock, logger, run, node: { name: nodeName, ownServiceIPs } });
-
-  nodes.onChange((node, old) => {
-    // Heartbeats change Nodes all the time; only these parts matter here.
-    if (JSON.stringify(overlayPart(node)) !== JSON.stringify(overlayPart(old))) {
-      links.trigger();
-      proxy.trigger();
+  const firewall = reconciler("opening the host's firewall", watchedResyncMs, async () => {
+    if (!nodes.synced) return;
+    try {
+      setSysctls();
+      const peerIPs = peerAddresses(nodes.list(), node);
+      await reconcileFirewalls(run, { clusterCidr, nodeIP, peerIPs, servedPorts: options.servedPorts ?? [] });
+    } finally {
+      // Pods wait for the attempt, not for its success: the administrator may have opened what is needed.
+      if (!firewallTried) links.trigger();
+      firewallTried = true;
     }
   });
-  services.onChange(() => proxy.trigger());
-  slices.onChange(() => proxy.trigger());
-  const synced = Promise.all(informers.map((informer) => informer.whenSynced()));
-  synced.then(
-    () => proxy.trigger(),
-    (error: unknown) => ready.reject(error),
-  );
+
+  const sandboxes = reconciler("repairing the networks of pods", watchedResyncMs, async () => {
+    if (current === undefined) return;
+    await stopStranded(current.podCIDR, options);
+    await reconcileHostPorts(run, options.cniDataDir);
+  });
+
+  const watch = watchNetfilter({
+    clock,
+    logger,
+    onTransaction() {
+      proxy.repair();
+      policies.repair();
+    },
+    onForeignChange() {
+      firewall.trigger();
+      sandboxes.trigger();
+    },
+  });
+  const followNodes = () => {
+    links.trigger();
+    firewall.trigger();
+  };
+  nodes.onChange((now, old) => {
+    // Heartbeats change Nodes all the time; only these parts matter here.
+    if (JSON.stringify(overlayPart(now)) !== JSON.stringify(overlayPart(old))) followNodes();
+  });
+  proxy.ready.then(() => {
+    rulesStand = true;
+    followNodes();
+  }, ready.reject);
 
   return {
     ready: ready.promise,
     async close() {
-      for (const informer of informers) informer.stop();
-      await Promise.all([proxy.close(), links.close(), policies.close()]);
+      watch.close();
+      nodes.stop();
+      await Promise.all([proxy, policies, links, firewall, sandboxes].map((each) => each.close()));
     },
   };
 }
 
-/** Takes away what this room has put into the kernel: devices and rules. Pods lose their network. */
+/**
+ * Takes away what this room and its CNI plugins have put into the kernel: devices, rules, openings in firewalls and
+ * sysctls. Pods lose their network. Does all that it can before it rejects.
+ */
 export async function removeNetwork(run: RunCommand = runCommand): Promise<void> {
-  for (const table of [serviceTable, policyTable])
-    await run("nft", ["-f", "-"], `add table ${table}\ndelete table ${table}\n`);
-  await removeLinks(run);
+  await attemptAll([
+    () => reconcileFirewalls(run, undefined),
+    () => removeHostPorts(run),
+    () => removeTable(run, serviceTable),
+    () => removeTable(run, policyTable),
+    () => removeLinks(run),
+    () => restoreSysctls(run),
+  ]);
+}
+
+async function stopStranded(podCIDR: string, options: NetworkOptions): Promise<void> {
+  const block = parseCidr(podCIDR)!;
+  const stranded = await readLeases(options.cniDataDir, (ip) => !cidrContains(block, parseIp(ip)!));
+  if (stranded.length === 0) return;
+  options.logger.warn("the node has another pod CIDR: pods with earlier addresses are restarted", {
+    podCIDR,
+    pods: stranded.length,
+  });
+  await options.stopSandboxes?.(stranded.map(({ sandboxId }) => sandboxId));
+  for (const { path } of stranded) await rm(path, { force: true });
 }
 
 function overlayPart(node: Node | undefined): unknown {
-  return (
-    node && [
-      node.spec?.podCIDR,
-      node.status?.addresses?.filter(({ type }) => type === "InternalIP"),
-      node.metadata.labels?.["topology.kubernetes.io/zone"],
-    ]
-  );
+  return node && [node.spec?.podCIDR, node.status?.addresses?.filter(({ type }) => type === "InternalIP")];
 }

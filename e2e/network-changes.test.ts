@@ -1,0 +1,123 @@
+/** What changes around running pods, on whole nodes with containerd: the Node object, the host's rules and its resolver. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { after, before, describe, test } from "node:test";
+
+import { demoImage } from "#cli/demo.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+
+const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+
+describe("the network of running pods", { skip }, () => {
+  let lab: TestLab;
+  let hosts: Lab;
+  before(async () => {
+    lab = await TestLab.up(1, 1);
+    hosts = await openLab();
+    await Promise.all([startPod("one", "n1"), startPod("two", "n2", {}, 8088)]);
+  });
+  after(() => TestLab.down());
+
+  test("a deleted Node gets its pod CIDR back, and its pods run on", async () => {
+    const state = () =>
+      Promise.all([
+        field("nodes", ".items[*].spec.podCIDR"),
+        field("pods", ".items[*].status.containerStatuses[*].containerID"),
+      ]);
+    const earlier = await state();
+    await lab.kubectl.ok(["delete", "nodes", "n1", "n2", "--wait=false"]);
+    for (const node of ["n1", "n2"])
+      await waitFor(`${node} has a pod CIDR and serves DNS`, async () => {
+        const owner = await dnsSlice(node, ".metadata.ownerReferences[0].uid");
+        return (
+          owner === (await field(`node/${node}`, ".metadata.uid")) &&
+          (await field(`node/${node}`, ".spec.podCIDR")) !== ""
+        );
+      });
+    await reaches("one", "two");
+    assert.deepEqual(await state(), earlier);
+  });
+
+  test("a Node that comes back with another pod CIDR moves its pods and its DNS there", async () => {
+    await hosts.pause("n2");
+    await lab.kubectl.ok(["delete", "node", "n2"]);
+    await lab.kubectl.apply({
+      apiVersion: "v1",
+      kind: "Node",
+      metadata: { name: "n2" },
+      spec: { podCIDR: "10.42.77.0/24" },
+    });
+    await hosts.resume("n2");
+    await waitFor("a new address", async () =>
+      (await field("pod/two", ".status.podIP")).startsWith("10.42.77."),
+    );
+    await reaches("one", "two");
+    await waitFor("DNS", async () => (await dnsSlice("n2", ".endpoints[0].addresses[0]")) === "10.42.77.1");
+    assert.match(await inPod("two", "nslookup kubernetes.default.svc.cluster.local"), /10\.43\.0\.1\b/);
+  });
+
+  test("host ports come back after a firewall has flushed all rules", async () => {
+    await hosts.must("n2", ["nft", "flush ruleset"]);
+    await hosts.must("n2", ["iptables", "-P", "FORWARD", "DROP"]);
+    const ask = [
+      "timeout",
+      "2",
+      "busybox",
+      "wget",
+      "-Y",
+      "off",
+      "-qO-",
+      `http://${lab.node("n2").address}:8088/`,
+    ];
+    assert.match(await waitFor("the host port", () => hosts.must("n1", ask)), /two/);
+  });
+
+  test("pods and the cluster's DNS use the servers behind systemd-resolved, and follow them", async () => {
+    const [first, second] = [lab.node("n2").address, "10.42.77.0"];
+    const server = [process.execPath, `${import.meta.dirname}/network/name-server.ts`, first, second];
+    await hosts.spawn("n2", "name-server", server, { once: true });
+    const write = (path: string, input: string) => hosts.must("n1", ["tee", path], { input });
+    await hosts.must("n1", ["mkdir", "-p", "/run/systemd/resolve"]);
+    await writeFile(hosts.pathOf("n1", "/etc/resolv.conf"), "nameserver 127.0.0.53\nsearch .\n");
+    for (const address of [first, second]) {
+      await write("/run/systemd/resolve/resolv.conf", `nameserver ${address}\nsearch .\n`);
+      await waitFor(`${address} is asked`, async () =>
+        (await inPod("one", "nslookup -type=a outside.test")).includes(address),
+      );
+    }
+    await startPod("plain", "n1", { dnsPolicy: "Default" });
+    assert.equal((await inPod("plain", "cat /etc/resolv.conf")).trim(), `nameserver ${second}`);
+  });
+
+  async function startPod(name: string, nodeName: string, more = {}, hostPort?: number): Promise<void> {
+    const containers = [{ name: "web", image: demoImage, ports: [{ containerPort: 8080, hostPort }] }];
+    const pod = {
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name },
+      spec: { nodeName, containers, ...more },
+    };
+    await waitFor("the pod is taken", () => lab.kubectl.apply(pod));
+    await lab.kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+  }
+
+  async function reaches(from: string, to: string): Promise<void> {
+    const ask = `wget -qO- http://${await field(`pod/${to}`, ".status.podIP")}:8080/`;
+    assert.match(await waitFor(`${from} reaches ${to}`, () => inPod(from, ask)), new RegExp(to));
+  }
+
+  function inPod(pod: string, command: string): Promise<string> {
+    return lab.kubectl.ok(["exec", pod, "--", "timeout", "5", ...command.split(" ")]);
+  }
+
+  function dnsSlice(node: string, path: string): Promise<string> {
+    return field(`endpointslice/kube-dns-${node}`, path, "kube-system");
+  }
+
+  function field(object: string, path: string, namespace = "default"): Promise<string> {
+    return lab.kubectl.ok(["get", "-n", namespace, object, "-o", `jsonpath={${path}}`]);
+  }
+});

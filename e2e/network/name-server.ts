@@ -1,0 +1,11 @@
+/** A name server outside of the cluster: listens at each of the given addresses, and answers every question with it. */
+import { decode, encode } from "dns-packet";
+
+import { listen } from "#dns/listener.ts";
+
+for (const address of process.argv.slice(2))
+  await listen(address, 53, async (message) => {
+    const { id, questions = [] } = decode(message);
+    const answers = questions.map(({ name }) => ({ type: "A" as const, name, ttl: 0, data: address }));
+    return encode({ id, type: "response", questions, answers });
+  });

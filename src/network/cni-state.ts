@@ -1,0 +1,44 @@
+/** What the CNI plugins have written down about this node's pods: who has which address, and what each asked for. */
+import { readFile, readdir } from "node:fs/promises";
+import { isIPv4 } from "node:net";
+import { join } from "node:path";
+
+import { networkName } from "./cni-config.ts";
+
+export interface AddressLease {
+  ip: string;
+  sandboxId: string;
+  path: string;
+}
+
+/** As the CNI library keeps it for the day when the pod's network is taken down. */
+export interface Attachment {
+  capabilityArgs?: { portMappings?: object[] | null };
+  result: object;
+}
+
+const resultsDirectory = "/var/lib/cni/results";
+
+/** host-local has a file for each address, which begins with the sandbox's id. Only the wanted ones are opened. */
+export async function readLeases(dataDir: string, isWanted = (_ip: string) => true): Promise<AddressLease[]> {
+  const directory = join(dataDir, networkName);
+  const leases: AddressLease[] = [];
+  for (const ip of (await readdir(directory).catch(unlessMissing)) ?? []) {
+    if (!isIPv4(ip) || !isWanted(ip)) continue;
+    const path = join(directory, ip);
+    const sandboxId = (await readFile(path, "utf8").catch(unlessMissing))?.split(/\s/)[0];
+    if (sandboxId) leases.push({ ip, sandboxId, path });
+  }
+  return leases;
+}
+
+/** Undefined until the sandbox's network is set up. */
+export async function readAttachment(sandboxId: string): Promise<Attachment | undefined> {
+  const path = join(resultsDirectory, `${networkName}-${sandboxId}-eth0`);
+  const text = await readFile(path, "utf8").catch(unlessMissing);
+  return text ? (JSON.parse(text) as Attachment) : undefined;
+}
+
+function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== "ENOENT") throw error;
+}

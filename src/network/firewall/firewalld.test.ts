@@ -1,0 +1,57 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { firewalldChanges } from "./firewalld.ts";
+import type { FirewalldState } from "./firewalld.ts";
+
+const needs = { clusterCidr: "10.42.0.0/16", nodeIP: "192.0.2.1", peerIPs: ["192.0.2.2"], servedPorts: [] };
+const peerRule =
+  'rule priority="32116" family="ipv4" source address="192.0.2.2" port port="8472" protocol="udp" accept';
+const podRules = [
+  'rule priority="32116" family="ipv4" source address="10.42.0.0/16" port port="53" protocol="udp" accept',
+  'rule priority="32116" family="ipv4" source address="10.42.0.0/16" port port="53" protocol="tcp" accept',
+  'rule priority="32117" family="ipv4" source address="10.42.0.0/16" reject',
+];
+const opened = state(
+  zone("home", "eth0", [peerRule, 'rule service name="ssh" accept']),
+  zone("trusted", "trivet-vxlan trivet0 wg0", podRules),
+);
+
+test("peers are let in by the zone of the node's device, and pods are limited before they are trusted", () => {
+  assert.deepEqual(firewalldChanges(state(zone("home", "eth0"), zone("trusted", "")), needs), [
+    ["--zone=home", `--add-rich-rule=${peerRule}`],
+    ["--zone=trusted", ...podRules.map((rule) => `--add-rich-rule=${rule}`)],
+    ["--zone=trusted", "--add-interface=trivet0", "--add-interface=trivet-vxlan"],
+  ]);
+  assert.deepEqual(firewalldChanges(opened, needs), []);
+});
+
+test("only what was added is taken away", () => {
+  assert.deepEqual(firewalldChanges(opened, undefined), [
+    ["--zone=trusted", "--remove-interface=trivet0", "--remove-interface=trivet-vxlan"],
+    ["--zone=home", `--remove-rich-rule=${peerRule}`],
+    ["--zone=trusted", ...podRules.map((rule) => `--remove-rich-rule=${rule}`)],
+  ]);
+});
+
+test("devices that the administrator has put into a zone stay as they are", () => {
+  const theirs = {
+    ...state(zone("dmz", "trivet-vxlan"), zone("trusted", "trivet0")),
+    permanentDevices: ["trivet0"],
+  };
+  assert.deepEqual(firewalldChanges(theirs, needs), [["--zone=public", `--add-rich-rule=${peerRule}`]]);
+  assert.deepEqual(firewalldChanges(theirs, undefined), []);
+});
+
+function state(...zones: string[]): FirewalldState {
+  return {
+    listing: [zone("public", ""), ...zones].join("\n"),
+    defaultZone: "public",
+    nodeDevice: "eth0",
+    permanentDevices: [],
+  };
+}
+
+function zone(name: string, interfaces: string, rules: string[] = []): string {
+  return `${name} (active)\n  interfaces: ${interfaces}\n  sources: \n  rich rules: \n\t${rules.join("\n\t")}\n`;
+}

@@ -1,0 +1,79 @@
+/**
+ * Finds the host's firewalls and gives each the openings in its own language. The shell of this folder; it may be called
+ * again at any time, writes only what differs, and starts no process on a host without a firewall.
+ */
+import { networkInterfaces } from "node:os";
+
+import { attemptAll, exitCodeOf, isNotInstalled } from "../command.ts";
+import type { RunCommand } from "../command.ts";
+import { readIptables } from "../iptables-tool.ts";
+import { listFilterChains, listTables } from "../kernel/nftables.ts";
+import type { FilterChain } from "../kernel/nftables.ts";
+import { isOwnTable } from "../ruleset.ts";
+import { firewalldChanges, podZone } from "./firewalld.ts";
+import { iptablesChanges } from "./iptables.ts";
+import { nftablesChanges } from "./nftables.ts";
+import { compileOpenings } from "./openings.ts";
+import type { FirewallNeeds, Openings } from "./openings.ts";
+
+const firewalldTable = "inet firewalld";
+/** firewalld's panic mode and reload are meant to stop everything; iptables' other tables must stay readable to it. */
+const untouchable = /^inet firewalld_|^ip (mangle|raw|security)$/;
+/** NOT_RUNNING and DBUS_ERROR of firewall-cmd(1). */
+const withoutDaemon = new Set<unknown>([252, 36]);
+
+/** Without needs, all openings are taken away. A firewall that fails does not keep the others closed. */
+export async function reconcileFirewalls(run: RunCommand, needs: FirewallNeeds | undefined): Promise<void> {
+  const openings = needs && compileOpenings(needs);
+  const iptables = await readIptables(run, "filter");
+  const isOfIptables = ({ table, name, hook }: FilterChain) =>
+    table === "ip filter" &&
+    name === hook.toUpperCase() &&
+    iptables.some(({ tool }) => tool === "iptables-nft");
+  const chains = listFilterChains().filter((chain) => !isOfIptables(chain));
+  const tables = listTables().filter(({ table }) => !isOwnTable(table) && !untouchable.test(table));
+  await attemptAll([
+    ...iptables.map((table) => () => table.change(iptablesChanges(table.listing, openings))),
+    ...tables.map(({ table, isOwned }) => async () => {
+      const isServed = table === firewalldTable && (await reconcileFirewalld(run, needs));
+      const bases = chains.filter((chain) => chain.table === table);
+      if (!isOwned && bases.length > 0)
+        await reconcileTable(run, table, bases, isServed ? undefined : openings);
+      else if (table === firewalldTable && !isServed)
+        throw new Error("firewalld does not answer firewall-cmd");
+    }),
+  ]);
+}
+
+async function reconcileTable(
+  run: RunCommand,
+  table: string,
+  bases: FilterChain[],
+  openings: Openings | undefined,
+): Promise<void> {
+  const listing = await run("nft", ["--json", "--terse", "list", "table", ...table.split(" ")]);
+  const lines = nftablesChanges(listing, bases, openings);
+  if (lines.length > 0) await run("nft", ["-f", "-"], `${lines.join("\n")}\n`);
+}
+
+/** False if only its table is there. */
+async function reconcileFirewalld(run: RunCommand, needs: FirewallNeeds | undefined): Promise<boolean> {
+  const call = async (...args: string[]) => (await run("firewall-cmd", args)).trim();
+  let listing: string;
+  try {
+    listing = await call("--list-all-zones");
+  } catch (error) {
+    if (isNotInstalled(error) || withoutDaemon.has(exitCodeOf(error))) return false;
+    throw error;
+  }
+  const state = {
+    listing,
+    defaultZone: await call("--get-default-zone"),
+    permanentDevices: (await call("--permanent", `--zone=${podZone}`, "--list-interfaces")).split(" "),
+    nodeDevice: Object.entries(networkInterfaces()).find(([, addresses]) =>
+      addresses?.some(({ address }) => address === needs?.nodeIP),
+    )?.[0],
+  };
+  for (const args of firewalldChanges(state, needs)) await call(...args);
+  return true;
+}

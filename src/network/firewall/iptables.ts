@@ -1,0 +1,83 @@
+/**
+ * The openings in the language of iptables, which Docker and ufw speak: from what `iptables -S` prints of the table
+ * `filter` to a transaction for `iptables-restore --noflush`. Pure.
+ */
+import { masqueradeMark } from "../compile-rules.ts";
+import type { Opening, Openings } from "./openings.ts";
+import { planEdit } from "./placement.ts";
+import type { ForeignRule } from "./placement.ts";
+
+interface Rule extends ForeignRule {
+  line: string;
+}
+
+/** Conditions that single nobody out. */
+const generalConditions =
+  /-m \S+|-p (tcp|udp)\b|--comment \S+|--limit(-burst)? \S+|(?<!! )--(ct)?state \S*NEW\S*|! -[io] \S+/g;
+
+/** No lines if all is as it should be. Without openings, those that stand are taken away. */
+export function iptablesChanges(listing: string, openings: Openings | undefined): string[] {
+  const chains = parseChains(listing);
+  return (["input", "forward", "output"] as const).flatMap((hook) => {
+    const chain = hook.toUpperCase();
+    const ownChain = `TRIVET-${chain}`;
+    const dropsByDefault = listing.split("\n").includes(`-P ${chain} DROP`);
+    const edit = planEdit(chains, { chain, dropsByDefault, ownChain, rules: openings?.[hook].map(render) });
+    if (edit === undefined) return [];
+    // By their text, since a number may be another rule's by now. To declare a chain makes or empties it.
+    const cleared = [
+      `:${ownChain} - [0:0]`,
+      ...edit.remove.map((index) => chains.get(chain)![index]!.line.replace("-A", "-D")),
+    ];
+    if (edit.add === undefined) return [...cleared, `-X ${ownChain}`];
+    return [
+      ...cleared,
+      ...edit.add.rules.map((rule) => `-A ${ownChain} ${rule}`),
+      `-I ${chain} ${edit.add.index + 1} -m comment --comment ${edit.add.comment} -j ${ownChain}`,
+    ];
+  });
+}
+
+function parseChains(listing: string): Map<string, Rule[]> {
+  const chains = new Map<string, Rule[]>();
+  for (const line of listing.split("\n")) {
+    // A quoted text may look like options.
+    const [command, chain = "", ...words] = line.replaceAll(/"(\\.|[^"\\])*"/g, "text").split(" ");
+    if (command === "-P" || command === "-N") chains.set(chain, []);
+    if (command !== "-A") continue;
+    const [conditions = "", target] = words.join(" ").split(/(?:^| )-[jg] (\S+)/);
+    chains.get(chain)?.push({
+      line,
+      isGeneral: conditions.replaceAll(generalConditions, "").trim() === "",
+      verdict: target === "DROP" || target === "REJECT" ? "refuse" : target === "RETURN" ? "return" : "other",
+      targets: target === undefined ? [] : [target],
+      comment: /--comment "?([\w-]+)/.exec(line)?.[1],
+    });
+  }
+  return chains;
+}
+
+function render({
+  inDevice,
+  outDevice,
+  source,
+  destination,
+  to,
+  established,
+  rewritten,
+  marked,
+}: Opening): string {
+  return [
+    inDevice && `-i ${inDevice}`,
+    outDevice && `-o ${outDevice}`,
+    source && `-s ${source}`,
+    destination && `-d ${destination}`,
+    to && `-p ${to.protocol} -m multiport --dports ${to.ports.join(",")}`,
+    established && "-m conntrack --ctstate RELATED,ESTABLISHED",
+    rewritten && "-m conntrack --ctstate DNAT",
+    marked && `-m mark --mark ${masqueradeMark}/${masqueradeMark}`,
+    "-j ACCEPT",
+  ]
+    .filter(Boolean)
+    .join(" ");
+}

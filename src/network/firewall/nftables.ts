@@ -1,0 +1,126 @@
+/**
+ * The openings in the language of nftables: from what `nft --json list table` prints (libnftables-json(5)) to a
+ * transaction for `nft -f`. Pure.
+ */
+import { masqueradeMark } from "../compile-rules.ts";
+import type { FilterChain } from "../kernel/nftables.ts";
+import type { Opening, Openings } from "./openings.ts";
+import { planEdit } from "./placement.ts";
+import type { ForeignRule } from "./placement.ts";
+
+interface Listing {
+  nftables: {
+    chain?: { name: string };
+    rule?: { chain: string; handle: number; comment?: string; expr: Statement[] };
+  }[];
+}
+
+interface Statement {
+  match?: { op: string; left: Key; right: unknown };
+  vmap?: { data: { set?: [unknown, Statement][] } };
+  jump?: { target: string };
+  goto?: { target: string };
+  drop?: null;
+  reject?: unknown;
+  return?: null;
+  /** With `inv` it means what exceeds the rate. */
+  limit?: { inv?: boolean };
+}
+
+interface Key {
+  meta?: { key: string };
+  ct?: { key: string };
+  payload?: { field?: string };
+}
+
+interface Rule extends ForeignRule {
+  handle: number;
+}
+
+const unconditional = new Set(["counter", "log", "limit", "drop", "reject", "jump", "goto"]);
+
+/** `bases`: of the listed table. No lines if all is as it should be. Without openings, those that stand are taken away. */
+export function nftablesChanges(
+  listing: string,
+  bases: readonly FilterChain[],
+  openings: Openings | undefined,
+): string[] {
+  const chains = parseChains(JSON.parse(listing) as Listing);
+  return bases.flatMap(({ table, name: chain, hook, dropsByDefault }) => {
+    const ownChain = `trivet-${chain}`;
+    const edit = planEdit(chains, { chain, dropsByDefault, ownChain, rules: openings?.[hook].map(render) });
+    if (edit === undefined) return [];
+    const rules = chains.get(chain) ?? [];
+    const cleared = [
+      `add chain ${table} ${ownChain}`,
+      `flush chain ${table} ${ownChain}`,
+      ...edit.remove.map((index) => `delete rule ${table} ${chain} handle ${rules[index]!.handle}`),
+    ];
+    if (edit.add === undefined) return [...cleared, `delete chain ${table} ${ownChain}`];
+    const next = rules.filter((_, index) => !edit.remove.includes(index))[edit.add.index];
+    const place = next
+      ? `insert rule ${table} ${chain} position ${next.handle}`
+      : `add rule ${table} ${chain}`;
+    return [
+      ...cleared,
+      ...edit.add.rules.map((rule) => `add rule ${table} ${ownChain} ${rule}`),
+      `${place} jump ${ownChain} comment "${edit.add.comment}"`,
+    ];
+  });
+}
+
+function parseChains({ nftables }: Listing): Map<string, Rule[]> {
+  const chains = new Map<string, Rule[]>();
+  for (const { chain } of nftables) if (chain) chains.set(chain.name, []);
+  for (const { rule } of nftables) {
+    if (rule === undefined) continue;
+    const actions = rule.expr.flatMap((each) => each.vmap?.data.set?.map(([, action]) => action) ?? each);
+    const does = (action: keyof Statement) => actions.some((each) => each[action] !== undefined);
+    chains.get(rule.chain)!.push({
+      handle: rule.handle,
+      isGeneral: rule.expr.every(isGeneral),
+      verdict: does("drop") || does("reject") ? "refuse" : does("return") ? "return" : "other",
+      targets: actions.flatMap((each) => (each.jump ?? each.goto)?.target ?? []),
+      comment: rule.comment,
+    });
+  }
+  return chains;
+}
+
+function isGeneral(statement: Statement): boolean {
+  const { match } = statement;
+  if (match === undefined)
+    return !statement.limit?.inv && Object.keys(statement).every((kind) => unconditional.has(kind));
+  const key = match.left.meta?.key ?? match.left.ct?.key ?? match.left.payload?.field ?? "";
+  if (match.op === "!=") return /^[io]if(name)?$/.test(key);
+  return (
+    /^(state|l4proto|protocol|nfproto|pkttype)$/.test(key) &&
+    /"(new|tcp|udp|ip|ipv4|host)"/.test(JSON.stringify(match.right))
+  );
+}
+
+function render({
+  inDevice,
+  outDevice,
+  source,
+  destination,
+  to,
+  established,
+  rewritten,
+  marked,
+}: Opening): string {
+  return [
+    // A table of the family inet sees IPv6 too, for which nothing is to be opened.
+    source ? `ip saddr ${source}` : "ip version 4",
+    destination && `ip daddr ${destination}`,
+    inDevice && `iifname "${inDevice}"`,
+    outDevice && `oifname "${outDevice}"`,
+    to && `${to.protocol} dport { ${to.ports.join(", ")} }`,
+    established && "ct state established,related",
+    rewritten && "ct status dnat",
+    marked && `meta mark & ${masqueradeMark} == ${masqueradeMark}`,
+    "accept",
+  ]
+    .filter(Boolean)
+    .join(" ");
+}

@@ -1,0 +1,28 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { mappedSandboxes, withoutHostPorts, withoutOtherSandboxes } from "./host-port-rules.ts";
+
+const entry = (network: string, id: string) =>
+  `CNI-HOSTPORT-DNAT -p tcp -m comment --comment "dnat name: \\"${network}\\" id: \\"${id}\\"" -m multiport --dports 80 -j CNI-DN-${id}`;
+const listing = `-N CNI-HOSTPORT-DNAT
+-N CNI-DN-a
+-N CNI-DN-b
+-A PREROUTING -m addrtype --dst-type LOCAL -j CNI-HOSTPORT-DNAT
+-A ${entry("trivet", "a")}
+-A ${entry("podman", "b")}`;
+const withoutA = [`-D ${entry("trivet", "a")}`, "-F CNI-DN-a", "-X CNI-DN-a"];
+
+test("host ports count only while packets are led to them", () => {
+  assert.deepEqual(mappedSandboxes(listing), ["a"]);
+  assert.deepEqual(mappedSandboxes(listing.replace(/-A PREROUTING.*/, "")), []);
+});
+
+test("the host ports of a sandbox that is gone are removed", () => {
+  assert.deepEqual(withoutOtherSandboxes(listing, new Set(["a"])), []);
+  assert.deepEqual(withoutOtherSandboxes(listing, new Set()), withoutA);
+});
+
+test("another user of the plugin keeps its ports and the shared chains", () => {
+  assert.deepEqual(withoutHostPorts(listing), withoutA);
+});

@@ -1,0 +1,60 @@
+/**
+ * Sockets by which the kernel itself is asked, which Node has no API for: opened through the C library. They spare
+ * the host the tools `conntrack` and `ethtool`, and the node a process for each look at the firewall. The only place
+ * of this room with foreign calls; numbers and layouts are those of Linux on x64 and arm64, which agree.
+ */
+import { dlopen, getInt32 } from "node:ffi";
+import { closeSync } from "node:fs";
+import { getSystemErrorName } from "node:util";
+
+const { functions: libc } = dlopen(null, {
+  socket: { arguments: ["int32", "int32", "int32"], return: "int32" },
+  ioctl: { arguments: ["int32", "uint64", "buffer"], return: "int32" },
+  getsockopt: { arguments: ["int32", "int32", "int32", "buffer", "buffer"], return: "int32" },
+  __errno_location: { arguments: [], return: "pointer" },
+});
+const errnoAddress = libc.__errno_location();
+
+const kinds = {
+  /** AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER */
+  netfilter: [16, 3, 12],
+  /** AF_INET, SOCK_RAW, IPPROTO_RAW: receives nothing. */
+  ip: [2, 3, 255],
+} as const;
+/** SOCK_CLOEXEC and SOCK_NONBLOCK: the kernel answers within the call that asks, so there is never a reason to wait. */
+const socketFlags = 0x80000 | 0x800;
+
+export class KernelSocket implements Disposable {
+  readonly descriptor: number;
+
+  constructor(kind: keyof typeof kinds) {
+    const [domain, type, protocol] = kinds[kind];
+    this.descriptor = checked("socket", libc.socket(domain, type | socketFlags, protocol));
+  }
+
+  control(request: bigint, argument: Buffer): void {
+    checked("ioctl", libc.ioctl(this.descriptor, request, argument));
+  }
+
+  /** An option of the level IP. `value` holds the question, and afterwards the answer. */
+  readOption(option: number, value: Buffer): void {
+    const length = Buffer.alloc(4);
+    length.writeUInt32LE(value.length);
+    checked("getsockopt", libc.getsockopt(this.descriptor, 0, option, value, length));
+  }
+
+  [Symbol.dispose](): void {
+    closeSync(this.descriptor);
+  }
+}
+
+/** With a `code` such as ENOENT, as Node's own errors have. */
+export function systemError(call: string, errno: number): NodeJS.ErrnoException {
+  const code = getSystemErrorName(-errno);
+  return Object.assign(new Error(`${call}: ${code}`), { code });
+}
+
+function checked(call: string, result: number): number {
+  if (result < 0) throw systemError(call, getInt32(errnoAddress));
+  return result;
+}

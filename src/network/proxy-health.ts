@@ -1,0 +1,88 @@
+/**
+ * What the service proxy says of itself, in kube-proxy's words. It is alive unless a change has waited too long for
+ * the kernel; it is healthy if, besides, its node is not about to go, so that load balancers drain the node first.
+ */
+import { exposition } from "#base/exposition.ts";
+import type { Family } from "#base/exposition.ts";
+import type { Clock } from "#base/ports.ts";
+import type { Page } from "./health-server.ts";
+import type { Node } from "./objects.ts";
+
+type Check = "healthz" | "livez";
+
+/** Twice kube-proxy's sync period. */
+const updateLimitMs = 60_000;
+const leavingTaint = "ToBeDeletedByClusterAutoscaler";
+
+export class ProxyHealth {
+  readonly #clock: Clock;
+  readonly #node: () => Node | undefined;
+  readonly #answered = { healthz: { 200: 0, 503: 0 }, livez: { 200: 0, 503: 0 } };
+  #updatedAtMs = 0;
+  #waitingSinceMs: number | undefined;
+
+  constructor(clock: Clock, node: () => Node | undefined) {
+    this.#clock = clock;
+    this.#node = node;
+  }
+
+  beginUpdate(): void {
+    this.#waitingSinceMs ??= this.#clock.monotonicMs();
+  }
+
+  endUpdate(): void {
+    this.#waitingSinceMs = undefined;
+    this.#updatedAtMs = this.#clock.nowMs();
+  }
+
+  answerHealthPort(path: string): Page {
+    if (path === "/healthz") return this.#check("healthz");
+    return path === "/livez" ? this.#check("livez") : otherPage(path);
+  }
+
+  answerMetricsPort(path: string): Page {
+    if (path === "/healthz") return plain(200, "ok");
+    return path === "/metrics"
+      ? plain(200, exposition([this.#counter("healthz"), this.#counter("livez")]))
+      : otherPage(path);
+  }
+
+  #check(check: Check): Page {
+    const waitedMs = this.#clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity);
+    const nodeEligible = check === "healthz" ? isEligible(this.#node()) : undefined;
+    const status = waitedMs < updateLimitMs && nodeEligible !== false ? 200 : 503;
+    this.#answered[check][status]++;
+    const nowMs = this.#clock.nowMs();
+    const times = `"lastUpdated": "${goTime(status === 200 ? nowMs : this.#updatedAtMs)}","currentTime": "${goTime(nowMs)}"`;
+    const body = nodeEligible === undefined ? `{${times}}` : `{${times}, "nodeEligible": ${nodeEligible}}`;
+    return { status, type: "application/json", body };
+  }
+
+  #counter(check: Check): Family {
+    return {
+      name: `kubeproxy_proxy_${check}_total`,
+      help: `Answers to /${check}, by status.`,
+      type: "counter",
+      samples: Object.entries(this.#answered[check]).map(([code, value]) => ({ labels: { code }, value })),
+    };
+  }
+}
+
+function isEligible(node: Node | undefined): boolean {
+  return (
+    node?.metadata.deletionTimestamp === undefined &&
+    !node?.spec?.taints?.some(({ key }) => key === leavingTaint)
+  );
+}
+
+function otherPage(path: string): Page {
+  return path === "/proxyMode" ? plain(200, "nftables") : plain(404, "404 page not found\n");
+}
+
+function plain(status: number, body: string): Page {
+  return { status, type: "text/plain; charset=utf-8", body };
+}
+
+function goTime(ms: number): string {
+  return new Date(ms).toISOString().replace("T", " ").replace("Z", " +0000 UTC");
+}
