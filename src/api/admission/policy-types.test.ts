@@ -26,7 +26,7 @@ test("expressions are checked against the kinds that the policy names", async ()
     {
       fieldRef: "spec.validations[0].expression",
       warning:
-        "apps/v1, Kind=Deployment: ERROR: <input>:1:7: undefined field 'replicas'\n | object.replicas > 1\n | ......^",
+        "apps/v1, Kind=Deployment: ERROR: <input>:1:7: undefined field 'replicas'\n | object.replicas > 1\n | ......^\n",
     },
   ]);
   const both = check(policy(["true", "oldObject.spec.paused == true"], ["deployments", "statefulsets"]));

@@ -49,7 +49,7 @@ export function policyTypeWarnings(registry: ResourceRegistry, policy: KubeObjec
     if (text === undefined || text.trim() === "") return;
     const found = scenes.flatMap(({ title, environment }) => {
       const compiled = compile(text, environment);
-      return compiled instanceof Failure ? [`${title}: ${compiled.message}`] : [];
+      return compiled instanceof Failure ? [`${title}: ${compiled.message}\n`] : [];
     });
     if (found.length > 0) warnings.push({ fieldRef, warning: found.join("\n") });
   };
@@ -87,7 +87,7 @@ function resourceOfKind(
 }
 
 function titleOf({ kind: { group, version, kind } }: Resource): string {
-  return `${group === "" ? version : `${group}/${version}`}, Kind=${kind}`;
+  return `${group}/${version}, Kind=${kind}`;
 }
 
 function environmentOf(
