@@ -1,7 +1,6 @@
 /** What the judges of transcripts share: making CRDs in an API server, and noting its refusals. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { isEstablished } from "#api/custom/definition.ts";
 import type { JsonAnswer, JsonClient } from "#api/server.test-suite.ts";
 import { until } from "#base/until.test-suite.ts";
 
@@ -18,7 +17,6 @@ export interface Cause {
   message: string;
 }
 
-const group = "expressions.example.com";
 const definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 /** Notes a text, without what changes from run to run and what each refusal repeats. */
@@ -59,6 +57,7 @@ export async function withDefinition(
   old?: object,
 ): Promise<void> {
   const plural = newName();
+  const group = groupOf(plural);
   const path = `/apis/${group}/v1/${plural}`;
   const definition = `${definitions}/${plural}.${group}`;
   const object = (fields: object, metadata: object) => ({
@@ -73,7 +72,10 @@ export async function withDefinition(
   const made = await send("POST", definitions, definitionOf(plural, old === undefined ? schema : open));
   assert.equal(made.status, 201, made.body.message);
   try {
-    await until(async () => isEstablished((await send("GET", definition)).body), "the CRD to be served");
+    await until(
+      async () => JSON.stringify((await send("GET", "/apis")).body).includes(group),
+      "the CRD to be served",
+    );
     await until(async () => (await send("GET", path)).status === 200, "its objects to be listed");
     const stored = old && (await send("POST", path, object(old, { name: "old" }))).body.metadata;
     if (old !== undefined) {
@@ -92,7 +94,13 @@ export async function withDefinition(
   }
 }
 
+/** One for each CRD, so that discovery tells when it is served. */
+function groupOf(plural: string): string {
+  return `${plural}.example.com`;
+}
+
 function definitionOf(plural: string, openAPIV3Schema: object): object {
+  const group = groupOf(plural);
   return {
     apiVersion: "apiextensions.k8s.io/v1",
     kind: "CustomResourceDefinition",
