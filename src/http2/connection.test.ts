@@ -205,6 +205,22 @@ test("headers may come in parts, and nothing else between them", () => {
   assertLeft(client, client.send(frame(frameTypes.ping, 0, 0, Buffer.alloc(8))), "protocol");
 });
 
+test("large headers of an answer leave in frames that every client takes", () => {
+  const client = greeted();
+  const block = encodeHeader("warning", "w".repeat(40_000));
+  client.open(1).respond(block, true);
+  const sent = client.flush();
+  assert.deepEqual(
+    sent.map(({ type, flag }) => [type, flag]),
+    [
+      [frameTypes.headers, flags.endStream],
+      [frameTypes.continuation, 0],
+      [frameTypes.continuation, flags.endHeaders],
+    ],
+  );
+  assert.deepEqual(Buffer.concat(sent.map(({ body }) => body)).subarray(1), block);
+});
+
 test("who breaks the protocol is told so and left", () => {
   const wrong: [Buffer, keyof typeof errorCodes][] = [
     [frame(frameTypes.data, 0, 9, none), "protocol"],

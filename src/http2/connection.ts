@@ -6,8 +6,10 @@ import type { Http2ErrorKind } from "./error.ts";
 import { errorCodes, Http2Error } from "./error.ts";
 import * as frames from "./frames.ts";
 import { flags, frame, frameTypes, numbersFrame } from "./frames.ts";
+import { HeaderBlock } from "./header-block.ts";
 import { HeaderDecoder } from "./header-decoder.ts";
 import type { Headers } from "./header-decoder.ts";
+import { encodeHeader } from "./header-encoder.ts";
 import { Http2Stream } from "./stream.ts";
 import type { StreamOwner, StreamReader } from "./stream.ts";
 
@@ -34,6 +36,10 @@ export interface ConnectionLimits {
   maxStreams: number;
   /** How much a client may send of a request before any of it is used up. */
   streamWindowBytes: number;
+  /** Of all headers of one request, unpacked; more is answered with 431. Default: 64 KiB. */
+  maxHeadersBytes?: number;
+  /** Is told how much each holds in headers now, and may break off any of them. */
+  headerMemory?: { hold(holder: { breakOff(): void }, sizeBytes: number): void };
 }
 
 const connectionWindowBytes = 64 << 20;
@@ -49,7 +55,6 @@ const fullLinkBytes = 1 << 20;
 const muchBytes = 64 << 10;
 /** Whoever asks and asks and does not read the answers is left. */
 const abandonedLinkBytes = 64 << 20;
-const maxHeaderBlockBytes = 64 << 10;
 /** The client's memory of headers isn't used; who has made it smaller wants to be told so first (RFC 7541, 4.2). */
 const noTable = Buffer.from([0x20]);
 const noData = Buffer.alloc(0);
@@ -58,6 +63,8 @@ export class Http2Connection implements StreamOwner {
   readonly #link: Link;
   readonly #accept: Accept;
   readonly #limits: ConnectionLimits;
+  readonly #maxHeadersBytes: number;
+  readonly #blockHolder = { breakOff: () => this.#fail("calm", "too many large headers at once") };
   readonly #reader = new frames.FrameReader();
   readonly #headers = new HeaderDecoder();
   readonly #streams = new Map<number, Http2Stream>();
@@ -69,7 +76,7 @@ export class Http2Connection implements StreamOwner {
   #streamWindowBytes = frames.firstWindowBytes;
   #peerFrameBytes = frames.frameBytes;
   #receivedBytes = 0;
-  #block: { id: number; flag: number; parts: Buffer[]; sizeBytes: number } | undefined;
+  #block: HeaderBlock | undefined;
   #out: Buffer[] = [];
   #outBytes = 0;
   #sentFrames = 0;
@@ -84,10 +91,12 @@ export class Http2Connection implements StreamOwner {
     this.#link = link;
     this.#accept = accept;
     this.#limits = limits;
-    const { maxStreams: streams, windowBytes } = frames.settings;
+    this.#maxHeadersBytes = limits.maxHeadersBytes ?? 64 << 10;
+    const { maxStreams: streams, windowBytes, headersBytes } = frames.settings;
     const settings = frames.settingsFrame([
       [streams, limits.maxStreams],
       [windowBytes, limits.streamWindowBytes],
+      [headersBytes, this.#maxHeadersBytes],
     ]);
     this.#push(settings);
     this.#push(numbersFrame(frameTypes.windowUpdate, 0, connectionWindowBytes - frames.firstWindowBytes));
@@ -104,8 +113,7 @@ export class Http2Connection implements StreamOwner {
         });
     } catch (error) {
       if (!(error instanceof Http2Error)) throw error;
-      this.#leave(error.kind, error.message);
-      this.#end();
+      this.#fail(error.kind, error.message);
     }
   }
 
@@ -125,6 +133,7 @@ export class Http2Connection implements StreamOwner {
   /** The link is gone. */
   lost(): void {
     this.#closed = true;
+    this.#keepBlock(undefined);
     const streams = [...this.#streams.values()];
     this.#streams.clear();
     this.#waiting.clear();
@@ -135,8 +144,7 @@ export class Http2Connection implements StreamOwner {
     if (stream.answerEnded) return;
     const whole = this.#saidNoTable ? block : Buffer.concat([noTable, block]);
     this.#saidNoTable = true;
-    const flag = flags.endHeaders | (isLast ? flags.endStream : 0);
-    this.#push(frame(frameTypes.headers, flag, stream.id, whole));
+    this.#push(frames.headerFrames(stream.id, whole, isLast));
     if (isLast) this.#answered(stream);
   }
 
@@ -163,13 +171,13 @@ export class Http2Connection implements StreamOwner {
   }
 
   #take(type: number, flag: number, id: number, body: Buffer): void {
-    if (this.#block !== undefined && (type !== frameTypes.continuation || id !== this.#block.id))
+    if (this.#block !== undefined && (type !== frameTypes.continuation || id !== this.#block.streamId))
       throw new Http2Error("protocol", "headers were not continued");
     switch (type) {
       case frameTypes.data:
         return this.#onData(flag, id, body);
       case frameTypes.headers:
-        this.#block = { id, flag, parts: [], sizeBytes: 0 };
+        this.#block = new HeaderBlock(id, (flag & flags.endStream) !== 0);
         return this.#onHeaderPart(flag, unpadded(flag, body));
       case frameTypes.continuation:
         return this.#onHeaderPart(flag, body);
@@ -217,14 +225,17 @@ export class Http2Connection implements StreamOwner {
   #onHeaderPart(flag: number, part: Buffer): void {
     const block = this.#block;
     if (block === undefined) throw new Http2Error("protocol", "there are no headers to continue");
-    block.parts.push(part);
-    // An empty part counts too, so that they can't come for ever.
-    block.sizeBytes += part.length + 1;
-    if (block.sizeBytes > maxHeaderBlockBytes) throw new Http2Error("calm", "the headers are too large");
-    if ((flag & flags.endHeaders) === 0) return;
-    this.#block = undefined;
-    const whole = block.parts.length === 1 ? part : Buffer.concat(block.parts);
-    this.#onHeaders(block.id, (block.flag & flags.endStream) !== 0, this.#headers.decode(whole));
+    block.add(part, this.#maxHeadersBytes);
+    const isWhole = (flag & flags.endHeaders) !== 0;
+    this.#keepBlock(isWhole ? undefined : block);
+    if (!isWhole) return;
+    const headers = this.#headers.decode(block.whole(), this.#maxHeadersBytes);
+    this.#onHeaders(block.streamId, block.endsStream, headers);
+  }
+
+  #keepBlock(block: HeaderBlock | undefined): void {
+    this.#block = block;
+    this.#limits.headerMemory?.hold(this.#blockHolder, block?.sizeBytes ?? 0);
   }
 
   #onHeaders(id: number, isLast: boolean, headers: Headers): void {
@@ -242,6 +253,10 @@ export class Http2Connection implements StreamOwner {
       return;
     }
     this.#streams.set(id, stream);
+    const { sizeBytes } = this.#headers;
+    if (sizeBytes > this.#maxHeadersBytes) stream.respond(encodeHeader(":status", "431"), true);
+    else this.#limits.headerMemory?.hold(stream, sizeBytes);
+    if (stream.answerEnded) return;
     stream.reader = this.#accept(stream, headers);
     if (isLast) this.#requestEnded(stream);
   }
@@ -346,6 +361,7 @@ export class Http2Connection implements StreamOwner {
     const wasAnswered = stream.answerEnded;
     stream.answerEnded = true;
     stream.requestEnded = true;
+    this.#limits.headerMemory?.hold(stream, 0);
     stream.dropData();
     stream.tellSent();
     if (!wasAnswered) stream.reader?.onGone();
@@ -418,6 +434,11 @@ export class Http2Connection implements StreamOwner {
     const start = numbersFrame(frameTypes.goAway, 0, this.#lastId, errorCodes[kind]);
     const text = Buffer.from(why);
     this.#push(frame(frameTypes.goAway, 0, 0, Buffer.concat([start.subarray(frames.headBytes), text])));
+  }
+
+  #fail(kind: Http2ErrorKind, why: string): void {
+    this.#leave(kind, why);
+    this.#end();
   }
 
   #endWhenIdle(): void {

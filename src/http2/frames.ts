@@ -15,7 +15,7 @@ export const frameTypes = {
 
 export const flags = { endStream: 1, acknowledged: 1, endHeaders: 4, padded: 8, priority: 0x20 } as const;
 
-export const settings = { maxStreams: 3, windowBytes: 4, frameBytes: 5 } as const;
+export const settings = { maxStreams: 3, windowBytes: 4, frameBytes: 5, headersBytes: 6 } as const;
 
 /** What every peer must take, and the most that this one takes, for it asks for nothing else. */
 export const frameBytes = 16_384;
@@ -29,6 +29,18 @@ export function frame(type: number, flag: number, stream: number, body: Uint8Arr
   writeHead(bytes, 0, body.length, type, flag, stream);
   bytes.set(body, headBytes);
   return bytes;
+}
+
+/** A HEADERS frame, and as many continuations as the block needs. */
+export function headerFrames(stream: number, block: Buffer, endsStream: boolean): Buffer {
+  const ends = endsStream ? flags.endStream : 0;
+  if (block.length <= frameBytes) return frame(frameTypes.headers, ends | flags.endHeaders, stream, block);
+  const all = [frame(frameTypes.headers, ends, stream, block.subarray(0, frameBytes))];
+  for (let at = frameBytes; at < block.length; at += frameBytes) {
+    const flag = at + frameBytes >= block.length ? flags.endHeaders : 0;
+    all.push(frame(frameTypes.continuation, flag, stream, block.subarray(at, at + frameBytes)));
+  }
+  return Buffer.concat(all);
 }
 
 export function writeHead(

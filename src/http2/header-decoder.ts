@@ -35,8 +35,7 @@ const staticFields: readonly Field[] = [
 /** What a peer may have us remember when it was told nothing else; each field costs 32 more than its characters. */
 const tableBytes = 4096;
 const fieldBytes = 32;
-/** Of all headers of one request together, as they are unpacked. */
-const maxHeadersBytes = 64 << 10;
+const noBlock = Buffer.alloc(0);
 
 const isHeaderName = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 // oxlint-disable-next-line no-control-regex -- they are what is looked for
@@ -47,11 +46,16 @@ export class HeaderDecoder {
   readonly #remembered: Field[] = [];
   #rememberedBytes = 0;
   #limitBytes = tableBytes;
-  #buffer: Buffer = Buffer.alloc(0);
+  #buffer: Buffer = noBlock;
   #at = 0;
+  /** Of all headers of the last block, unpacked. */
+  sizeBytes = 0;
 
-  /** A whole block. Headers that come more than once are one, with commas. Throws Http2Error, and is of no use then. */
-  decode(block: Buffer): Headers {
+  /**
+   * A whole block. Headers that come more than once are one, with commas; those beyond `maxBytes` are only counted,
+   * in `sizeBytes`. Throws Http2Error, and is of no use then.
+   */
+  decode(block: Buffer, maxBytes = Infinity): Headers {
     this.#buffer = block;
     this.#at = 0;
     const headers: Headers = new Map();
@@ -65,12 +69,14 @@ export class HeaderDecoder {
       }
       const field = this.#field(first);
       sizeBytes += costOf(field);
-      if (sizeBytes > maxHeadersBytes) throw new Http2Error("calm", "the headers are too large");
+      if (sizeBytes > maxBytes) continue;
       const [name, value] = field;
       const before = headers.get(name);
       if (before === undefined) headers.set(name, value);
       else headers.set(name, joined(name, before, value));
     }
+    this.#buffer = noBlock;
+    this.sizeBytes = sizeBytes;
     return headers;
   }
 
