@@ -38,7 +38,8 @@ export function parseRequestInfo(method: string, path: string, query: URLSearchP
     name: "",
     parts: [],
   };
-  const segments = path.replace(/^\/+|\/+$/g, "").split("/");
+  // Without the look behind, a long run of slashes takes the square of its length.
+  const segments = path.replace(/^\/+|(?<!\/)\/+$/g, "").split("/");
   let rest: string[];
   if (segments[0] === "api" && segments.length >= 3) {
     info.version = segments[1] ?? "";

@@ -300,10 +300,8 @@ function tokenize(text: string): Token[] {
   for (;;) {
     rest = rest.replace(/^[ \t\r\n]+/, "");
     if (rest === "") return tokens;
-    const symbols = /^[=!(),<>]+/.exec(rest)?.[0];
-    if (symbols !== undefined) {
-      const symbol =
-        ["==", "!=", "=", "!", "(", ")", ",", "<", ">"].find((each) => symbols.startsWith(each)) ?? "";
+    const symbol = /^(?:[=!]=|[=!(),<>])/.exec(rest)?.[0];
+    if (symbol !== undefined) {
       tokens.push({ type: "symbol", literal: symbol });
       rest = rest.slice(symbol.length);
       continue;

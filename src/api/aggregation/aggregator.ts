@@ -2,11 +2,13 @@
  * The proxy to aggregated API servers: requests for their groups and versions, watches and upgraded connections
  * among them, go to them as they are (k8s.io/kube-aggregator, pkg/apiserver/handler_proxy.go).
  */
-import type { Socket } from "node:net";
 import type { HttpResponse } from "#base/http.ts";
 import type { ApiRequest } from "../api-core.ts";
-import { endToEndHeaders, headersToPass, joinSockets } from "../listener/relay.ts";
+import { joinSockets, relayedAnswer } from "../listener/relay.ts";
+import type { UpgradingClient } from "../listener/relay.ts";
+import { headersToPass } from "../listener/relayed-headers.ts";
 import { goNetworkError } from "../webhooks/network-errors.ts";
+import { checkBodySize } from "../wire/body.ts";
 import { identified } from "./remote-caller.ts";
 import type { RemoteCaller } from "./remote-caller.ts";
 import { isAvailable } from "./remote-services.ts";
@@ -31,30 +33,24 @@ export class Aggregator {
 
   async relay(service: RemoteService, { http, info, user }: ApiRequest): Promise<HttpResponse> {
     if (!isAvailable(service)) return unavailable("service unavailable");
+    checkBodySize(http);
     const headers = headersToPass(http);
-    for (const name of ["connection", "content-length", "transfer-encoding"]) delete headers[name];
     const signal = info.isResource
       ? http.signal
       : AbortSignal.any([http.signal, AbortSignal.timeout(discoveryTimeoutMs)]);
     const { method, body } = http;
     const request = { method, target: targetOf(http), headers, body, signal, user };
     try {
-      const answer = await this.#caller.send(service, request);
-      return { status: answer.statusCode ?? 502, headers: endToEndHeaders(answer), body: answer };
+      return relayedAnswer(await this.#caller.send(service, request));
     } catch (error) {
       return unavailable(`error trying to reach service: ${goNetworkError(error)}`);
     }
   }
 
   /** Joins a connection that leaves HTTP. Rejects where there is nobody at the other end. */
-  async join(
-    service: RemoteService,
-    { http, user }: ApiRequest,
-    client: { socket: Socket; head: Buffer },
-  ): Promise<void> {
-    const { socket, host } = await this.#caller.connect(service);
-    const headers = { ...identified(headersToPass(http), user), host };
-    joinSockets(client, socket, { method: http.method, target: targetOf(http), headers });
+  async join(service: RemoteService, { http, user }: ApiRequest, client: UpgradingClient): Promise<void> {
+    const next = { ...(await this.#caller.connect(service)), target: targetOf(http) };
+    await joinSockets(client, next, http, identified(headersToPass(http), user));
   }
 }
 

@@ -6,6 +6,9 @@ import https from "node:https";
 import type { IncomingMessage } from "node:http";
 import tls from "node:tls";
 import type { HttpUser } from "#base/http.ts";
+import { maxHeadBytes } from "#base/request-heads.ts";
+import { answerTo } from "../listener/relay.ts";
+import { framingOf, headerBytes } from "../listener/relayed-headers.ts";
 import type { FrontProxy } from "../options.ts";
 import type { ResourceRegistry } from "../registry.ts";
 import { locateService } from "../services/endpoints.ts";
@@ -37,24 +40,21 @@ export class RemoteCaller {
   async send(service: RemoteService, request: RemoteRequest): Promise<IncomingMessage> {
     const options = await this.#connection(service);
     const { method, target, body, signal, user } = request;
-    const headers = { ...identified(request.headers, user), host: options.servername };
-    return new Promise((resolve, reject) => {
-      const outgoing = https.request({
-        ...options,
-        agent: this.#agent,
-        method,
-        path: target,
-        headers,
-        signal,
-      });
-      outgoing.on("response", resolve);
-      outgoing.on("error", (error: NodeJS.ErrnoException) => {
-        // The idle connection had been closed; what only reads may be asked again.
-        const isStale = outgoing.reusedSocket && error.code === "ECONNRESET" && method === "GET";
-        if (isStale && !signal.aborted) resolve(this.send(service, request));
-        else reject(error);
-      });
-      outgoing.end(body);
+    const headers = { ...identified(request.headers, user), ...framingOf(body), host: options.servername };
+    const outgoing = https.request({
+      ...options,
+      agent: this.#agent,
+      method,
+      path: target,
+      headers,
+      signal,
+      maxHeaderSize: maxHeadBytes,
+    });
+    return answerTo(outgoing.end(body)).catch((error: NodeJS.ErrnoException) => {
+      // The idle connection had been closed; what only reads may be asked again.
+      const isStale = outgoing.reusedSocket && error.code === "ECONNRESET" && method === "GET";
+      if (isStale && !signal.aborted) return this.send(service, request);
+      throw error;
     });
   }
 
@@ -96,12 +96,12 @@ export function identified(
   const kept = Object.entries(headers).filter(([key]) => !key.startsWith("x-remote-"));
   const extras = Object.entries(extra ?? {}).map(([key, values]): [string, string[]] => [
     `x-remote-extra-${encodeURIComponent(key).replaceAll("'", "%27").replace(/[()]/g, escaped)}`,
-    [...values],
+    values.map(headerBytes),
   ]);
   return {
     ...Object.fromEntries(kept),
-    "x-remote-user": name,
-    "x-remote-group": [...groups],
+    "x-remote-user": headerBytes(name),
+    "x-remote-group": groups.map(headerBytes),
     ...Object.fromEntries(extras),
   };
 }

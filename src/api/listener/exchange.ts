@@ -1,4 +1,5 @@
 /** What both versions of HTTP have in common: from a request's parts to the handler, and a streamed answer's way out. */
+import type { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 import type { Peer } from "../auth/authenticate.ts";
 import { bodyTooSlow } from "../status.ts";
@@ -26,15 +27,16 @@ export function handle(
   body: BodyOutcome,
   handlers: RequestHandlers,
 ): Promise<HttpResponse> {
-  if (body === "late") return Promise.resolve(tooSlow());
+  if (body === "late") return Promise.resolve(refusal(bodyTooSlow()));
   request.body = body;
   return handlers.handle(request, peer);
 }
 
-function tooSlow(): HttpResponse {
-  const status = bodyTooSlow();
+/** For a request that does not get as far as the handler. */
+export function refusal(status: StatusError): HttpResponse {
   const body = Buffer.from(`${JSON.stringify(status.toStatus())}\n`);
-  return { status: status.code, headers: { "content-type": "application/json" }, body };
+  const headers = { "content-type": "application/json", "cache-control": "no-cache, private" };
+  return { status: status.code, headers, body };
 }
 
 /** Where a streamed answer goes. */
@@ -48,7 +50,10 @@ export interface Outlet {
 }
 
 /** Ends the source too when the client goes away: it may hold a snapshot or a connection to a node's agent. */
-export async function pump(body: AsyncIterable<Uint8Array>, out: Outlet): Promise<void> {
+export async function pump(
+  body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  out: Outlet,
+): Promise<void> {
   try {
     for await (const chunk of body) {
       if (out.isGone) return;

@@ -1,18 +1,21 @@
 /** Requests over HTTP/1.1: Python's and curl's, and those that want to leave HTTP (exec, port-forward). */
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
+import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { announcesBody, Http1Heads, maxHeadBytes } from "#base/request-heads.ts";
+import type { HeadMemory } from "#base/request-heads.ts";
 import type { Peer } from "../auth/authenticate.ts";
 import { ByteStream } from "../cache/byte-stream.ts";
 import { badRequest, bodyTooSlow, methodNotAllowedOnPath } from "../status.ts";
-import { clientGone, handle, noBody, pump, splitTarget } from "./exchange.ts";
+import { clientGone, handle, noBody, pump, refusal, splitTarget } from "./exchange.ts";
 import type { Outlet, RequestHandlers } from "./exchange.ts";
+import { answerLast } from "./last-answer.ts";
 import { peerOf } from "./peer.ts";
 import type { RequestBodies } from "./request-bodies.ts";
 
-const { STATUS_CODES, createServer } = process.getBuiltinModule("node:http");
+const { createServer } = process.getBuiltinModule("node:http");
 
 export interface Http1Handlers extends RequestHandlers {
   /** An HTTP/1.1 request that wants to leave HTTP. The handler owns the socket from then on. */
@@ -24,15 +27,31 @@ const headersTimeout = 32_000;
 const hopHeaders = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);
 
 /** To be given connections by "connection" events; it listens nowhere itself. */
-export function http1Server(handlers: Http1Handlers, bodies: RequestBodies): Server {
-  const server = createServer(
-    { keepAliveTimeout: 120_000, requestTimeout: 0, headersTimeout, connectionsCheckingInterval: 5_000 },
-    (request, response) => serve(request, response, handlers, bodies),
-  );
+export function http1Server(handlers: Http1Handlers, bodies: RequestBodies, memory: HeadMemory): Server {
+  const server = createServer({
+    keepAliveTimeout: 120_000,
+    requestTimeout: 0,
+    headersTimeout,
+    connectionsCheckingInterval: 5_000,
+    maxHeaderSize: maxHeadBytes,
+    shouldUpgradeCallback: ({ headers }) => !announcesBody(headers),
+  });
+  // Their size is the limit: no header is dropped for being one too many.
+  server.maxHeadersCount = 0;
+  const heads = new WeakMap<Socket, Http1Heads>();
+  server.on("connection", (socket: Socket) => heads.set(socket, new Http1Heads(socket, memory)));
+  server.on("request", (request, response) => {
+    heads.get(request.socket)?.onRequest(request, response);
+    const problem = framingProblem(request.headers);
+    if (problem === undefined) serve(request, response, handlers, bodies);
+    else
+      respond(response.setHeader("connection", "close"), request.method ?? "", refusal(badRequest(problem)));
+  });
   // Without this it would not look for headers that don't come to an end.
   server.emit("listening");
   server.on("clientError", answerBroken);
   server.on("upgrade", (request: IncomingMessage, socket: Socket, head: Buffer) => {
+    heads.get(socket)?.onUpgrade();
     const abort = new AbortController();
     socket.on("close", () => abort.abort(clientGone));
     socket.on("error", () => socket.destroy());
@@ -41,32 +60,26 @@ export function http1Server(handlers: Http1Handlers, bodies: RequestBodies): Ser
   return server;
 }
 
-/** What the parser could not read: an unknown method is a method that is not allowed, all else a bad request. */
-function answerBroken(error: NodeJS.ErrnoException, socket: Duplex): void {
-  if (!socket.writable) {
-    socket.destroy();
-    return;
-  }
-  const status =
-    error.code === "HPE_INVALID_METHOD"
-      ? methodNotAllowedOnPath()
-      : error.code === "ERR_HTTP_REQUEST_TIMEOUT"
-        ? bodyTooSlow()
-        : badRequest("malformed request");
-  answerLast(socket, status.code, "application/json", Buffer.from(`${JSON.stringify(status.toStatus())}\n`));
+/** What Node's parser lets pass, and another server might read otherwise. */
+function framingProblem(headers: IncomingHttpHeaders): string | undefined {
+  if ((headers["transfer-encoding"] ?? "chunked").toLowerCase() !== "chunked")
+    return "unsupported transfer encoding";
+  if (headers.upgrade !== undefined && announcesBody(headers)) return "an upgrade request can't have a body";
+  return undefined;
 }
 
-/** An answer on a connection that has left the server, and ends with it. */
-export function answerLast(socket: Duplex, status: number, type: string, body: Uint8Array): void {
-  const head = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}`,
-    `Content-Type: ${type}`,
-    "Cache-Control: no-cache, private",
-    `Content-Length: ${body.byteLength}`,
-    "Connection: close",
-  ];
-  socket.write(`${head.join("\r\n")}\r\n\r\n`);
-  socket.end(body);
+/** Called again for each chunk that comes behind the one that could not be read. */
+function answerBroken({ code }: NodeJS.ErrnoException, socket: Socket): void {
+  if (socket.writable) void answerLast(socket, refusal(unreadable(code)));
+  else if (code?.startsWith("HPE_") !== true) socket.destroy();
+}
+
+function unreadable(code: string | undefined): StatusError {
+  if (code === "HPE_INVALID_METHOD") return methodNotAllowedOnPath();
+  if (code === "ERR_HTTP_REQUEST_TIMEOUT") return bodyTooSlow();
+  if (code === "HPE_HEADER_OVERFLOW")
+    return new StatusError("", "Request Header Fields Too Large", { code: 431 });
+  return badRequest("malformed request");
 }
 
 function serve(
@@ -83,10 +96,9 @@ function serve(
       response.once("finish", () => message.socket.destroySoon());
     }
     const request = toRequest(message, abort.signal);
-    handle(request, peerOf(message.socket as TLSSocket), outcome, handlers).then(
-      (answer) => respond(response, request.method, answer),
-      () => response.destroy(),
-    );
+    handle(request, peerOf(message.socket as TLSSocket), outcome, handlers)
+      .then((answer) => respond(response, request.method, answer))
+      .catch(() => response.destroy());
   });
   message.on("data", (chunk: Buffer) => body.add(chunk));
   message.on("end", () => body.end());

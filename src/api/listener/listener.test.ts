@@ -2,11 +2,16 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import http2 from "node:http2";
 import https from "node:https";
+import { text as textOf } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import tls from "node:tls";
+import { HeadMemory } from "#base/request-heads.ts";
+import { until } from "#base/until.test-suite.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
+import { frameBytes, headBytes, headerFrames } from "#http2/frames.ts";
+import { encodeHeaders } from "#http2/header-encoder.ts";
 import { listen } from "./listener.ts";
 import type { RequestHandlers } from "./exchange.ts";
 import { RequestBodies } from "./request-bodies.ts";
@@ -48,6 +53,7 @@ async function start(
     { host: "127.0.0.1", port: 0, cert: certificate, key, clientCa: authority.certificate },
     { handle, upgrade: (_request, _peer, socket) => void socket.destroy() },
     bodies,
+    new HeadMemory(2 << 20),
   );
   t.after(() => listener.close());
   const { port } = listener.address;
@@ -145,3 +151,59 @@ test("many slow bodies share a bounded memory, and others are served", { timeout
   }
   assert.deepEqual(new Set(statuses), new Set([408]));
 });
+
+const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+const http1Head = (sizeBytes: number) => `GET /?${"q".repeat(sizeBytes)} HTTP/1.1\r\nhost: x\r\n\r\n`;
+const http2Head = (id: number, sizeBytes: number) =>
+  headerFrames(id, encodeHeaders([[":path", `/?${"q".repeat(sizeBytes)}`]]), true);
+
+test("a head may have 1 MiB, again and again; more is refused", { timeout: 60_000 }, async (t) => {
+  const { port, ca } = await start(t, ({ query }) =>
+    Promise.resolve({ status: 200, headers: {}, body: Buffer.from(`<${query.length}>`) }),
+  );
+  for (const protocol of ["http/1.1", "h2"]) {
+    const socket = tls.connect({ port, host: "127.0.0.1", ca, ALPNProtocols: [protocol] });
+    t.after(() => socket.destroy());
+    let answer = "";
+    socket.on("data", (chunk: Buffer) => (answer += chunk.toString()));
+    const ask = async (id: number, sizeBytes: number, wanted: string) => {
+      answer = "";
+      socket.write(protocol === "h2" ? http2Head(id, sizeBytes) : http1Head(sizeBytes));
+      await until(() => answer.includes(wanted), `${wanted} over ${protocol}`);
+    };
+    if (protocol === "h2") socket.write(preface);
+    for (const id of [1, 3, 5]) await ask(id, 1 << 20, "<1048576>");
+    await ask(7, 1_500_000, "431");
+    if (protocol === "h2") await ask(9, 1, "<1>");
+  }
+});
+
+for (const [what, protocol, bytes] of [
+  ["do not end", "http/1.1", Buffer.from(http1Head(900_000).slice(0, -2))],
+  ["wait for their answer", "http/1.1", Buffer.from(http1Head(900_000))],
+  [
+    "do not end",
+    "h2",
+    Buffer.concat([preface, http2Head(1, 1e6).subarray(0, 55 * (headBytes + frameBytes))]),
+  ],
+  ["wait for their answer", "h2", Buffer.concat([preface, http2Head(1, 900_000)])],
+] as const)
+  test(`large heads that ${what} share a bounded memory over ${protocol}`, { timeout: 60_000 }, async (t) => {
+    const { port, ca } = await start(t, (request, peer) =>
+      request.query.length > 20_000 ? new Promise(() => undefined) : measure(request, peer),
+    );
+    const place = { port, host: "127.0.0.1", ca };
+    const resetOfStream = Buffer.from([0, 0, 4, 3, 0, 0, 0, 0, 1]);
+    const givenUp = new Set<number>();
+    for (let index = 0; index < 8; index++) {
+      const socket = tls.connect({ ...place, ALPNProtocols: [protocol] });
+      t.after(() => socket.destroy());
+      socket.on("data", (chunk: Buffer) => chunk.includes(resetOfStream) && givenUp.add(index));
+      for (const event of ["error", "close"]) socket.on(event, () => givenUp.add(index));
+      socket.write(bytes);
+    }
+    await until(() => givenUp.size >= 6, "that no more than two are held");
+    const modest = tls.connect(place);
+    modest.write(http1Head(20_000).replace("host", "connection: close\r\nhost"));
+    assert.match(await textOf(modest), /^HTTP\/1.1 200 /);
+  });

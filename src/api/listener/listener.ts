@@ -5,6 +5,7 @@
 import tls from "node:tls";
 import type { AddressInfo } from "node:net";
 import { FatalError } from "#base/errors.ts";
+import { HeadMemory, maxHeadBytes } from "#base/request-heads.ts";
 import type { Headers } from "#http2/header-decoder.ts";
 import { serveSocket } from "#http2/serve-socket.ts";
 import type { Http2Stream } from "#http2/stream.ts";
@@ -23,14 +24,16 @@ export interface Listener {
 }
 
 /** A window is a little larger than most objects: few requests need be given more. */
-const http2Limits = { maxStreams: 1000, streamWindowBytes: 1 << 20 };
+const http2Limits = { maxStreams: 1000, streamWindowBytes: 1 << 20, maxHeadersBytes: maxHeadBytes };
 
 export async function listen(
   options: ListenOptions,
   handlers: Http1Handlers,
   bodies: RequestBodies,
+  headerMemory = new HeadMemory(),
 ): Promise<Listener> {
-  const oldServer = http1Server(handlers, bodies);
+  const limits = { ...http2Limits, headerMemory };
+  const oldServer = http1Server(handlers, bodies, headerMemory);
   const sockets = new Set<tls.TLSSocket>();
   const server = tls.createServer({
     cert: options.cert,
@@ -53,7 +56,7 @@ export async function listen(
     const peer = peerOf(socket);
     const accept = (stream: Http2Stream, headers: Headers) =>
       new Http2Exchange(stream, headers, peer, handlers, bodies);
-    serveSocket(socket, accept, http2Limits);
+    serveSocket(socket, accept, limits);
   });
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {

@@ -29,15 +29,24 @@ function received(socket: Socket): () => string {
   return () => text;
 }
 
-const request = { method: "GET", target: "/a", headers: { host: "b", connection: "upgrade" } };
+const request = {
+  method: "GET",
+  path: "/a",
+  query: "",
+  headers: { connection: "upgrade", upgrade: "echo" },
+  body: new Uint8Array(),
+  signal: new AbortController().signal,
+};
+const agreement = "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: echo\r\n";
+const hop = (socket: Socket) => ({ socket, host: "b", target: "/a" });
 
 test("who leaves HTTP is joined with the client, from its first bytes on", async (t) => {
   const [client, socket] = await connection(t);
   const [other, server] = await connection(t);
   const [atClient, atServer] = [received(client), received(server)];
-  joinSockets({ socket, head: Buffer.from("early ") }, other, request);
+  void joinSockets({ socket, head: Buffer.from("early ") }, hop(other), request);
   await until(() => atServer().endsWith("\r\n\r\n"), "the request");
-  server.write("HTTP/1.1 101 Switching Protocols\r\n");
+  server.write(agreement);
   server.write("\r\nhello");
   await until(() => atClient().endsWith("hello"), "the answer");
   client.write("late");
@@ -49,12 +58,25 @@ test("behind a refusal, nothing of the client goes on", async (t) => {
   const [other, server] = await connection(t);
   const [atClient, atServer] = [received(client), received(server)];
   const smuggled = "GET /secrets HTTP/1.1\r\nx-remote-user: root\r\n\r\n";
-  joinSockets({ socket, head: Buffer.from(smuggled) }, other, request);
+  const ended = once(client, "end");
+  void joinSockets({ socket, head: Buffer.from(smuggled) }, hop(other), request);
   await until(() => atServer() !== "", "the request");
   client.write(smuggled);
-  server.write("HTTP/1.1 400 Bad Request\r\ncontent-length: 2\r\n\r\nno");
-  await until(() => atClient().endsWith("no"), "the refusal");
+  server.write("HTTP/1.1 400 Bad Request\r\ncontent-length: 2\r\n\r\nn");
+  await until(() => atClient().endsWith("\r\nn"), "the refusal");
   client.write(smuggled);
-  await once(client, "end");
+  server.write("o");
+  await ended;
+  assert.match(atClient(), /no$/);
   assert.doesNotMatch(atServer(), /secrets/);
+});
+
+test("a client that goes away amid a flood takes the other connection with it", async (t) => {
+  const [client, socket] = await connection(t);
+  const [other, server] = await connection(t);
+  server.once("data", () => server.write(`${agreement}\r\n${"x".repeat(16 << 20)}`));
+  await joinSockets({ socket, head: Buffer.alloc(0) }, hop(other), request);
+  await until(() => other.isPaused(), "that the client takes no more");
+  client.destroy();
+  await until(() => other.destroyed, "the other's end");
 });

@@ -1,114 +1,113 @@
-/** Passing requests on to another server: which headers travel, and joining two sockets for good. */
-import type { IncomingMessage } from "node:http";
+/** Passing requests on to another server, one for one: plain ones, and those that want to leave HTTP. */
+import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
-import type { HttpRequest } from "#base/http.ts";
+import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { maxHeadBytes } from "#base/request-heads.ts";
+import { splice } from "#base/sockets.ts";
+import { answerLast, writeHead } from "./last-answer.ts";
+import { endToEndHeaders, framingOf, headersToPass } from "./relayed-headers.ts";
+import type { RelayedHeaders } from "./relayed-headers.ts";
 
 const { request: httpRequest } = process.getBuiltinModule("node:http");
 
-/** Between two ends of a connection, not between a client and the server it means. */
-const hopHeaders: ReadonlySet<string> = new Set([
-  "connection",
-  "keep-alive",
-  "proxy-connection",
-  "transfer-encoding",
-  "upgrade",
-]);
+/** A caller that has asked for an upgrade, and what it has sent behind its request. */
+export interface UpgradingClient {
+  socket: Socket;
+  head: Buffer;
+}
 
-/** The request's headers without the caller's credentials, which are for this server alone. */
-export function headersToPass({ headers }: HttpRequest): Record<string, string> {
-  const passed: Record<string, string> = {};
-  for (const [name, value] of Object.entries(headers)) {
-    if (name === "host" || name === "authorization" || name.startsWith("impersonate-")) continue;
-    passed[name] = name === "sec-websocket-protocol" ? withoutToken(value) : value;
+/** A connection for one request alone, and the path (with query) to ask for there. */
+export interface NextHop {
+  socket: Socket;
+  host: string;
+  target: string;
+}
+
+/** Resolves to the answer, whose body streams. The connection ends with it. */
+export async function requestOver(next: NextHop, request: HttpRequest): Promise<IncomingMessage> {
+  const { "accept-encoding": _encodings, ...headers } = headersToPass(request);
+  try {
+    const outgoing = open(next, request, { ...headers, ...framingOf(request.body) });
+    const answer = await answerTo(outgoing.end(request.body));
+    return answer.on("close", () => next.socket.destroy());
+  } catch (error) {
+    throw givenUp(next, error);
   }
-  return passed;
 }
-
-/** A browser's bearer token travels among the subprotocols. */
-function withoutToken(protocols: string): string {
-  return protocols
-    .split(",")
-    .map((each) => each.trim())
-    .filter((each) => !each.startsWith("base64url.bearer."))
-    .join(", ");
-}
-
-export function endToEndHeaders(answer: IncomingMessage): Record<string, string> {
-  const headers: Record<string, string> = {};
-  for (const [name, value] of Object.entries(answer.headers)) {
-    if (hopHeaders.has(name) || value === undefined) continue;
-    headers[name] = Array.isArray(value) ? value.join(", ") : value;
-  }
-  return headers;
-}
-
-const headBytesMax = 64 * 1024;
-const refusalIdleMs = 1000;
 
 /**
- * Sends the request's head to `other`. Where that agrees to leave HTTP, every byte of each goes to the other until one
- * of them ends. Where it doesn't, the client gets the answer and nothing more: what it might send next is a request
- * that nobody has authorized, on a connection that `other` trusts.
+ * Asks the next server for the upgrade. Where it agrees, the two connections are joined. Where it doesn't, the client
+ * gets the answer and nothing more: what it might send next is a request that nobody has authorized, on a connection
+ * that the next server trusts. Rejects, with nothing written to the client, where there is no answer.
  */
-export function joinSockets(
-  client: { socket: Socket; head: Buffer },
-  other: Socket,
-  request: { method: string; target: string; headers: Readonly<Record<string, string | readonly string[]>> },
-): void {
-  const { socket } = client;
-  const lines = [`${request.method} ${request.target} HTTP/1.1`];
-  for (const [name, value] of Object.entries(request.headers))
-    for (const each of [value].flat()) lines.push(`${name}: ${each}`);
-  const end = (): void => {
-    other.destroy();
-    socket.destroy();
-  };
-  other.on("error", end);
-  socket.on("error", end);
-  other.on("close", () => socket.end());
-  socket.on("close", () => other.end());
-  other.write(`${lines.join("\r\n")}\r\n\r\n`);
-  let head = Buffer.alloc(0);
-  const onAnswer = (chunk: Buffer): void => {
-    head = Buffer.concat([head, chunk]);
-    if (!head.includes("\r\n\r\n") && head.length < headBytesMax) return;
-    other.off("data", onAnswer);
-    socket.write(head);
-    other.pipe(socket);
-    if (head.toString("latin1", 0, 16).startsWith("HTTP/1.1 101 ")) {
-      other.write(client.head);
-      socket.pipe(other);
-    } else other.setTimeout(refusalIdleMs, () => other.end());
-  };
-  other.on("data", onAnswer);
+export async function joinSockets(
+  client: UpgradingClient,
+  next: NextHop,
+  request: HttpRequest,
+  headers: RelayedHeaders = headersToPass(request),
+): Promise<void> {
+  try {
+    const upgrade = request.headers["upgrade"] ?? "";
+    const outgoing = open(next, request, { ...headers, connection: "Upgrade", upgrade });
+    const joined = new Promise<undefined>((resolve) => {
+      outgoing.on("upgrade", (answer, socket, head) => {
+        writeHead(client.socket, 101, answer.rawHeaders);
+        client.socket.write(head);
+        socket.write(client.head);
+        splice(client.socket, socket);
+        resolve(undefined);
+      });
+    });
+    const refusal = await Promise.race([joined, answerTo(outgoing.end())]);
+    if (refusal === undefined) return;
+    await answerLast(client.socket, relayedAnswer(refusal));
+    next.socket.destroy();
+  } catch (error) {
+    throw givenUp(next, error);
+  }
 }
 
-/** Sends the request over a connection that is its own, and resolves to the answer, whose body streams. */
-export function requestOver(
-  socket: Socket,
-  host: string,
-  request: HttpRequest,
-  target: string,
-): Promise<IncomingMessage> {
+/** The head of the final answer. Rejects with what Node says. */
+export function answerTo(outgoing: ClientRequest): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const headers: Record<string, string> = { host, ...headersToPass(request) };
-    for (const name of ["connection", "content-length", "accept-encoding"]) delete headers[name];
-    const outgoing = httpRequest({
-      method: request.method,
-      path: target,
-      headers,
-      signal: request.signal,
-      createConnection: () => socket,
+    // An upgrade that nobody has asked for ends the request with neither an answer nor an error.
+    const onClose = (): void => reject(new Error("EOF"));
+    outgoing.on("error", reject).on("close", onClose);
+    outgoing.on("response", (answer) => {
+      outgoing.off("close", onClose);
+      if ((answer.statusCode ?? 0) < 200) {
+        reject(new Error(`malformed HTTP status code "${answer.statusCode}"`));
+        answer.destroy();
+        return;
+      }
+      // Nobody will read it, and its connection is not free before.
+      if (outgoing.method === "HEAD") answer.resume();
+      resolve(answer);
     });
-    outgoing.on("response", (response) => {
-      response.on("close", () => socket.destroy());
-      resolve(response);
-    });
-    outgoing.on("error", (error) => {
-      socket.destroy();
-      reject(new StatusError("", `error dialing backend: ${error.message}`, { cause: error }));
-    });
-    outgoing.end(request.body);
   });
+}
+
+export function relayedAnswer(answer: IncomingMessage): HttpResponse & { body: AsyncIterable<Uint8Array> } {
+  return { status: answer.statusCode ?? 502, headers: endToEndHeaders(answer), body: answer };
+}
+
+function open(
+  { socket, host, target }: NextHop,
+  { method, signal }: HttpRequest,
+  headers: RelayedHeaders,
+): ClientRequest {
+  return httpRequest({
+    method,
+    path: target,
+    headers: { host, ...headers },
+    signal,
+    maxHeaderSize: maxHeadBytes,
+    createConnection: () => socket,
+  });
+}
+
+function givenUp({ socket }: NextHop, cause: unknown): StatusError {
+  socket.destroy();
+  return new StatusError("", `error dialing backend: ${(cause as Error).message}`, { cause });
 }

@@ -1,8 +1,8 @@
 /**
  * Upgraded connections: authenticated and authorized as any request, then joined to the agent of the
- * pod's node or to an aggregated API server; or a watch is sent over them. A refusal is answered as HTTP on the same socket.
+ * pod's node or to an aggregated API server; or a watch or a log is sent over them.
+ * A refusal is answered as HTTP on the same socket.
  */
-import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest } from "#base/http.ts";
 import type { Aggregator } from "../aggregation/aggregator.ts";
@@ -16,22 +16,25 @@ import { admitConnection } from "../subresources/admit.ts";
 import { checkSessionMethod, sessionTarget } from "../subresources/node-agent.ts";
 import type { AgentProxy } from "../subresources/node-agent.ts";
 import { joinProxied } from "../subresources/proxies.ts";
-import { answerLast } from "./http1-requests.ts";
-import { sendEvents } from "./watch-socket.ts";
+import { refusal } from "./exchange.ts";
+import { answerLast } from "./last-answer.ts";
+import type { UpgradingClient } from "./relay.ts";
+import { sendBytes, sendEvents } from "./web-sockets.ts";
 
 export async function serveUpgrade(
   options: { core: ApiCore; dispatcher: Dispatcher; agents: AgentProxy; aggregator: Aggregator },
   request: HttpRequest,
   peer: Peer,
-  client: { socket: Socket; head: Buffer },
+  client: UpgradingClient,
 ): Promise<void> {
   const { core, dispatcher, agents, aggregator } = options;
   try {
     const remote = aggregator.serving(request.path);
-    if (remote === undefined && isWatch(request)) {
-      const { status, headers, body } = await dispatcher.handle(request, peer);
-      if (body instanceof ByteStream) await sendEvents(body, request, client);
-      else answerLast(client.socket, status, String(headers["content-type"]), body as Uint8Array);
+    if (remote === undefined && isWatchOrLog(request)) {
+      const answer = await dispatcher.handle(request, peer);
+      if (answer.body instanceof ByteStream) await sendEvents(answer.body, request, client);
+      else if (answer.status === 200) await sendBytes(answer.body, request, client);
+      else await answerLast(client.socket, answer);
       return;
     }
     const admitted = await dispatcher.admitRequest(request, peer);
@@ -50,16 +53,12 @@ export async function serveUpgrade(
     await agents.join(core, nodeName, request, target, client);
   } catch (error) {
     const status = error instanceof StatusError ? error : internalError(error);
-    answerLast(
-      client.socket,
-      status.code,
-      "application/json",
-      Buffer.from(JSON.stringify(status.toStatus())),
-    );
+    await answerLast(client.socket, refusal(status));
   }
 }
 
-function isWatch({ method, path, query, headers }: HttpRequest): boolean {
+function isWatchOrLog({ method, path, query, headers }: HttpRequest): boolean {
   if (headers["upgrade"]?.toLowerCase() !== "websocket") return false;
-  return parseRequestInfo(method, path, new URLSearchParams(query)).verb === "watch";
+  const { verb, resource, subresource } = parseRequestInfo(method, path, new URLSearchParams(query));
+  return verb === "watch" || (resource === "pods" && subresource === "log");
 }

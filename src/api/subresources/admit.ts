@@ -50,7 +50,7 @@ export async function admitConnection(core: ApiCore, request: ApiRequest): Promi
   if (resource === undefined || kind === undefined) throw noSuchResource();
   const flags = ["stdin", "stdout", "stderr", "tty"].filter((each) => isTrue(query.get(each)));
   const command = query.getAll("command");
-  const ports = query.getAll("ports").map(Number);
+  const ports = query.getAll("ports").flatMap((each) => each.split(",").map(Number));
   const container = query.get("container");
   const path = info.parts.slice(3).join("/");
   const admission = {

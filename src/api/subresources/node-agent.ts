@@ -7,7 +7,8 @@ import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
-import { endToEndHeaders, headersToPass, joinSockets, requestOver } from "../listener/relay.ts";
+import { joinSockets, relayedAnswer, requestOver } from "../listener/relay.ts";
+import type { UpgradingClient } from "../listener/relay.ts";
 import type { AgentDialer } from "../options.ts";
 import { isTrue } from "../request-info.ts";
 import { placeOf } from "../rest/stored.ts";
@@ -70,13 +71,7 @@ export class AgentProxy {
 
   /** Relays a plain request to a path of the agent. The answer's body is streamed. */
   async relay(core: ApiCore, nodeName: string, request: HttpRequest, target: string): Promise<HttpResponse> {
-    const { socket, host } = await this.dial(core, nodeName);
-    const answer = await requestOver(socket, host, request, target);
-    return {
-      status: answer.statusCode ?? 502,
-      headers: endToEndHeaders(answer),
-      body: answer,
-    };
+    return relayedAnswer(await requestOver({ ...(await this.dial(core, nodeName)), target }, request));
   }
 
   /** Joins an upgraded connection to the agent. `target` is the agent's path with query. */
@@ -85,11 +80,9 @@ export class AgentProxy {
     nodeName: string,
     request: HttpRequest,
     target: string,
-    client: { socket: Socket; head: Buffer },
+    client: UpgradingClient,
   ): Promise<void> {
-    const { socket: agent, host } = await this.dial(core, nodeName);
-    const headers = { host, ...headersToPass(request) };
-    joinSockets(client, agent, { method: request.method, target, headers });
+    await joinSockets(client, { ...(await this.dial(core, nodeName)), target }, request);
   }
 }
 

@@ -1,18 +1,21 @@
 /** HTTP through nodes, pods and services: `.../proxy` and what stands behind it. */
 import type { IncomingMessage } from "node:http";
-import type { Socket } from "node:net";
+import net from "node:net";
+import tls from "node:tls";
 import type { HttpResponse } from "#base/http.ts";
 import { StatusError } from "#base/errors.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
-import { endToEndHeaders, headersToPass, joinSockets, requestOver } from "../listener/relay.ts";
+import { joinSockets, relayedAnswer, requestOver } from "../listener/relay.ts";
+import type { NextHop, UpgradingClient } from "../listener/relay.ts";
 import type { Answer } from "../rest/answer.ts";
 import { rawAnswer } from "../rest/answer.ts";
 import { placeOf } from "../rest/stored.ts";
 import { endpointOf } from "../services/endpoints.ts";
 import { badRequest, notFoundError } from "../status.ts";
 import { goNetworkError } from "../webhooks/network-errors.ts";
+import { checkBodySize } from "../wire/body.ts";
 import { admitConnection } from "./admit.ts";
 import { readPod } from "./node-agent.ts";
 import type { AgentProxy, PodObject } from "./node-agent.ts";
@@ -30,6 +33,8 @@ export function proxyHandlers(agents: AgentProxy): Readonly<Record<string, Metho
 
 function admitted(handler: SpecialHandler): SpecialHandler {
   return async (core, request) => {
+    // What is longer has been cut by the listener.
+    checkBodySize(request.http);
     await admitConnection(core, request);
     return handler(core, request);
   };
@@ -47,7 +52,7 @@ export async function joinProxied(
   agents: AgentProxy,
   core: ApiCore,
   request: ApiRequest,
-  client: { socket: Socket; head: Buffer },
+  client: UpgradingClient,
 ): Promise<void> {
   const { info, http } = request;
   if (info.resource === "nodes") {
@@ -55,9 +60,7 @@ export async function joinProxied(
     return agents.join(core, name, http, targetOf(request), client);
   }
   const find = info.resource === "services" ? serviceBackend : podBackend;
-  const backend = await find(core, request);
-  const headers = { host: `${backend.ip}:${backend.port}`, ...headersToPass(http) };
-  joinSockets(client, await dial(backend), { method: http.method, target: targetOf(request), headers });
+  await joinSockets(client, dial(await find(core, request), request), http);
 }
 
 /** A page at "proxy" would have its relative links beside it and not below. */
@@ -154,10 +157,11 @@ function unavailable(message: string): StatusError {
 }
 
 /** Certificates of pods are not checked: they name services, if anything, and never an address. */
-async function dial({ scheme, ip, port }: Backend): Promise<Socket> {
+function dial({ scheme, ip, port }: Backend, request: ApiRequest): NextHop {
   const place = { host: ip, port };
-  if (scheme === "https") return (await import("node:tls")).connect({ ...place, rejectUnauthorized: false });
-  return (await import("node:net")).connect(place);
+  const socket =
+    scheme === "https" ? tls.connect({ ...place, rejectUnauthorized: false }) : net.connect(place);
+  return { socket, host: `${ip}:${port}`, target: targetOf(request) };
 }
 
 async function fetchFrom(backend: Backend, request: ResourceRequest): Promise<HttpResponse> {
@@ -166,17 +170,17 @@ async function fetchFrom(backend: Backend, request: ResourceRequest): Promise<Ht
   const headers = { ...http.headers, "x-forwarded-uri": http.path };
   let answer: IncomingMessage;
   try {
-    answer = await requestOver(await dial(backend), host, { ...http, headers }, targetOf(request));
+    answer = await requestOver(dial(backend, request), { ...http, headers });
   } catch (error) {
     const why = goNetworkError((error as Error).cause);
     throw new StatusError("ServiceUnavailable", `error trying to reach service: ${why}`, { cause: error });
   }
   const prefix = /^.*?\/(?:pods|services)\/[^/]+\/proxy/.exec(http.path)?.[0] ?? "";
   const page = { prefix, hosts: [host, http.headers["host"] ?? ""] };
-  const response = { status: answer.statusCode ?? 502, headers: endToEndHeaders(answer), body: answer };
-  const { location } = response.headers;
+  const response = relayedAnswer(answer);
+  const { location } = answer.headers;
   if (location !== undefined) response.headers["location"] = proxiedUrl(location, page);
-  else if (http.method !== "HEAD" && /^text\/html\s*(;|$)/.test(response.headers["content-type"] ?? ""))
+  else if (http.method !== "HEAD" && /^text\/html\s*(;|$)/.test(answer.headers["content-type"] ?? ""))
     return pageOf(response, page);
   return response;
 }

@@ -5,6 +5,8 @@
  */
 import https from "node:https";
 import type { IncomingMessage } from "node:http";
+import { maxHeadBytes } from "#base/request-heads.ts";
+import { answerTo } from "../listener/relay.ts";
 import type { ResourceRegistry } from "../registry.ts";
 import { locateService } from "../services/endpoints.ts";
 import { goNetworkError, tooLate } from "./network-errors.ts";
@@ -63,31 +65,28 @@ export class WebhookClient {
 
   #send(target: WebhookTarget, url: URL, body: string, signal: AbortSignal): Promise<IncomingMessage> {
     const { host, port } = this.#locate(target, url);
-    return new Promise((resolve, reject) => {
-      const request = https.request({
-        agent: this.#agent,
-        method: "POST",
-        host,
-        port,
-        path: url.pathname + url.search,
-        servername: /^[\d.]+$|:/.test(url.hostname) ? "" : url.hostname,
-        headers: {
-          host: url.host,
-          "content-type": "application/json",
-          accept: "application/json",
-          "content-length": Buffer.byteLength(body),
-        },
-        ...(target.caBundle === undefined ? {} : { ca: Buffer.from(target.caBundle, "base64") }),
-        signal,
-      });
-      request.on("response", resolve);
-      request.on("error", (error: NodeJS.ErrnoException) => {
-        // The other end had closed the idle connection, which nobody could know: a new one tells.
-        const isStale = request.reusedSocket && (error.code === "ECONNRESET" || error.code === "EPIPE");
-        if (isStale && !signal.aborted) resolve(this.#send(target, url, body, signal));
-        else reject(error);
-      });
-      request.end(body);
+    const request = https.request({
+      agent: this.#agent,
+      method: "POST",
+      host,
+      port,
+      path: url.pathname + url.search,
+      servername: /^[\d.]+$|:/.test(url.hostname) ? "" : url.hostname,
+      headers: {
+        host: url.host,
+        "content-type": "application/json",
+        accept: "application/json",
+        "content-length": Buffer.byteLength(body),
+      },
+      ...(target.caBundle === undefined ? {} : { ca: Buffer.from(target.caBundle, "base64") }),
+      signal,
+      maxHeaderSize: maxHeadBytes,
+    });
+    return answerTo(request.end(body)).catch((error: NodeJS.ErrnoException) => {
+      // The other end had closed the idle connection, which nobody could know: a new one tells.
+      const isStale = request.reusedSocket && (error.code === "ECONNRESET" || error.code === "EPIPE");
+      if (isStale && !signal.aborted) return this.#send(target, url, body, signal);
+      throw error;
     });
   }
 

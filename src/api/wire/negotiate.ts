@@ -121,8 +121,12 @@ function formatOf(clause: Clause): Representation["format"] | undefined {
 /** What programs send is always the same. */
 const knownAccepts = new Map<string, readonly Clause[]>();
 const knownAcceptsLimit = 200;
+const knownAcceptLength = 1024;
+/** Parsed, a header takes a hundred times its size, and anybody may send one of 1 MiB. */
+const readAcceptLength = 16_384;
 
 function clausesOf(accept: string): readonly Clause[] {
+  if (accept.length > knownAcceptLength) return parseAccept(accept.slice(0, readAcceptLength));
   let clauses = knownAccepts.get(accept);
   if (clauses === undefined) {
     if (knownAccepts.size >= knownAcceptsLimit) knownAccepts.clear();

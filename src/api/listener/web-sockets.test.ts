@@ -7,7 +7,7 @@ import { test } from "node:test";
 import type { HttpRequest } from "#base/http.ts";
 import { until } from "#base/until.test-suite.ts";
 import { ByteStream } from "../cache/byte-stream.ts";
-import { sendEvents } from "./watch-socket.ts";
+import { sendEvents } from "./web-sockets.ts";
 
 test("each event of a watch is a text message, and who leaves ends it", async (t) => {
   const watches: ByteStream[] = [];
