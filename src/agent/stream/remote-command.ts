@@ -25,6 +25,10 @@ export function openRemoteCommand(url: string): Promise<SpdyConnection> {
 
 /** Carries the session until the command ends or the client goes. */
 export function bridge(socket: WebSocket, connection: SpdyConnection, selected: StreamSelection): void {
+  // Clients take an empty message on the first channel of output as the sign that the session is open.
+  socket.send(
+    Buffer.of(selected.stdout ? channels.stdout : selected.stderr ? channels.stderr : channels.error),
+  );
   const open = (name: string) => connection.open({ streamType: name });
   // The runtime expects the error stream first.
   const error = open("error");

@@ -4,12 +4,12 @@
  */
 import { createServer } from "node:https";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
-import type { Duplex } from "node:stream";
-import { WebSocketServer } from "ws";
+import type { AddressInfo, Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import { exposition } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
+import { announcesBody, HeadMemory, Http1Heads, maxHeadBytes } from "#base/request-heads.ts";
+import { hangUp } from "#base/sockets.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { containerLogPath } from "../paths.ts";
@@ -17,14 +17,12 @@ import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metr
 import { statsSummary } from "../stats/summary.ts";
 import { UsageReader } from "../stats/usage.ts";
 import type { NodeView } from "../stats/usage.ts";
-import type { Pod } from "../types.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
 import { sendNodeLogs } from "./log-browser.ts";
 import { readLog } from "./logs.ts";
 import { logInstance, runningInstance } from "./log-source.ts";
-import { passThrough } from "./passthrough.ts";
-import { openPortForward, tunnel, tunnelProtocol } from "./port-forward.ts";
-import { bridge, openRemoteCommand, remoteCommandProtocols } from "./remote-command.ts";
+import { openSession } from "./sessions.ts";
+import type { Route } from "./sessions.ts";
 
 export interface ServingOptions {
   port: number;
@@ -43,23 +41,6 @@ export interface AgentServer {
   close(): Promise<void>;
 }
 
-interface Route {
-  verb: string;
-  pod: Pod;
-  container: string;
-  query: URLSearchParams;
-}
-
-const webSocketOptions = { noServer: true, perMessageDeflate: false, maxPayload: 64 * 1024 * 1024 };
-
-const tunnels = new WebSocketServer(webSocketOptions);
-tunnels.on("headers", (headers) => headers.push(`Sec-WebSocket-Protocol: ${tunnelProtocol}`));
-
-const webSockets = new WebSocketServer({
-  ...webSocketOptions,
-  handleProtocols: (offered) => remoteCommandProtocols.find((protocol) => offered.has(protocol)) ?? false,
-});
-
 export async function startAgentServer(
   context: AgentContext,
   options: ServingOptions,
@@ -73,15 +54,19 @@ export async function startAgentServer(
     requestCert: true,
     rejectUnauthorized: false,
     minVersion: "TLSv1.2",
+    maxHeaderSize: maxHeadBytes,
+    shouldUpgradeCallback: ({ headers }) => !announcesBody(headers),
   });
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
   const usage = new UsageReader(context, node);
-  const sockets = new Set<Duplex>();
+  const sockets = new Map<Socket, Http1Heads>();
+  const headMemory = new HeadMemory();
   server.on("secureConnection", (socket) => {
-    sockets.add(socket);
+    sockets.set(socket, new Http1Heads(socket, headMemory));
     socket.on("close", () => sockets.delete(socket));
   });
   server.on("request", (request, response) => {
+    sockets.get(request.socket)?.onRequest(request, response);
     const answered = authorizer.check(request).then(() => handle(context, usage, node, request, response));
     answered.catch((error: unknown) => {
       context.logger.debug("a request to the agent failed", { path: request.url, error: errorText(error) });
@@ -89,17 +74,23 @@ export async function startAgentServer(
       else refuse(response, error);
     });
   });
-  server.on("upgrade", (request, socket, head) => {
+  server.on("upgrade", (request, socket: Socket, head) => {
+    sockets.get(socket)?.onUpgrade();
     socket.on("error", () => socket.destroy());
-    const upgraded = authorizer
-      .check(request)
-      .then(() => handleUpgrade(context, node, request, socket, head));
+    const upgraded = authorizer.check(request).then(() =>
+      openSession(context, route(node, new URL(request.url ?? "/", "https://agent")), {
+        request,
+        socket,
+        head,
+      }),
+    );
     upgraded.catch((error: unknown) => {
       const code = error instanceof StatusError ? error.code : 500;
       const text = `${errorText(error)}\n`;
-      socket.end(
+      socket.write(
         `HTTP/1.1 ${code} Error\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(text)}\r\nConnection: close\r\n\r\n${text}`,
       );
+      hangUp(socket);
     });
   });
   await new Promise<void>((resolve, reject) => {
@@ -115,7 +106,7 @@ export async function startAgentServer(
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        for (const socket of sockets) socket.destroy();
+        for (const socket of sockets.keys()) socket.destroy();
       }),
   };
 }
@@ -235,73 +226,6 @@ async function runCommand(context: AgentContext, route: Route, response: ServerR
       500,
       `command '${command.join(" ")}' exited with ${exitCode}: ${output.toString("utf8")}\n`,
     );
-}
-
-async function handleUpgrade(
-  context: AgentContext,
-  node: NodeView,
-  request: IncomingMessage,
-  socket: Duplex,
-  head: Buffer,
-): Promise<void> {
-  const where = route(node, new URL(request.url ?? "/", "https://agent"));
-  const webSocket = (request.headers.upgrade ?? "").toLowerCase() === "websocket";
-  const offered = (request.headers["sec-websocket-protocol"] ?? "").split(",").map((each) => each.trim());
-  if (where.verb === "portForward") {
-    const url = await portForwardUrl(context, where);
-    if (!webSocket || !offered.includes(tunnelProtocol)) return passThrough(request, socket, head, url);
-    const remote = await openPortForward(url);
-    // The name is no token as RFC 6455 wants it, so the library must not see it.
-    delete request.headers["sec-websocket-protocol"];
-    tunnels.handleUpgrade(request, socket, head, (client) => tunnel(client, remote.socket, remote.head));
-    return;
-  }
-  if (where.verb !== "exec" && where.verb !== "attach")
-    throw new StatusError("NotFound", "404 page not found");
-  const selected = selection(where.query);
-  const url = await commandUrl(context, where, selected);
-  if (!webSocket) return passThrough(request, socket, head, url);
-  if (!offered.some((each) => remoteCommandProtocols.includes(each)))
-    throw new StatusError(
-      "BadRequest",
-      `unable to upgrade: none of the protocols [${offered.join(" ")}] is known`,
-    );
-  const connection = await openRemoteCommand(url);
-  webSockets.handleUpgrade(request, socket, head, (client) => bridge(client, connection, selected));
-}
-
-function selection(query: URLSearchParams) {
-  // The API server speaks of input and output to a kubelet, clients of stdin and stdout.
-  const on = (...names: string[]) => names.some((name) => ["1", "true"].includes(query.get(name) ?? ""));
-  const tty = on("tty");
-  return {
-    stdin: on("stdin", "input"),
-    stdout: on("stdout", "output"),
-    stderr: on("stderr", "error") && !tty,
-    tty,
-  };
-}
-
-async function commandUrl(
-  context: AgentContext,
-  { verb, pod, container, query }: Route,
-  selected: ReturnType<typeof selection>,
-): Promise<string> {
-  const { id } = runningInstance(context.cache.view(pod.metadata.uid ?? ""), container);
-  if (verb === "attach") return context.runtime.attach({ containerId: id, ...selected });
-  return context.runtime.exec({ containerId: id, cmd: query.getAll("command"), ...selected });
-}
-
-async function portForwardUrl(context: AgentContext, { pod, query }: Route): Promise<string> {
-  const sandbox = context.cache.view(pod.metadata.uid ?? "").sandboxes[0];
-  if (!sandbox?.ready) throw new StatusError("NotFound", `sandbox not found for pod ${pod.metadata.name}`);
-  const ports = [...query.getAll("port"), ...query.getAll("ports")]
-    .flatMap((each) => each.split(","))
-    .map(Number);
-  return context.runtime.portForward(
-    sandbox.id,
-    ports.filter((port) => port > 0),
-  );
 }
 
 /** As a Status, which the API server hands on to the client as it is. */
