@@ -105,6 +105,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   createOnUpdate?: boolean;
   /** PUT without resourceVersion is allowed. Default true. */
   unconditionalUpdate?: boolean;
+  /** A field at the top whose bytes clients compare: it is written by `rawJson`. */
+  rawField?: string;
   /**
    * How the kind's own strategy validates the metadata of an update, after what is done for every kind: clients
    * are told each error as often. Default: as a change, and as those of a new object.

@@ -7,6 +7,7 @@
  * `{"metadata":{"name":"a","uid":"…","resourceVersion":"7",…},…}`.
  */
 import type { KeyValue } from "#base/backend.ts";
+import { rawJson } from "#kinds/go/raw-json.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Labels } from "#kinds/label-selector.ts";
@@ -29,6 +30,7 @@ export class ObjectCodec {
   readonly headText: string;
   readonly fieldSelectors: NonNullable<AnyKind["fieldSelectors"]>;
   readonly #storedHead: Buffer;
+  readonly #rawField: string | undefined;
   readonly #others: readonly ObjectCodec[];
   readonly #refresh: ((object: KubeObject) => KubeObject) | undefined;
 
@@ -39,6 +41,7 @@ export class ObjectCodec {
     this.head = Buffer.from(this.headText);
     this.#storedHead = Buffer.from(this.headText + metadataStart);
     this.fieldSelectors = kind.fieldSelectors ?? {};
+    this.#rawField = kind.rawField;
     this.#others = options.others ?? [];
     this.#refresh = options.refresh;
   }
@@ -71,14 +74,23 @@ export class ObjectCodec {
     const { name, generateName, namespace, uid, ...others } = meta;
     const first = JSON.stringify({ name, generateName, namespace, uid, ...others });
     // Written apart: in one object, a key such as "404" would come before the kind.
-    const last = JSON.stringify(rest).slice(1);
+    const last = this.#json(rest).slice(1);
     return Buffer.from(`${this.headText}"metadata":${first}${last === "}" ? "" : ","}${last}`);
+  }
+
+  #json(object: object): string {
+    if (this.#rawField === undefined) return JSON.stringify(object);
+    const fields = Object.entries(object)
+      .filter(([, value]) => value !== undefined)
+      .map(([key, value]) => `"${key}":${key === this.#rawField ? rawJson(value) : JSON.stringify(value)}`);
+    return `{${fields.join(",")}}`;
   }
 
   /** The item bytes of a stored value. */
   item(value: Uint8Array, revision: number): Buffer {
     const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-    const isOurs = this.#refresh === undefined && this.#wrote(bytes);
+    // A raw field may be stored in another order.
+    const isOurs = this.#refresh === undefined && this.#rawField === undefined && this.#wrote(bytes);
     const rest = isOurs ? bytes.subarray(this.#storedHead.length) : this.#foreign(bytes);
     const at = endOfUid(rest);
     const opening = `{${metadataStart}`;

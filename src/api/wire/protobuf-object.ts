@@ -3,6 +3,7 @@
  * JSON value written by the field numbers of its definition. What JSON leaves out is left out; clients
  * read that as the zero value.
  */
+import { rawJson } from "#kinds/go/raw-json.ts";
 import { messageFields, schemaNameOfKind } from "#kinds/protobuf.ts";
 import type { MessageField } from "#kinds/protobuf.ts";
 import { jsonSchemaProps } from "#kinds/special-definitions.ts";
@@ -146,7 +147,7 @@ const special: Readonly<Record<string, (value: unknown) => Uint8Array>> = {
           .integer(2, value as number)
           .string(3, "")
           .finish(),
-  RawExtension: encodeRaw,
+  RawExtension: (value) => new WireWriter().string(1, rawJson(value)).finish(),
   FieldsV1: encodeRaw,
   JSON: encodeRaw,
   JSONSchemaPropsOrArray: (value) => {

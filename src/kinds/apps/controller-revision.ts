@@ -21,6 +21,7 @@ export const controllerRevision = defineKind<ControllerRevisionObject>({
   namespaced: true,
   schemaName: "io.k8s.api.apps.v1.ControllerRevision",
   verbs: allVerbs,
+  rawField: "data",
   validate: (object) => [...dataErrors(object), ...nonNegativeErrors(object.revision, "revision")],
   validateUpdate: (object, old) => [
     ...nonNegativeErrors(object.revision, "revision"),

@@ -1,0 +1,98 @@
+/** ControllerRevisions from the controllers through the API server to a client's bytes. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { systemClock, systemRandom } from "#client/system-clock.ts";
+import { startManager } from "./manager.ts";
+
+const apps = "/apis/apps/v1/namespaces/default";
+const user = { name: "admin", groups: ["system:masters"] };
+const labels = { app: "a", 9: "x", 10: "y" };
+const spec = {
+  selector: { matchLabels: { app: "a" } },
+  template: {
+    metadata: { labels },
+    spec: { containers: [{ name: "c", image: "i", args: ["a && b <c >ü\u2028"] }] },
+  },
+};
+/** What kube-controller-manager 1.32.3 makes of it, for both kinds. */
+const upstreams =
+  '{"spec":{"template":{"$patch":"replace","metadata":{"creationTimestamp":null,"labels":{"10":"y","9":"x","app":"a"}},' +
+  '"spec":{"containers":[{"args":["a \\u0026\\u0026 b \\u003cc \\u003eü\\u2028"],"image":"i","imagePullPolicy":"Always",' +
+  '"name":"c","resources":{},"terminationMessagePath":"/dev/termination-log","terminationMessagePolicy":"File"}],' +
+  '"dnsPolicy":"ClusterFirst","restartPolicy":"Always","schedulerName":"default-scheduler","securityContext":{},' +
+  '"terminationGracePeriodSeconds":30}}}}';
+
+async function start(t: TestContext) {
+  const backend = new MemoryBackend();
+  const api = testServer({ backend, bootstrap: false });
+  t.after(() => api.close());
+  const send = jsonClient(api);
+  await send("POST", "/api/v1/namespaces", { metadata: { name: "default" } });
+  const served = async (accept: string): Promise<string> => {
+    const request = { method: "GET", query: "", body: new Uint8Array(), signal: t.signal, user };
+    const { body } = await api.handler({
+      ...request,
+      path: `${apps}/controllerrevisions`,
+      headers: { accept },
+    });
+    return Buffer.from(body as Uint8Array).toString();
+  };
+  const control = async (path: string): Promise<void> => {
+    const manager = startManager({
+      client: createClient({ transport: api.handler, userAgent: "test", user }),
+      onLeadership: (callback) => backend.onLeadership(callback),
+      clock: systemClock,
+      random: systemRandom,
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      nodeName: "node",
+      clusterCidr: "10.42.0.0/16",
+      serviceCidr: "10.96.0.0/16",
+      rootCa: "CA",
+    });
+    const isObserved = async () => (await send("GET", path)).body.status.observedGeneration === 1;
+    await until(isObserved, "the controller's work").finally(() => manager.close());
+  };
+  return { backend, send, served, control };
+}
+
+for (const plural of ["daemonsets", "statefulsets"])
+  for (const isStored of [false, true])
+    test(`${plural}: ${isStored ? "a revision stored unsorted stays the current one, and" : "a new revision"} has upstream's bytes`, async (t) => {
+      const { backend, send, served, control } = await start(t);
+      const { body: owner } = await send("POST", `${apps}/${plural}`, { metadata: { name: "w" }, spec });
+      if (isStored) {
+        const ownerReferences = [
+          { apiVersion: "apps/v1", kind: owner.kind, name: "w", uid: owner.metadata.uid, controller: true },
+        ];
+        const metadata = {
+          name: "w-old",
+          namespace: "default",
+          uid: "1",
+          labels: { ...labels, "controller-revision-hash": "old" },
+          ownerReferences,
+        };
+        const data = { spec: { template: { ...owner.spec.template, $patch: "replace" } } };
+        const value = Buffer.from(
+          JSON.stringify({ kind: "ControllerRevision", apiVersion: "apps/v1", metadata, data, revision: 1 }),
+        );
+        const key = "/registry/controllerrevisions/default/w-old";
+        await backend.transact({ compare: [], success: [{ type: "put", key, value }], failure: [] });
+      }
+      await control(`${apps}/${plural}/w`);
+      for (const accept of ["application/json", "application/vnd.kubernetes.protobuf"]) {
+        const list = await served(accept);
+        assert.deepEqual(list.match(/\{"spec":\{"template".*?\}{4}/gs), [upstreams]);
+        assert.equal(list.includes("w-old"), isStored);
+      }
+    });
+
+test("data of other programs keeps its order", async (t) => {
+  const { send, served } = await start(t);
+  await send("POST", `${apps}/controllerrevisions`, { metadata: { name: "own" }, data: { z: "<", a: 1 } });
+  assert.match(await served("application/json"), /"data":\{"z":"\\u003c","a":1\}/);
+});
