@@ -70,6 +70,8 @@ GET /livez?verbose
 GET /livez?verbose&exclude=etcd
 GET /livez?verbose&exclude=none
 GET /livez?exclude=none
+GET /livez?verbose&exclude=a&exclude=b
+GET /constructor
 GET /livez/etcd
 GET /livez/poststarthook/start-apiextensions-controllers
 GET /readyz
@@ -323,7 +325,7 @@ async function answerOf(server: Server, line: string): Promise<string> {
   return [answer.status, ...kept, ...lines].join("\n");
 }
 
-/** Without times, identities, versions, addresses, keys, and checks of the start that upstream's server alone has. */
+/** Without times, identities, versions, addresses, keys, and the check of the start that upstream's server alone has. */
 function settled(text: string): string {
   let shown = text;
   try {
@@ -333,7 +335,7 @@ function settled(text: string): string {
     .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f-]{22}/g, "UID")
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME")
     .replace(/"(\d+[hms])+"/g, "AGE")
-    .replace(/.*poststarthook\/.*\n/g, "")
+    .replace(/.*poststarthook\/priority-and-fairness-filter.*\n/g, "")
     .replace(/127\.0\.0\.1:\d+/g, "ADDRESS")
     .replace(/(resourceVersion"?: ?)"?\d+"?/g, "$1VERSION")
     .replace(/SHA256=[0-9a-f]+/g, "FINGERPRINT")

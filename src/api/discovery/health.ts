@@ -4,22 +4,38 @@ import type { HttpResponse } from "#base/http.ts";
 import type { ApiRequest } from "../api-core.ts";
 import type { WatchHub } from "../cache/watch-hub.ts";
 
-/** What the server does at its start, under the names that upstream has for it. */
+/**
+ * What the server sets up at its start, by upstream's names and in its order. Priority and fairness is not enforced
+ * here, so its filter has no check.
+ */
 const startHooks = [
-  "generic-apiserver-start-informers",
-  "start-apiextensions-informers",
-  "start-apiextensions-controllers",
-  "crd-informer-synced",
-  "start-system-namespaces-controller",
-  "start-cluster-authentication-info-controller",
-  "start-legacy-token-tracking-controller",
-  "rbac/bootstrap-roles",
-  "scheduling/bootstrap-system-priority-classes",
-  "priority-and-fairness-config-producer",
-  "bootstrap-controller",
-  "apiservice-registration-controller",
-].map((each) => `poststarthook/${each}`);
-startHooks.push("autoregister-completion");
+  "poststarthook/start-apiserver-admission-initializer",
+  "poststarthook/generic-apiserver-start-informers",
+  "poststarthook/priority-and-fairness-config-consumer",
+  "poststarthook/storage-object-count-tracker-hook",
+  "poststarthook/start-apiextensions-informers",
+  "poststarthook/start-apiextensions-controllers",
+  "poststarthook/crd-informer-synced",
+  "poststarthook/start-system-namespaces-controller",
+  "poststarthook/start-cluster-authentication-info-controller",
+  "poststarthook/start-kube-apiserver-identity-lease-controller",
+  "poststarthook/start-kube-apiserver-identity-lease-garbage-collector",
+  "poststarthook/start-legacy-token-tracking-controller",
+  "poststarthook/start-service-ip-repair-controllers",
+  "poststarthook/rbac/bootstrap-roles",
+  "poststarthook/scheduling/bootstrap-system-priority-classes",
+  "poststarthook/priority-and-fairness-config-producer",
+  "poststarthook/bootstrap-controller",
+  "poststarthook/start-kube-aggregator-informers",
+  "poststarthook/apiservice-status-local-available-controller",
+  "poststarthook/apiservice-status-remote-available-controller",
+  "poststarthook/apiservice-registration-controller",
+  "poststarthook/apiservice-discovery-controller",
+  "poststarthook/kube-apiserver-autoregistration",
+  "autoregister-completion",
+  "poststarthook/apiservice-openapi-controller",
+  "poststarthook/apiservice-openapiv3-controller",
+];
 
 const checks: Readonly<Record<string, readonly string[]>> = {
   healthz: ["ping", "log", "etcd", ...startHooks],
@@ -39,7 +55,7 @@ export interface Health {
 }
 
 export function isHealthPath(path: string): boolean {
-  return (path.split("/")[1] ?? "") in checks;
+  return Object.hasOwn(checks, path.split("/")[1] ?? "");
 }
 
 /** The answer of /metrics/slis: how each check stands now. */
@@ -57,7 +73,7 @@ export function healthFamily(health: Health): Family {
 /** Undefined when the path is no health page. */
 export function healthPage(request: ApiRequest, health: Health): HttpResponse | undefined {
   const [, endpoint = "", ...rest] = request.http.path.split("/");
-  const names = checks[endpoint];
+  const names = Object.hasOwn(checks, endpoint) ? checks[endpoint] : undefined;
   if (names === undefined) return undefined;
   if (rest.length > 0) {
     const check = rest.join("/");
@@ -79,7 +95,7 @@ export function healthPage(request: ApiRequest, health: Health): HttpResponse | 
   }
   const unknown = [...new Set(excluded)].filter((each) => !names.includes(each)).sort();
   if (unknown.length > 0) {
-    const quoted = unknown.map((each) => JSON.stringify(each)).join(", ");
+    const quoted = unknown.map((each) => JSON.stringify(each)).join(",");
     lines.push(`warn: some health checks cannot be excluded: no matches for ${quoted}`);
   }
   if (failed) return text(500, `${lines.join("\n")}\n${endpoint} check failed\n`);
