@@ -12,6 +12,7 @@ import { readKubeconfig } from "#client/kubeconfig.ts";
 import type { ResourceName } from "#client/types.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
+import { sessionsWithPod } from "./sessions.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
@@ -104,6 +105,45 @@ describe("workloads on three nodes", { skip }, () => {
       return (await field("rc", "classic", ".status.readyReplicas")) === "2";
     });
     await lab.kubectl.ok(["delete", "rc", "classic", "--wait=false"]);
+  });
+
+  test("sessions with a pod", (t) => sessionsWithPod(t, lab.kubeconfig));
+
+  test("a quota holds against a Deployment that comes right behind it", async () => {
+    const names = Array.from({ length: 6 }, (_, at) => `limited-${at}`);
+    // They count without running.
+    const pods = template("many", {}, { nodeSelector: { nowhere: "true" } });
+    for (const namespace of names) {
+      const metadata = { name: "many", namespace };
+      await lab.kubectl.apply(
+        { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
+        { apiVersion: "v1", kind: "ResourceQuota", metadata, spec: { hard: { pods: "2" } } },
+        {
+          apiVersion: "apps/v1",
+          kind: "Deployment",
+          metadata,
+          spec: { replicas: 5, selector: selector("many"), template: pods },
+        },
+      );
+    }
+    await waitFor("that each Deployment is refused", async () => {
+      const messages = await lab.kubectl.ok(["get", "deployments", "-A", "-o", "jsonpath={..message}"]);
+      return messages.match(/exceeded quota/g)?.length === names.length || undefined;
+    });
+    const where = await lab.kubectl.ok([
+      "get",
+      "pods",
+      "-A",
+      "-l",
+      "app=many",
+      "-o",
+      "jsonpath={.items[*].metadata.namespace}",
+    ]);
+    assert.deepEqual(
+      where.split(" "),
+      names.flatMap((each) => [each, each]),
+    );
+    await lab.kubectl.ok(["delete", "namespaces", "--wait=false", ...names]);
   });
 
   test("a StatefulSet is updated and rolled back in order, with a partition in between", async () => {

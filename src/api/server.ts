@@ -102,7 +102,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     random,
     rbac,
     authorizer,
-    store,
+    backend,
+    clock,
     client: webhooks,
     logger,
   });

@@ -1,15 +1,23 @@
-/** ResourceQuotas: what a namespace uses of what it may. Admission refuses; this only counts. */
+/**
+ * ResourceQuotas: what a namespace uses of what it may. Admission refuses, and adds to the usage as it stores each
+ * object; this counts anew. The view may lack what was admitted last, so it only tells whether there is something to
+ * count. What is written comes from a list that is newer than the quota, and is refused if admission has added since.
+ */
 import type { Quantities } from "#kinds/core/pod-requests.ts";
-import { addQuantities, formatQuantity, zeroQuantity } from "#kinds/quantity.ts";
+import { addQuantities, compareQuantities, formatQuantity, zeroQuantity } from "#kinds/quantity.ts";
 import { chargedUntilMs, quotaEvaluatorOf, quotaScopes } from "#kinds/core/quota-usage.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { keyOf, on, requeueAfter, self, splitKey, updateStatus } from "./controller.ts";
+import { get, keyOf, list, lookAgain, on, requeueAfter, self, splitKey, updateStatus } from "./controller.ts";
 import type { Controller, Plan, View } from "./controller.ts";
 import { equal } from "./equality.ts";
 import { persistentVolumeClaims, pods, resourceQuotas, services } from "./kubernetes.ts";
 import type { Resource, ResourceQuota } from "./kubernetes.ts";
 
 const changing = new Set(["Pod", "Service", "PersistentVolumeClaim"]);
+/** While the view is behind: an object that comes and goes meanwhile may never show in it. */
+const recountMs = 5000;
+
+type Amounts = Record<string, string>;
 
 export const resourceQuotaController: Controller = {
   name: "resourcequota-controller",
@@ -17,21 +25,33 @@ export const resourceQuotaController: Controller = {
   reads: [pods, services, persistentVolumeClaims],
   writes: [resourceQuotas],
   everything: { keys: quotasOf },
+  restMs: 200,
   plan: planQuota,
 };
 
 export function* planQuota(view: View, key: string, nowMs: number): Plan {
   const { namespace, name } = splitKey(key);
-  const quota = view.get(resourceQuotas, namespace, name);
-  if (quota === undefined) return;
+  if (view.get(resourceQuotas, namespace, name) === undefined) return;
+  const quota = yield* get(resourceQuotas, namespace, name);
   const hard = quota.spec.hard ?? {};
-  const used = Object.fromEntries(
-    [...usageOf(view, quota, nowMs)].map(([resource, amount]) => [resource, formatQuantity(amount)]),
+  const used: Amounts = Object.fromEntries(
+    Object.entries(quota.status?.used ?? {}).filter(([each]) => each in hard),
   );
-  const status = { hard, used };
-  if (!equal(quota.status, status)) {
-    yield* updateStatus(resourceQuotas, { ...quota, status } as ResourceQuota);
+  let failure: Error | undefined;
+  for (const resource of view.resources()) {
+    try {
+      Object.assign(used, yield* recount(view, quota, resource, nowMs));
+    } catch (error) {
+      // A resource whose server is away keeps its usage, and does not hold up the others.
+      failure = error as Error;
+    }
   }
+  const status = { hard, used };
+  if (!equal(quota.status, status)) yield* updateStatus(resourceQuotas, { ...quota, status });
+  if (failure !== undefined) throw failure;
+  // No change tells of a resource that is served from now on.
+  if (Object.keys(hard).some((each) => each.startsWith("count/") && !(each in used)))
+    yield* lookAgain(quota, nowMs);
   const endsMs = view
     .list(pods, namespace)
     .map(chargedUntilMs)
@@ -40,26 +60,42 @@ export function* planQuota(view: View, key: string, nowMs: number): Plan {
   if (nextMs < Infinity) yield* requeueAfter(nextMs - nowMs + 1);
 }
 
-/** By the quota's names, without those that nothing counts. */
-function usageOf(view: View, quota: ResourceQuota, nowMs: number): Quantities {
-  const names = Object.keys(quota.spec.hard ?? {});
+/** What the objects of one resource use, by the quota's names. Empty where the status seems right. */
+function* recount(view: View, quota: ResourceQuota, resource: Resource, nowMs: number): Plan<Amounts> {
+  const evaluator = quotaEvaluatorOf(resource.group, resource.plural);
+  const names = Object.keys(quota.spec.hard ?? {}).filter((each) => evaluator.matches(each));
+  if (names.length === 0) return {};
   const scopes = quotaScopes(quota);
-  const total: Quantities = new Map();
-  for (const resource of view.resources()) {
-    const evaluator = quotaEvaluatorOf(resource.group, resource.plural);
-    const counted = names.filter((each) => evaluator.matches(each));
-    if (counted.length === 0) continue;
-    for (const each of counted) total.set(each, zeroQuantity);
-    for (const object of view.list(resource, quota.metadata.namespace)) {
-      if (!scopes.every((scope) => evaluator.inScope?.(object, scope) ?? false)) continue;
-      const usage = evaluator.usage(object, nowMs);
-      for (const each of counted) {
-        const amount = usage.get(each);
-        if (amount !== undefined) total.set(each, addQuantities(total.get(each)!, amount));
-      }
-    }
-  }
-  return total;
+  const usageOf = (objects: KubeObject[]): Amounts => {
+    const counted = objects.filter((object) =>
+      scopes.every((scope) => evaluator.inScope?.(object, scope) ?? false),
+    );
+    return totals(
+      names,
+      counted.map((object) => evaluator.usage(object, nowMs)),
+    );
+  };
+  const { namespace } = quota.metadata;
+  const seen = usageOf(view.list(resource, namespace));
+  if (isAsIn(seen, quota.status?.used ?? {})) return {};
+  const listed = usageOf(yield* list(resource, namespace));
+  if (!isAsIn(seen, listed)) yield* requeueAfter(recountMs);
+  return listed;
+}
+
+function totals(names: readonly string[], usages: readonly Quantities[]): Amounts {
+  const total = (name: string) =>
+    usages
+      .flatMap((each) => each.get(name) ?? [])
+      .reduce((sum, each) => addQuantities(sum, each), zeroQuantity);
+  return Object.fromEntries(names.map((name) => [name, formatQuantity(total(name))]));
+}
+
+/** By value: how a sum is written depends on the order of its parts. */
+function isAsIn(amounts: Amounts, others: Amounts): boolean {
+  return Object.entries(amounts).every(
+    ([name, amount]) => others[name] !== undefined && compareQuantities(amount, others[name]) === 0,
+  );
 }
 
 /** Counts change when objects come and go; of some kinds also when they change. */

@@ -7,6 +7,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { managersProblem } from "../apply/managers.ts";
 import type { AdmissionMeter } from "../metrics/admission-meter.ts";
 import type { Resource } from "../registry.ts";
+import type { Writer } from "../storage/object-store.ts";
 import type { ExpectedKind } from "../wire/body.ts";
 
 export interface AdmissionRequest {
@@ -31,6 +32,8 @@ export interface AdmissionRequest {
   warnings: string[];
   /** RFC 3339. */
   now: string;
+  /** Set in `validate` by ResourceQuota, whose usage is stored together with the object. */
+  writer?: Writer;
 }
 
 /**
@@ -70,8 +73,10 @@ export class AdmissionChain {
     await this.#meter.timed("admit", request.operation, "", () => this.#admit(request));
   }
 
-  async validate(request: AdmissionRequest): Promise<void> {
+  /** Resolves to whom the object's write must be given, if not to the backend. */
+  async validate(request: AdmissionRequest): Promise<Writer | undefined> {
     await this.#meter.timed("validate", request.operation, "", () => this.#validate(request));
+    return request.writer;
   }
 
   async #admit(request: AdmissionRequest): Promise<void> {

@@ -1,5 +1,6 @@
 /** The plugins, in upstream's order. */
-import type { Logger, Random } from "#base/ports.ts";
+import type { Backend } from "#base/backend.ts";
+import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { WatchHub } from "../cache/watch-hub.ts";
 import type { ResourceRegistry } from "../registry.ts";
 import type { AdmissionPlugin } from "./admission.ts";
@@ -12,7 +13,6 @@ import { claimResize } from "./claim-resize.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { podSecurity } from "../pod-security/pod-security.ts";
 import { resourceQuota } from "./resource-quota.ts";
-import type { ObjectStore } from "../storage/object-store.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
 import { nodeRestriction } from "./node-restriction.ts";
 import { defaultTolerations, priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
@@ -31,7 +31,8 @@ export function admissionPlugins(options: {
   random: Random;
   rbac: RbacAuthorizer;
   authorizer: Authorizer;
-  store: ObjectStore;
+  backend: Backend;
+  clock: Clock;
   client: WebhookClient;
   logger: Logger;
 }): AdmissionPlugin[] {
@@ -57,6 +58,6 @@ export function admissionPlugins(options: {
     mutatingWebhooks(options),
     validatingAdmissionPolicy(registry, authorizer),
     validatingWebhooks(options),
-    resourceQuota(registry, options.store),
+    resourceQuota(options),
   ];
 }

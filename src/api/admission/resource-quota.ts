@@ -1,59 +1,97 @@
 /**
- * ResourceQuota: what an object will use is added to the usage of every quota that counts it, before the
- * object is written, and refused where that is more than a quota allows. The usage is written with
- * compare-and-swap, so that two servers can't both take the last place. What a failed write has taken
- * is given back by the quota controller, which counts again.
+ * ResourceQuota: what an object will use is added to the usage of every quota that counts it, together with
+ * the object's write, and refused where that is more than a quota allows. Usage only grows here; the quota
+ * controller gives it back.
  */
 import type { ResourceQuota as QuotaTypes } from "kubernetes-types/core/v1.d.ts";
-import { StatusError } from "#base/errors.ts";
+import type { Backend } from "#base/backend.ts";
+import type { Clock } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Quantities } from "#kinds/core/pod-requests.ts";
 import { addQuantities, compareQuantities, formatQuantity, parseQuantity } from "#kinds/quantity.ts";
 import { quotaEvaluatorOf, quotaScopes } from "#kinds/core/quota-usage.ts";
 import type { QuotaEvaluator } from "#kinds/core/quota-usage.ts";
+import type { ResourceCache } from "../cache/resource-cache.ts";
+import type { WatchHub } from "../cache/watch-hub.ts";
 import type { ResourceRegistry } from "../registry.ts";
-import { placeOf } from "../rest/stored.ts";
+import { storedOf } from "../rest/stored.ts";
 import { forbiddenError } from "../status.ts";
-import type { ObjectStore } from "../storage/object-store.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
+import { QuotaLedger } from "./quota-ledger.ts";
+import type { Charge } from "./quota-ledger.ts";
 
 type Quota = KubeObject & Pick<QuotaTypes, "spec" | "status">;
 type Amounts = Record<string, string>;
 
-export function resourceQuota(registry: ResourceRegistry, store: ObjectStore): AdmissionPlugin {
+/** From a quota's creation, whose time is cut to whole seconds. */
+const firstCountMs = 3000;
+
+export function resourceQuota(options: {
+  registry: ResourceRegistry;
+  backend: Backend;
+  hub: WatchHub;
+  clock: Clock;
+}): AdmissionPlugin {
+  const { registry, backend, hub, clock } = options;
+  const ledger = new QuotaLedger(backend, hub);
   return {
     name: "ResourceQuota",
     async validate(request) {
       const { operation, resource, namespace, object } = request;
       if (namespace === "" || request.subresource !== "" || object === undefined) return;
       if (operation !== "CREATE" && operation !== "UPDATE") return;
-      const quotas = registry.builtIn("", "resourcequotas");
-      const entries = quotas.stored?.cache.list(namespace) ?? [];
-      if (entries.length === 0) return;
+      const { cache } = storedOf(registry.builtIn("", "resourcequotas"));
+      if (cache.list(namespace).length === 0) return;
       const evaluator = quotaEvaluatorOf(resource.kind.group, resource.kind.plural);
       if (operation === "UPDATE" && !evaluator.countsUpdates) return;
-      const candidates = entries.map((each) => each.decode() as Quota);
-      const counting = candidates.filter((each) => isCounted(each, evaluator, object));
-      for (const quota of counting) checkStated(quota, evaluator, request, object);
-      const wanted = increase(evaluator, object, request.old);
-      if (wanted.size === 0) return;
-      for (const quota of counting) checkFits(quota, wanted, request);
-      if (request.dryRun) return;
-      for (const quota of counting) {
-        const place = placeOf(quotas, namespace, quota.metadata.name ?? "");
-        try {
-          await store.update(place, {}, (current) => {
-            const newest = (current?.object ?? quota) as Quota;
-            checkFits(newest, wanted, request);
-            return { type: "put", object: withUsage(newest, wanted) };
-          });
-        } catch (error) {
-          // Deleted meanwhile: it limits nothing any more.
-          if (!(error instanceof StatusError) || error.reason !== "NotFound") throw error;
-        }
-      }
+      if (!request.dryRun) await firstCounts(cache, namespace, evaluator, clock);
+      const charge = (): Charge[] => chargesOf(cache, evaluator, request, object);
+      if (charge().length === 0) return;
+      request.writer = { transact: (transaction) => ledger.transact(namespace, transaction, charge) };
     },
   };
+}
+
+/** A quota limits nothing before the controller has counted for it: what comes right behind one waits for that. */
+async function firstCounts(
+  cache: ResourceCache,
+  namespace: string,
+  evaluator: QuotaEvaluator,
+  clock: Clock,
+): Promise<void> {
+  const isAwaited = ({ metadata, spec, status }: Quota): boolean =>
+    status?.hard === undefined &&
+    Object.keys(spec?.hard ?? {}).some((name) => evaluator.matches(name)) &&
+    clock.nowMs() - Date.parse(metadata.creationTimestamp ?? "") < firstCountMs;
+  const areCounted = (): boolean => !cache.list(namespace).some((each) => isAwaited(each.decode() as Quota));
+  if (areCounted()) return;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = clock.setTimer(firstCountMs, resolve);
+  const unsubscribe = cache.subscribe(() => {
+    if (areCounted()) resolve();
+  });
+  await promise;
+  timer.cancel();
+  unsubscribe();
+}
+
+/** Of each quota whose usage the object raises. Throws the refusal. */
+function chargesOf(
+  cache: ResourceCache,
+  evaluator: QuotaEvaluator,
+  request: AdmissionRequest,
+  object: KubeObject,
+): Charge[] {
+  const counting = cache
+    .list(request.namespace)
+    .map((entry) => ({ entry, quota: entry.decode() as Quota }))
+    .filter(({ quota }) => isCounted(quota, evaluator, object));
+  for (const { quota } of counting) checkStated(quota, evaluator, request, object);
+  const wanted = increase(evaluator, object, request.old);
+  for (const { quota } of counting) checkFits(quota, wanted, request);
+  return counting
+    .filter(({ quota }) => Object.keys(hardOf(quota)).some((name) => wanted.has(name)))
+    .map(({ entry, quota }) => ({ entry, charged: withUsage(quota, wanted) }));
 }
 
 function isCounted(quota: Quota, evaluator: QuotaEvaluator, object: KubeObject): boolean {
@@ -78,15 +116,14 @@ function checkStated(
   throw refusal(request, `status unknown for quota: ${name}, resources: ${names.sort().join(",")}`);
 }
 
-/** What the object uses beyond what it has used so far; names without change are left out. */
+/** What the object uses beyond what it has used so far; names of which it uses no more are left out. */
 function increase(evaluator: QuotaEvaluator, object: KubeObject, old: KubeObject | undefined): Quantities {
   const after = evaluator.usage(object);
   const before = old === undefined ? new Map<string, never>() : evaluator.usage(old);
   const delta: Quantities = new Map();
-  for (const name of new Set([...after.keys(), ...before.keys()])) {
-    const to = after.get(name) ?? { nano: 0n, format: before.get(name)?.format ?? "DecimalSI" };
+  for (const [name, to] of after) {
     const nano = to.nano - (before.get(name)?.nano ?? 0n);
-    if (nano !== 0n) delta.set(name, { nano, format: to.format });
+    if (nano > 0n) delta.set(name, { nano, format: to.format });
   }
   return delta;
 }
@@ -97,7 +134,7 @@ function checkFits(quota: Quota, wanted: Quantities, request: AdmissionRequest):
   const exceeded = [...wanted]
     .filter(([name, quantity]) => {
       const limit = hard[name];
-      if (limit === undefined || quantity.nano < 0n) return false;
+      if (limit === undefined) return false;
       return compareQuantities(addQuantities(parseQuantity(used[name] ?? "0"), quantity), limit) > 0;
     })
     .map(([name]) => name)

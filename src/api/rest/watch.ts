@@ -78,6 +78,8 @@ class WatchSession {
   readonly #cleanups: (() => void)[] = [];
   /** Events at or below this revision have been delivered (or wait in order to be) or were not asked for. */
   #delivered = 0;
+  /** A revision of which more events may follow: one write can change several quotas. They leave together. */
+  #begun = 0;
   /** What the cache sees is not delivered yet: the reader has still to take in what was before. */
   #isBehind = true;
   #sentHeaders = false;
@@ -122,9 +124,9 @@ class WatchSession {
 
   /** What the cache sees now. Who is behind is told of it when his turn comes. */
   #onNews(event: CacheEvent): void {
-    if (this.#isBehind) return;
+    if (this.#isBehind && event.revision !== this.#begun) return;
     this.#onEvent(event);
-    if (this.stream.isFull) this.#waitForReader(() => this.#catchUp());
+    if (!this.#isBehind && this.stream.isFull) this.#waitForReader(() => this.#catchUp());
   }
 
   /** Stops here until the reader has taken what it was sent: nothing piles up for one that does not read. */
@@ -171,9 +173,9 @@ class WatchSession {
       this.#replayFromStore();
       return;
     }
-    for (const event of past) {
+    for (const [at, event] of past.entries()) {
       this.#onEvent(event);
-      if (this.stream.isFull) {
+      if (this.stream.isFull && past[at + 1]?.revision !== event.revision) {
         this.#waitForReader(() => this.#catchUp());
         return;
       }
@@ -204,6 +206,7 @@ class WatchSession {
             if (change !== undefined) this.#onEvent(change);
           }
           this.#delivered = Math.max(this.#delivered, revision);
+          this.#begun = 0;
           const isFull = this.stream.isFull;
           if (!isFull && cache.since(this.#delivered) === undefined) return;
           stop();
@@ -258,7 +261,8 @@ class WatchSession {
   }
 
   #onEvent(event: CacheEvent): void {
-    if (event.revision <= this.#delivered) return;
+    if (event.revision <= this.#delivered && event.revision !== this.#begun) return;
+    this.#begun = event.revision;
     this.#delivered = event.revision;
     const namespace = this.#request.namespace;
     if (namespace !== "" && event.entry.namespace !== namespace) return;

@@ -142,7 +142,7 @@ async function storeCandidate(
     name: nameIsGenerated ? (metadata.generateName ?? "") : admission.name,
   });
   prepareCreate(core, request, object, options);
-  await core.admission.validate(admission);
+  const writer = await core.admission.validate(admission);
   const place = placeOf(resource, request.namespace, metadata.name ?? "");
   const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm };
   if ((metadata.resourceVersion ?? "") !== "" && !options.dryRun)
@@ -153,7 +153,7 @@ async function storeCandidate(
     const normal = normalForm(resource, candidate);
     const stored = await storedObject(resource, normal);
     try {
-      return await core.store.create(place, stored, { ...control, companions });
+      return await core.store.create(place, stored, { ...control, companions, writer });
     } catch (error) {
       if (!(error instanceof ReservationTaken) || attempt === generateAttempts) throw error;
     }
@@ -355,7 +355,7 @@ async function decideUpdate(
   await core.admission.admit(admission);
   shown?.keep(object, admission.object);
   prepareUpdate(core, request, object, live, subresource, givenVersion, options);
-  await core.admission.validate({ ...admission, object: shown?.of(object) ?? object });
+  const writer = await core.admission.validate({ ...admission, object: shown?.of(object) ?? object });
   // Storage drops this, which a dry run does not reach.
   if (!options.dryRun) delete object.metadata.selfLink;
   const isDelete = shouldDelete(resource, object, live);
@@ -365,7 +365,7 @@ async function decideUpdate(
   if (!options.dryRun) delete normal.metadata.selfLink;
   keepTimesIfUnchanged(normal, live);
   const stored = await storedObject(resource, normal);
-  return { type: isDelete ? "delete" : "put", object: stored, companions };
+  return { type: isDelete ? "delete" : "put", object: stored, companions, writer };
 }
 
 /** The kind's strategy for a changed object. Throws Invalid with everything that is wrong. */

@@ -27,6 +27,9 @@ export interface Companions {
   operations: Operation[];
 }
 
+/** Carries out a write in the backend's place, to add to its transaction. */
+export type Writer = Pick<Backend, "transact">;
+
 export interface WriteControl {
   /** Refuse unless this raft term still leads. */
   fenceTerm?: number | undefined;
@@ -37,6 +40,7 @@ export interface UpdateDecision {
   type: "put" | "delete";
   object: KubeObject;
   companions?: Companions | undefined;
+  writer?: Writer | undefined;
 }
 
 /** The state that a try-update function gets. `object` is its own copy. */
@@ -79,7 +83,7 @@ export class ObjectStore {
   async create(
     place: ObjectPlace,
     object: KubeObject,
-    control: WriteControl & { companions?: Companions | undefined },
+    control: WriteControl & { companions?: Companions | undefined; writer?: Writer | undefined },
   ): Promise<Entry> {
     const key = objectKey(place.stored, place.namespace, place.name);
     const value = place.stored.codec.withVersion(object.apiVersion).encode(object);
@@ -88,7 +92,7 @@ export class ObjectStore {
       if (existing !== undefined) throw taken(place, existing);
       return this.#entryOf(place, key, value, Number(object.metadata.resourceVersion ?? 0));
     }
-    const result = await this.#backend.transact({
+    const result = await (control.writer ?? this.#backend).transact({
       compare: [{ key, operator: "=", target: "create", number: 0 }, ...(control.companions?.compare ?? [])],
       success: [{ type: "put", key, value }, ...(control.companions?.operations ?? [])],
       failure: [],
@@ -179,7 +183,7 @@ export class ObjectStore {
     }
     const operation: Operation =
       decision.type === "put" ? { type: "put", key, value } : { type: "delete", key };
-    const result = await this.#backend.transact({
+    const result = await (decision.writer ?? this.#backend).transact({
       compare: [
         { key, operator: "=", target: "mod", number: revision },
         ...(decision.companions?.compare ?? []),

@@ -1,9 +1,10 @@
 /** Mistakes that control loops have made, each as a patch of a real one: they show that the simulation would find them. */
 
-import type { Action, Controller, View } from "#controllers/controller.ts";
+import type { Action, Controller, Plan, View } from "#controllers/controller.ts";
 import { deploymentController } from "#controllers/workloads/deployment.ts";
 import { disruptionController } from "#controllers/scaling/disruption-budget.ts";
 import { garbageCollector } from "#controllers/garbage-collector.ts";
+import { resourceQuotaController } from "#controllers/resource-quota.ts";
 import { JobState } from "#controllers/workloads/job-state.ts";
 import { statefulSetController } from "#controllers/workloads/stateful-set.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -57,6 +58,7 @@ export const controlPlaneFaults: Record<string, ControlPlaneFault> = {
         status["disruptionsAllowed"] = Number(status["disruptionsAllowed"]) + 2;
       }),
   },
+  "quotas are counted from the view": { only: ["stallWatches"], install: countFromView },
   "nobody collects what has no owner": { only: [], install: collectNothing },
 };
 
@@ -114,6 +116,19 @@ function misread(controller: Controller, kind: string, change: (spec: Fields) =>
 }
 
 function miswrite(controller: Controller, change: (status: Fields) => void): () => void {
+  return misact(controller, function* (action) {
+    return yield wronged(action, change);
+  });
+}
+
+function countFromView(): () => void {
+  return misact(resourceQuotaController, function* (action, view) {
+    return action.type === "list" ? view.list(action.resource, action.namespace) : yield action;
+  });
+}
+
+/** Each action of the controller is carried out by `instead`. */
+function misact(controller: Controller, instead: (action: Action, view: View) => Plan<unknown>): () => void {
   const plan = controller.plan.bind(controller);
   controller.plan = function* (view, key, nowMs) {
     const right = plan(view, key, nowMs);
@@ -121,7 +136,7 @@ function miswrite(controller: Controller, change: (status: Fields) => void): () 
     while (step.done !== true) {
       let answer: unknown;
       try {
-        answer = yield wronged(step.value, change);
+        answer = yield* instead(step.value, view);
       } catch (error) {
         step = right.throw(error);
         continue;

@@ -28,6 +28,7 @@ test("deliberate faults are found", async (t) => {
     "a StatefulSet does not wait for its pods",
     "a Job counts a finished pod twice",
     "a budget allows one disruption too many",
+    "quotas are counted from the view",
   ]) {
     await t.test(name, async () => {
       assert.notEqual(await findControlPlaneFault(controlPlaneFaults[name]!, 10), undefined);

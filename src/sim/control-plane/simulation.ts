@@ -18,6 +18,7 @@ import { unfinished } from "./convergence.ts";
 import { Kubelets } from "./kubelets.ts";
 import { Leaders } from "./leaders.ts";
 import { OnceInvariants } from "./once-invariants.ts";
+import { checkQuotas, Tenant } from "./quotas.ts";
 import { SimulatedClock } from "./simulated-clock.ts";
 import { SizeInvariants } from "./size-invariants.ts";
 import { TermBackend } from "./term-backend.ts";
@@ -64,6 +65,7 @@ export class ControlPlaneSimulation {
   readonly #leaders: Leaders;
   readonly #kubelets: Kubelets;
   readonly #workload: Workload;
+  readonly #tenant: Tenant;
   #bug: Violation | undefined;
 
   constructor(seed: number, options: ControlPlaneOptions = {}) {
@@ -71,6 +73,7 @@ export class ControlPlaneSimulation {
     this.#options = options;
     this.#backend.ignoresFence = options.ignoresFence === true;
     new OnceInvariants(this.#clock, this.#truth, this.#sizes.lostCreations);
+    checkQuotas(this.#truth);
     const [clock, truth, logger] = [this.#clock, this.#truth, this.#logger()];
     const trace = (line: string): void => this.#trace(line);
     this.#api = createApiServer({
@@ -112,6 +115,7 @@ export class ControlPlaneSimulation {
       user: { name: "system:admin", groups: ["system:masters"] },
       clock,
     });
+    this.#tenant = new Tenant(people, this.#stream("tenant"), truth);
     this.#workload = new Workload({
       client: people,
       random: this.#stream("people"),
@@ -155,6 +159,7 @@ export class ControlPlaneSimulation {
     this.#leaders.elect();
     await this.#pass(2000);
     await this.#until(this.#workload.start());
+    await this.#until(this.#tenant.start());
   }
 
   async #disturb(): Promise<void> {
@@ -176,10 +181,12 @@ export class ControlPlaneSimulation {
     while (this.#clock.monotonicMs() < endMs) {
       await this.#pass(random.between(0, 2 * hurryMs));
       await this.#until(this.#workload.act());
+      await this.#until(this.#tenant.act());
     }
     this.#trace("the faults end");
     adversary.stop();
     await this.#until(this.#workload.finish());
+    await this.#until(this.#tenant.finish());
   }
 
   /** How long it took. */

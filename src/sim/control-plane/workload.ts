@@ -76,6 +76,7 @@ export class Workload {
     const { truth } = this.#options;
     return Object.keys(resources)
       .flatMap((kind) => truth.list(kind))
+      .filter(isTheirs)
       .filter(
         (each) =>
           each.metadata.ownerReferences === undefined && each.metadata.deletionTimestamp === undefined,
@@ -224,7 +225,7 @@ export class Workload {
   /** As a drain does. */
   async #evict(): Promise<void> {
     const { client, random, truth, sizes, trace } = this.#options;
-    const pod = random.pick(truth.list<PodObject>("Pod").filter(isAvailable));
+    const pod = random.pick(truth.list<PodObject>("Pod").filter(isTheirs).filter(isAvailable));
     if (pod === undefined) return;
     const { namespace, name = "", uid } = pod.metadata;
     trace(`person: evict ${namespace}/${name}`);
@@ -257,7 +258,11 @@ export class Workload {
   }
 }
 
-function template(name: string, version: string): { metadata: object; spec: object } {
+function isTheirs({ metadata }: KubeObject): boolean {
+  return metadata.namespace?.startsWith("work-") === true;
+}
+
+export function template(name: string, version: string): { metadata: object; spec: object } {
   return {
     metadata: { labels: { app: name }, annotations: { version } },
     spec: {
