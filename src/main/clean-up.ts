@@ -2,12 +2,14 @@
  * Removes what a stopped node leaves on its machine: containers, containerd, network, cgroups, logs, mounts. What it
  * shares with another node of the machine stays.
  */
-import { existsSync, readdirSync, readlinkSync, rmSync, unlinkSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import type { Dirent } from "node:fs";
 import { dirname, join } from "node:path";
 import { Cgroups } from "#agent/cgroups.ts";
 import { runtimeProcesses } from "#agent/containerd-processes.ts";
+import { removeTree } from "#agent/files/remove-tree.ts";
 import { detachMountsBelow } from "#agent/host-mounts.ts";
+import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths } from "#agent/paths.ts";
 import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
@@ -18,7 +20,8 @@ import { stopPods } from "./stop-pods.ts";
 /** A step that fails is reported and the others are done. Rejects only where the data can't be removed safely. */
 export async function cleanUp(dataDir: string, report: (detail: string) => void): Promise<void> {
   const paths = nodePaths(dataDir);
-  const uids = entriesOf(new AgentPaths(paths.agent, paths.podLogs).pods).map(({ name }) => name);
+  const agentPaths = new AgentPaths(paths.agent, paths.podLogs, "/var/log");
+  const uids = entriesOf(agentPaths.pods).map(({ name }) => name);
   await attempt("ending the pods", report, () => stopPods(dataDir, 0, report));
   // Only a node that had set up its network has anything to remove there.
   if (existsSync(paths.cniData) || existsSync(paths.cniConf)) {
@@ -27,19 +30,10 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
     else report(`interfaces and rules stay for the node in ${other}`);
   }
   if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
-  await attempt("removing logs", report, () => removePodLogs("/var/log", uids));
+  await attempt("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
   await detachMountsBelow(dataDir);
-}
-
-/** Of these pods alone: other nodes and kubelets write there too. */
-export function removePodLogs(logRoot: string, uids: readonly string[]): void {
-  const isOwn = (directory: string): boolean => uids.some((uid) => directory.endsWith(`_${uid}`));
-  for (const entry of entriesOf(join(logRoot, "containers"))) {
-    const link = join(entry.parentPath, entry.name);
-    if (entry.isSymbolicLink() && readlinkSync(link).split("/").some(isOwn)) unlinkSync(link);
-  }
-  for (const { parentPath, name } of entriesOf(join(logRoot, "pods")))
-    if (isOwn(name)) rmSync(join(parentPath, name), { recursive: true, force: true });
+  // Containers have filled these, perhaps deeper than an ordinary removal reaches.
+  await removeTree(agentPaths.pods);
 }
 
 async function removeCgroups(uids: readonly string[]): Promise<void> {
