@@ -1,5 +1,5 @@
 /** The rules that look at the node itself: cordon, name, taints, node affinity. */
-import { podWantsNode, tolerates, untoleratedTaint } from "./node-selector.ts";
+import { podWantsNode, tolerates, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import type { NodeRule, Pod, Rejection } from "./types.ts";
 
 const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };

@@ -3,10 +3,11 @@
  * how free it would be. Pods of one template ask the same question, and of a thousand nodes one changes
  * between two pods: the answers are remembered for each shape of pod, as long as a node stays what it is.
  */
+import { hostPorts } from "#kinds/core/host-ports.ts";
+import { tolerates } from "#kinds/core/node-selector.ts";
 import { nodeAffinity, nodeName, nodeUnschedulable, taintToleration } from "./node-filters.ts";
 import { askedBy } from "./node-info.ts";
-import { tolerates } from "./node-selector.ts";
-import { hostPorts, nodePorts, nodeResourcesFit } from "./resource-filters.ts";
+import { nodePorts, nodeResourcesFit } from "./resource-filters.ts";
 import type { Filter, NodeInfo, NodeRule, Objection, Pod, Refusal, Taint } from "./types.ts";
 
 export interface Merits {

@@ -1,12 +1,7 @@
 /** The rules about what a node can hold: host ports and resources. */
+import { collides, hostPorts } from "#kinds/core/host-ports.ts";
 import { requestsOfPod } from "./node-info.ts";
-import type { NodeRule, Pod } from "./types.ts";
-
-interface HostPort {
-  ip: string;
-  protocol: string;
-  port: number;
-}
+import type { NodeRule } from "./types.ts";
 
 export const nodePorts: NodeRule = {
   name: "NodePorts",
@@ -41,23 +36,3 @@ export const nodeResourcesFit: NodeRule = {
     };
   },
 };
-
-export function hostPorts(pod: Pod): HostPort[] {
-  const sidecars = (pod.spec.initContainers ?? []).filter(
-    (each) => (each as { restartPolicy?: string }).restartPolicy === "Always",
-  );
-  return [...pod.spec.containers, ...sidecars].flatMap((container) =>
-    (container.ports ?? [])
-      .filter((each) => (each.hostPort ?? 0) > 0)
-      .map((each) => ({
-        ip: each.hostIP === undefined || each.hostIP === "" ? "0.0.0.0" : each.hostIP,
-        protocol: each.protocol ?? "TCP",
-        port: each.hostPort ?? 0,
-      })),
-  );
-}
-
-function collides(a: HostPort, b: HostPort): boolean {
-  if (a.port !== b.port || a.protocol !== b.protocol) return false;
-  return a.ip === b.ip || a.ip === "0.0.0.0" || b.ip === "0.0.0.0";
-}

@@ -3,7 +3,7 @@ import { isEmptySelector, matchesLabelSelector } from "#kinds/label-selector.ts"
 import { countPods } from "./node-info.ts";
 import { tallyOf } from "./pair-tally.ts";
 import type { PairTally } from "./pair-tally.ts";
-import { podWantsNode, untoleratedTaint } from "./node-selector.ts";
+import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import type { FilterPlugin, Node, NodeInfo, Pod, ScorePlugin, Snapshot } from "./types.ts";
 
 const hostname = "kubernetes.io/hostname";

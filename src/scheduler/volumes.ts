@@ -6,7 +6,7 @@
 import { storageClassOf } from "#kinds/default-class.ts";
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import { quantityValue } from "#kinds/quantity.ts";
-import { selectsNode } from "./node-selector.ts";
+import { selectsNode } from "#kinds/core/node-selector.ts";
 import type {
   FilterPlugin,
   NodeInfo,

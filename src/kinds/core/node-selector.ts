@@ -1,5 +1,16 @@
 /** Node selectors: terms over labels and fields of nodes, and taints against tolerations. */
-import type { Node, NodeSelector, NodeSelectorTerm, Pod, Taint, Toleration } from "./types.ts";
+import type {
+  NodeSelector,
+  NodeSelectorTerm,
+  NodeSpec,
+  PodSpec,
+  Taint,
+  Toleration,
+} from "kubernetes-types/core/v1.d.ts";
+import type { ObjectMeta } from "../object.ts";
+
+type Node = { metadata: ObjectMeta; spec?: NodeSpec };
+type Pod = { spec: PodSpec };
 
 /** Any term suffices; a term without requirements matches nothing. */
 export function selectsNode(selector: NodeSelector, node: Node): boolean {
@@ -62,7 +73,7 @@ export function tolerates(tolerations: readonly Toleration[] | undefined, taint:
 
 /** The first taint with one of these effects that the pod does not tolerate. */
 export function untoleratedTaint(pod: Pod, node: Node, effects: readonly string[]): Taint | undefined {
-  return node.spec.taints?.find(
+  return node.spec?.taints?.find(
     (taint) => effects.includes(taint.effect) && !tolerates(pod.spec.tolerations, taint),
   );
 }
