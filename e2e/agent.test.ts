@@ -356,6 +356,10 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     assert.notEqual(now.status?.podIP, undefined);
     assert.equal(now.metadata.uid, before.metadata.uid);
     assert.equal((await exec("again", "main", ["echo", "hi"])).stdout, "hi\n");
+    const series = (await get("/metrics/resource")).body.match(
+      /^container_cpu_usage_seconds_total{.*pod="again"/gm,
+    );
+    assert.equal(series?.length, 1, "the instance that has ended has no series");
     await remove("again");
   });
 

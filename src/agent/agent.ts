@@ -1,7 +1,5 @@
 /**
- * The node agent: wires its parts together and keeps one worker per pod of this node. The pods come from
- * the API, what runs comes from the runtime; a pod that only the runtime knows is stopped and removed,
- * one that both know is adopted as it is.
+ * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
@@ -12,31 +10,33 @@ import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
-import type { Taint } from "kubernetes-types/core/v1.js";
+import type { NodeStatus, Taint } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import { rotateLogs } from "./container-logs.ts";
-import { recordPodEvent } from "./container-starter.ts";
-import { Semaphore } from "./context.ts";
 import type { AgentContext } from "./context.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
+import { readHostDns } from "./host-dns.ts";
 import { ImagePuller } from "./image-puller.ts";
-import { linkAdoptedLogs, removeLogsExcept } from "./log-directories.ts";
-import { readLoad, readMachine } from "./node/machine.ts";
+import { linkAdoptedLogs } from "./log-directories.ts";
+import { readMachine } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
 import { Registration } from "./node/registration.ts";
+import { readNodeStatus } from "./node/status-reader.ts";
 import { AgentPaths } from "./paths.ts";
-import { containerFieldPath, findContainer } from "./plan/containers.ts";
-import { readHostDns } from "./host-dns.ts";
-import { nodeStatus } from "./plan/node-status.ts";
-import { PodWorker } from "./pod-worker.ts";
+import type { Claim } from "./plan/admission.ts";
+import { isNodeReady, wellKnownLabels } from "./plan/node-status.ts";
+import { Admission } from "./pod/admission.ts";
+import { recordContainerEvent } from "./pod/events.ts";
+import { PodWorkers } from "./pod/workers.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
 import { References } from "./references.ts";
 import { nodeEvents } from "./plan/node-events.ts";
+import { Semaphore } from "./semaphore.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer, ServingOptions } from "./stream/server.ts";
 import { Tokens } from "./tokens.ts";
-import { pods, services } from "./types.ts";
+import { nodes, pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
 import { VolumeManager } from "./volumes/volume-manager.ts";
 
@@ -111,14 +111,15 @@ class NodeAgent implements Agent {
   #options: AgentOptions;
   #machine: Machine;
   #context: AgentContext;
-  #workers = new Map<string, PodWorker>();
+  #workers: PodWorkers;
   #pods: IndexedInformer<Pod>;
   #services: IndexedInformer<Service>;
   #registration: Registration;
   #server: AgentServer | undefined;
   #logTimer: Timer | undefined;
   #runtimeVersion = "";
-  #problem: string | undefined = "the agent is starting";
+  #healthy = false;
+  #weighing: Promise<void> | undefined;
   #closed = false;
 
   constructor(options: AgentOptions, paths: AgentPaths, machine: Machine) {
@@ -152,18 +153,21 @@ class NodeAgent implements Agent {
       recorder,
       runtime,
       cache: new RuntimeCache(runtime, paths, clock, logger),
+      admission: new Admission({
+        hasAppArmor: machine.hasAppArmor,
+        knownNode: () => this.#registration.node,
+        readNode: () => client.get(nodes, undefined, options.nodeName),
+        preempt: (uid) => this.#workers.get(uid)?.preempt(),
+        onChange: (claims) => this.#weigh(claims),
+      }),
       images: new ImagePuller(runtime, clock),
       probes: new ProbeManager({
         runtime,
         clock,
         random: options.random ?? systemRandom,
-        onVerdict: (uid) => this.#workers.get(uid)?.poke(),
-        onFailure: (pod, name, kind, message) => {
-          const sorted = findContainer(pod.spec, name);
-          const text = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe failed: ${message}`;
-          const fieldPath = sorted ? containerFieldPath(sorted) : undefined;
-          recordPodEvent(this.#context, pod, "Warning", "Unhealthy", text, fieldPath);
-        },
+        onVerdict: (uid) => this.#workers.get(uid)?.probed(),
+        onWarning: (pod, name, reason, message) =>
+          recordContainerEvent(this.#context, pod, name, { type: "Warning", reason, message }),
       }),
       volumes: new VolumeManager({ client, paths, references, tokens, node }),
       references,
@@ -178,17 +182,18 @@ class NodeAgent implements Agent {
       servicesSynced: () => this.#services.synced,
       startLimit: new Semaphore(4),
     };
+    this.#workers = new PodWorkers(this.#context);
     this.#registration = new Registration({
       client,
       clock,
       logger,
       nodeName: options.nodeName,
-      labels: this.#labels(),
+      labels: { ...wellKnownLabels(options.nodeName, machine.architecture), ...options.staticLabels },
       taints: options.taints ?? [],
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,
       statusIntervalMs: options.statusIntervalMs ?? 10_000,
-      status: (old) => this.#status(old?.conditions ?? []),
+      status: (old) => this.#status(old),
       onStatus: (before, after) => {
         for (const { type, reason, message } of nodeEvents(options.nodeName, before, after))
           recorder.event(nodeTarget(options.nodeName), type, reason, message);
@@ -197,7 +202,7 @@ class NodeAgent implements Agent {
   }
 
   get ready(): boolean {
-    return this.#problem === undefined && this.#registration.node !== undefined;
+    return this.#healthy && this.#registration.node !== undefined;
   }
 
   get port(): number {
@@ -209,25 +214,17 @@ class NodeAgent implements Agent {
   }
 
   pods(): Pod[] {
-    return [...this.#workers.values()].map(({ pod, status }) => (status ? { ...pod, status } : pod));
+    return this.#workers.pods();
   }
 
   async start(): Promise<void> {
-    const { runtime, cache, volumes, references } = this.#context;
+    const { runtime, cache, volumes } = this.#context;
     const version = await runtime.version();
     this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
     await volumes.start();
     await cache.start();
     await linkAdoptedLogs(this.#context.paths, cache.all()).catch((error: unknown) => {
       this.#context.logger.warn("logs could not be linked for collectors", { error: String(error) });
-    });
-    cache.onChange((uid) => {
-      const worker = this.#workers.get(uid);
-      if (worker) worker.poke();
-      else this.#adoptOrphans();
-    });
-    references.onChange((uids) => {
-      for (const uid of uids) this.#workers.get(uid)?.poke();
     });
     if (this.#options.serving)
       this.#server = await startAgentServer(this.#context, this.#options.serving, {
@@ -242,14 +239,7 @@ class NodeAgent implements Agent {
     );
     this.#registration.start();
     this.#keepLogsSmall();
-    this.#pods.onChange((pod, old) => this.#onPod(pod, old));
-    for (const pod of this.#pods.list()) this.#onPod(pod, undefined);
-    void this.#pods.whenSynced().then(async () => {
-      this.#adoptOrphans();
-      await this.#removeLeftovers().catch((error: unknown) => {
-        this.#context.logger.warn("leftovers of pods could not be removed", { error: String(error) });
-      });
-    });
+    void this.#workers.follow(this.#pods);
   }
 
   async close(): Promise<void> {
@@ -262,49 +252,17 @@ class NodeAgent implements Agent {
     cache.close();
     probes.close();
     references.close();
-    await this.#server?.close();
-    await Promise.all([...this.#workers.values()].map((worker) => worker.close()));
+    await Promise.all([this.#workers.close(), this.#server?.close(), this.#weighing]);
     await recorder.flush();
     runtime.close();
   }
 
-  #onPod(pod: Pod | undefined, old: Pod | undefined): void {
+  #weigh(claims: readonly Claim[]): void {
+    const { cgroups, logger } = this.#context;
     if (this.#closed) return;
-    const uid = (pod ?? old)?.metadata.uid ?? "";
-    const worker = this.#workers.get(uid);
-    if (pod) {
-      // The name was deleted and made again between two looks.
-      if (old && old.metadata.uid !== uid) this.#workers.get(old.metadata.uid ?? "")?.remove();
-      (worker ?? this.#addWorker(pod)).update(pod);
-    } else worker?.remove();
-  }
-
-  #addWorker(pod: Pod): PodWorker {
-    const uid = pod.metadata.uid ?? "";
-    const worker = new PodWorker(this.#context, pod, () => this.#workers.delete(uid));
-    this.#workers.set(uid, worker);
-    return worker;
-  }
-
-  /** Pods that run here but are not in the API any more: stopped and removed. */
-  #adoptOrphans(): void {
-    if (!this.#pods.synced || this.#closed) return;
-    for (const { uid, name, namespace } of this.#context.cache.all()) {
-      if (this.#workers.has(uid)) continue;
-      const orphan: Pod = { metadata: { uid, name, namespace }, spec: { containers: [] } };
-      this.#addWorker(orphan).remove();
-    }
-  }
-
-  /** Files and cgroups of pods that neither the API nor the runtime knows: an agent died while cleaning up. */
-  async #removeLeftovers(): Promise<void> {
-    const { volumes, cgroups } = this.#context;
-    for (const uid of await volumes.leftovers()) {
-      if (this.#closed || this.#workers.has(uid)) continue;
-      await volumes.remove(uid);
-      await cgroups.remove(uid);
-    }
-    await removeLogsExcept(this.#context.paths, (uid) => this.#closed || this.#workers.has(uid));
+    this.#weighing = cgroups.weigh(this.#machine.cpuCount, claims).catch((error: unknown) => {
+      logger.warn("the CPU weights of the QoS classes could not be set", { error: String(error) });
+    });
   }
 
   #keepLogsSmall(): void {
@@ -332,25 +290,8 @@ class NodeAgent implements Agent {
     };
   }
 
-  #labels(): Record<string, string> {
-    const { nodeName, staticLabels } = this.#options;
-    const architecture = this.#machine.architecture;
-    return {
-      "beta.kubernetes.io/arch": architecture,
-      "beta.kubernetes.io/os": "linux",
-      "kubernetes.io/arch": architecture,
-      "kubernetes.io/hostname": nodeName,
-      "kubernetes.io/os": "linux",
-      ...staticLabels,
-    };
-  }
-
-  async #status(old: Parameters<typeof nodeStatus>[3]) {
-    const { nodeName, nodeIPs, dataDir, maxPods, reservedMemoryBytes, version } = this.#options;
-    const { clock } = this.#context;
-    this.#problem = await this.#findProblem();
-    const load = await readLoad(dataDir);
-    const images = this.#problem?.includes("runtime") ? [] : await this.#images();
+  async #status(old: NodeStatus | undefined): Promise<NodeStatus> {
+    const { nodeName, nodeIPs, maxPods, reservedMemoryBytes, version } = this.#options;
     const facts = {
       nodeName,
       nodeIps: nodeIPs,
@@ -361,33 +302,9 @@ class NodeAgent implements Agent {
       version: version ?? kubernetesVersion,
       ...this.#machine,
     };
-    return nodeStatus(facts, { problem: this.#problem, ...load }, images, old, clock.nowMs());
-  }
-
-  /** Why the node can't run pods now, in upstream's words. */
-  async #findProblem(): Promise<string | undefined> {
-    const { runtime, cache } = this.#context;
-    try {
-      const bad = (await runtime.conditions()).filter((each) => !each.status);
-      if (!cache.healthy) return "PLEG is not healthy: pleg was last seen active too long ago";
-      const texts = bad.map(({ type, reason, message }) => {
-        const what =
-          type === "NetworkReady" ? "container runtime network not ready" : "container runtime not ready";
-        return `${what}: ${type}=false reason:${reason} message:${message}`;
-      });
-      return texts.length > 0 ? texts.join(", ") : undefined;
-    } catch {
-      return "container runtime is down";
-    }
-  }
-
-  async #images() {
-    const list = await this.#context.runtime.listImages().catch(() => []);
-    return list
-      .map((image) => ({ names: [...image.repoDigests, ...image.repoTags], sizeBytes: Number(image.size) }))
-      .filter((image) => image.names.length > 0)
-      .sort((a, b) => b.sizeBytes - a.sizeBytes)
-      .slice(0, 50);
+    const status = await readNodeStatus(this.#context, facts, old);
+    this.#healthy = isNodeReady(status);
+    return status;
   }
 }
 

@@ -1,23 +1,31 @@
 /**
  * The cgroups that belong to pods: one per pod below its class (kubelet's layout), with the pod's own
- * limits. Works with cgroup v1 (one tree per controller) and v2 (one tree). Containers' cgroups below
+ * limits and the CPU weights of the classes.
+ * Works with cgroup v1 (one tree per controller) and v2 (one tree). Containers' cgroups below
  * are the runtime's.
  */
 import { existsSync } from "node:fs";
 import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "./types.ts";
+import { claimed } from "./plan/admission.ts";
+import type { Claim } from "./plan/admission.ts";
 import { qosClass } from "./plan/qos.ts";
-import { cpuPeriodUs, cpuWeight, podLimits } from "./plan/resources.ts";
+import { cpuPeriodUs, cpuShares, cpuWeight, podLimits } from "./plan/resources.ts";
+import { Semaphore } from "./semaphore.ts";
 
-const root = "/sys/fs/cgroup";
+const controllers = ["cpu", "memory", "pids"];
 
 export class Cgroups {
   readonly version: 1 | 2;
   #parent: string;
+  #root: string;
+  #weighing = new Semaphore(1);
+  #unweighed: readonly Claim[] | undefined;
 
   /** @param parent absolute path within the cgroup tree, for example "/kubepods". */
-  constructor(parent: string) {
+  constructor(parent: string, root = "/sys/fs/cgroup") {
+    this.#root = root;
     this.#parent = parent;
     this.version = existsSync(join(root, "cgroup.controllers")) ? 2 : 1;
   }
@@ -31,7 +39,7 @@ export class Cgroups {
 
   /** The processes of one of its containers or of its sandbox; none once that has ended. */
   async processes(pod: Pod, id: string): Promise<number[]> {
-    const tree = this.version === 2 ? root : join(root, "memory");
+    const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
     const text = await readFile(join(tree, this.podPath(pod), id, "cgroup.procs"), "utf8").catch(() => "");
     return text.split("\n").filter(Boolean).map(Number);
   }
@@ -39,24 +47,36 @@ export class Cgroups {
   /** Makes the pod's cgroup with its limits. Idempotent. */
   async create(pod: Pod): Promise<void> {
     const path = this.podPath(pod);
-    const limits = podLimits(pod.spec);
+    const { cpuShares: shares, cpuQuotaUs, memoryLimitBytes } = podLimits(pod.spec);
+    await this.#make(path, shares);
     if (this.version === 2) {
-      await delegate(path);
-      await write(path, "cpu.weight", cpuWeight(limits.cpuShares));
-      if (limits.cpuQuotaUs !== undefined)
-        await write(path, "cpu.max", `${limits.cpuQuotaUs} ${cpuPeriodUs}`);
-      if (limits.memoryLimitBytes !== undefined) await write(path, "memory.max", limits.memoryLimitBytes);
+      if (cpuQuotaUs !== undefined) await this.#write(path, "cpu.max", `${cpuQuotaUs} ${cpuPeriodUs}`);
+      if (memoryLimitBytes !== undefined) await this.#write(path, "memory.max", memoryLimitBytes);
       return;
     }
-    await mkdir(join(root, "cpu", path), { recursive: true });
-    await mkdir(join(root, "memory", path), { recursive: true });
-    await write(`cpu${path}`, "cpu.shares", limits.cpuShares);
-    if (limits.cpuQuotaUs !== undefined) {
-      await write(`cpu${path}`, "cpu.cfs_period_us", cpuPeriodUs);
-      await write(`cpu${path}`, "cpu.cfs_quota_us", limits.cpuQuotaUs);
+    await mkdir(join(this.#root, "memory", path), { recursive: true });
+    if (cpuQuotaUs !== undefined) {
+      await this.#write(`cpu${path}`, "cpu.cfs_period_us", cpuPeriodUs);
+      await this.#write(`cpu${path}`, "cpu.cfs_quota_us", cpuQuotaUs);
     }
-    if (limits.memoryLimitBytes !== undefined)
-      await write(`memory${path}`, "memory.limit_in_bytes", limits.memoryLimitBytes);
+    if (memoryLimitBytes !== undefined)
+      await this.#write(`memory${path}`, "memory.limit_in_bytes", memoryLimitBytes);
+  }
+
+  /**
+   * Weighs all pods together by the node's CPUs, the Burstable ones by their requests, and the BestEffort ones as little as
+   * the kernel allows: the two classes compete with each single Guaranteed pod. Of calls that pile up the last counts.
+   */
+  weigh(cpuCount: number, claims: readonly Claim[]): Promise<void> {
+    this.#unweighed = claims;
+    return this.#weighing.use(async () => {
+      if (!this.#unweighed) return;
+      await this.#make(this.#parent, cpuShares(cpuCount * 1000));
+      await this.#make(`${this.#parent}/besteffort`, cpuShares(0));
+      const burstable = this.#unweighed.filter(({ qos }) => qos === "Burstable");
+      this.#unweighed = undefined;
+      await this.#make(`${this.#parent}/burstable`, cpuShares(claimed(burstable, "cpu")));
+    });
   }
 
   /** Removes the cgroups of a pod that has stopped, in whichever class they are. */
@@ -72,26 +92,43 @@ export class Cgroups {
   }
 
   async #trees(): Promise<string[]> {
-    if (this.version === 2) return [root];
-    const names = await readdir(root);
-    return names.map((name) => join(root, name));
+    if (this.version === 2) return [this.#root];
+    const names = await readdir(this.#root);
+    return names.map((name) => join(this.#root, name));
   }
-}
 
-async function write(path: string, file: string, value: string | number): Promise<void> {
-  await writeFile(join(root, path, file), String(value));
-}
-
-/** On v2 a controller reaches a cgroup only if every ancestor passes it on. */
-async function delegate(path: string): Promise<void> {
-  const steps = path.split("/").filter((step) => step !== "");
-  let current = "";
-  for (const step of steps) {
-    await write(current, "cgroup.subtree_control", "+cpu +memory +pids");
-    current += `/${step}`;
-    await mkdir(join(root, current), { recursive: true });
+  async #make(path: string, shares: number): Promise<void> {
+    if (this.version === 2) {
+      await this.#delegate(path);
+      await this.#write(path, "cpu.weight", cpuWeight(shares));
+    } else {
+      await mkdir(join(this.#root, "cpu", path), { recursive: true });
+      await this.#write(`cpu${path}`, "cpu.shares", shares);
+    }
   }
-  await write(current, "cgroup.subtree_control", "+cpu +memory +pids");
+
+  /**
+   * On v2 a controller reaches a cgroup only if every ancestor passes it on. The cgroup passes them on itself, too: then
+   * the kernel doesn't let systemd take away at the root those that none of its units uses.
+   */
+  async #delegate(path: string): Promise<void> {
+    const available = (await readFile(join(this.#root, "cgroup.controllers"), "utf8")).split(/\s/);
+    const missing = controllers.find((each) => !available.includes(each));
+    if (missing)
+      throw new Error(
+        `the ${missing} controller of cgroup v2 is off: see cgroup_disable and cgroup_enable on the kernel's command line`,
+      );
+    await mkdir(join(this.#root, path), { recursive: true });
+    let current = "";
+    for (const step of path.split("/")) {
+      current = join(current, step);
+      await this.#write(current, "cgroup.subtree_control", controllers.map((each) => `+${each}`).join(" "));
+    }
+  }
+
+  #write(path: string, file: string, value: string | number): Promise<void> {
+    return writeFile(join(this.#root, path, file), String(value));
+  }
 }
 
 /** Only rmdir works here, and only from the leaves; a cgroup that still has a process is left alone. */

@@ -5,7 +5,7 @@
 import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
 import type { ContainerConfig, SandboxConfig } from "./cri/messages.ts";
-import { errorText } from "./cri/runtime-client.ts";
+import { errorDetails } from "./cri/runtime-client.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
 import { linkContainerLog, prepareContainerLog } from "./log-directories.ts";
@@ -66,8 +66,8 @@ export async function startContainer(context: AgentContext, input: StartInput): 
     try {
       await context.runtime.startContainer(created);
     } catch (error) {
-      event("Warning", "Failed", `Error: ${errorText(error)}`);
-      throw new StartError("RunContainerError", errorText(error), 0);
+      event("Warning", "Failed", `Error: ${errorDetails(error)}`);
+      throw new StartError("RunContainerError", errorDetails(error), 0);
     }
     return created;
   });
@@ -184,13 +184,13 @@ async function create(
     await linkContainerLog(context.paths, pod, { ...instance, id }).catch((error: unknown) =>
       context.logger.warn("a container's log could not be linked for collectors", {
         id,
-        error: errorText(error),
+        error: errorDetails(error),
       }),
     );
     return id;
   } catch (error) {
-    event("Warning", "Failed", `Error: ${errorText(error)}`);
-    throw new StartError("CreateContainerError", errorText(error), retryMs);
+    event("Warning", "Failed", `Error: ${errorDetails(error)}`);
+    throw new StartError("CreateContainerError", errorDetails(error), retryMs);
   }
 }
 
@@ -205,8 +205,10 @@ async function postStart(
   if (!handler) return;
   try {
     const podIp = input.podIps[0] ?? "";
-    await runHook({ handler, container, containerId, podIp, runtime: context.runtime, clock: context.clock });
+    const { runtime, clock } = context;
+    await runHook({ handler, container, containerId, podIp, runtime, clock, signal: input.signal });
   } catch (error) {
+    if (input.signal.aborted) throw error;
     event("Warning", "FailedPostStartHook", `PostStartHook failed`);
     event("Normal", "Killing", "FailedPostStartHook");
     await context.runtime.stopContainer(containerId, input.pod.spec.terminationGracePeriodSeconds ?? 30);

@@ -9,8 +9,10 @@ import type { ImagePuller } from "./image-puller.ts";
 import type { AgentPaths } from "./paths.ts";
 import type { ClusterDns, DnsConfig } from "./plan/dns-config.ts";
 import type { NodeFacts } from "./plan/field-ref.ts";
+import type { Admission } from "./pod/admission.ts";
 import type { ProbeManager } from "./probes/probe-manager.ts";
 import type { References } from "./references.ts";
+import type { Semaphore } from "./semaphore.ts";
 import type { Tokens } from "./tokens.ts";
 import type { Service } from "./types.ts";
 import type { VolumeManager } from "./volumes/volume-manager.ts";
@@ -22,6 +24,7 @@ export interface AgentContext {
   recorder: EventRecorder;
   runtime: RuntimeClient;
   cache: RuntimeCache;
+  admission: Admission;
   images: ImagePuller;
   probes: ProbeManager;
   volumes: VolumeManager;
@@ -39,29 +42,4 @@ export interface AgentContext {
   servicesSynced(): boolean;
   /** At most this many sandboxes and containers are being started at once. */
   startLimit: Semaphore;
-}
-
-/** Lets a bounded number of tasks run at once, first come first served. */
-export class Semaphore {
-  #free: number;
-  #waiting: (() => void)[] = [];
-
-  constructor(count: number) {
-    this.#free = count;
-  }
-
-  async use<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free--;
-    else
-      await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
-      });
-    try {
-      return await task();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next) next();
-      else this.#free++;
-    }
-  }
 }

@@ -1,7 +1,6 @@
 /** Lifecycle hooks: runs postStart and preStop handlers (exec, httpGet, sleep). */
 import type { RuntimeClient } from "./cri/runtime-client.ts";
-import { httpProbe } from "./probes/http-probe.ts";
-import { portNumber } from "./probes/target.ts";
+import { httpGet, httpTarget } from "./probes/http-probe.ts";
 import type { AnyContainer } from "./types.ts";
 import type { Clock } from "#base/ports.ts";
 
@@ -16,34 +15,38 @@ export interface HookInput {
   podIp: string;
   runtime: RuntimeClient;
   clock: Clock;
+  /** A hook takes as long as it likes, until this is aborted. */
+  signal: AbortSignal;
 }
 
 /** Rejects with the text that the event carries. */
 export async function runHook(input: HookInput): Promise<void> {
-  const { handler, runtime, containerId, container } = input;
+  const { handler, runtime, containerId, container, signal } = input;
+  signal.throwIfAborted();
   if (handler.exec) {
     const command = handler.exec.command ?? [];
-    const { exitCode, stdout, stderr } = await runtime.execSync(containerId, command, 0);
+    const { exitCode, stdout, stderr } = await runtime.execSync(containerId, command, 0, signal);
     if (exitCode !== 0) {
       const output = Buffer.concat([stdout, stderr]).toString("utf8");
       throw new Error(`command '${command.join(" ")}' exited with ${exitCode}: ${output}`);
     }
   } else if (handler.httpGet) {
-    const { port, host, path, scheme, httpHeaders } = handler.httpGet;
-    const result = await httpProbe({
-      host: host || input.podIp,
-      port: portNumber(port, container),
-      path: path ?? "/",
-      https: scheme === "HTTPS",
-      headers: httpHeaders ?? [],
-      userAgent: "kube-lifecycle/1.32",
-      timeoutMs: 60_000,
-    });
-    if (!result.success) throw new Error(result.message);
+    // As upstream: any answer will do, whatever its status.
+    const response = await httpGet(
+      httpTarget(handler.httpGet, container, input.podIp, "kube-lifecycle/1.32"),
+      signal,
+    );
+    response.destroy();
   } else if (handler.sleep) {
     const seconds = handler.sleep.seconds;
     await new Promise<void>((resolve) => {
-      input.clock.setTimer(seconds * 1000, resolve);
+      const end = () => {
+        timer.cancel();
+        signal.removeEventListener("abort", end);
+        resolve();
+      };
+      const timer = input.clock.setTimer(seconds * 1000, end);
+      signal.addEventListener("abort", end);
     });
   }
 }

@@ -7,6 +7,8 @@ import type {
   ContainerStatus,
   EphemeralContainer,
   EnvVar,
+  NodeSpec,
+  NodeStatus,
   PodCondition,
   PodSpec,
   PodStatus,
@@ -30,6 +32,11 @@ export type {
 export interface Pod extends KubeObject {
   spec: PodSpec;
   status?: PodStatus;
+}
+
+export interface Node extends KubeObject {
+  spec?: NodeSpec;
+  status?: NodeStatus;
 }
 
 export interface ConfigMap extends KubeObject {

@@ -81,6 +81,8 @@ export interface ContainerSecurity {
   maskedPaths: string[];
   readonlyPaths: string[];
   seccomp: SecurityProfile;
+  /** Absent: the runtime's default profile where the kernel has AppArmor, unless the container is privileged. */
+  apparmor?: SecurityProfile;
 }
 
 export interface ContainerConfig {

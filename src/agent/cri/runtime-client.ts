@@ -53,7 +53,7 @@ export class RuntimeClient {
     return call(this.#runtime, "Version", { version: "v1" }, 5_000);
   }
 
-  /** The runtime's conditions: RuntimeReady and NetworkReady. */
+  /** The runtime's conditions: RuntimeReady, NetworkReady, and any of its own. */
   async conditions(): Promise<RuntimeCondition[]> {
     const response = await call<{ status: { conditions: RuntimeCondition[] } | null }>(
       this.#runtime,
@@ -74,7 +74,7 @@ export class RuntimeClient {
   }
 
   async removeSandbox(podSandboxId: string): Promise<void> {
-    await call(this.#runtime, "RemovePodSandbox", { podSandboxId });
+    await orMissing(call(this.#runtime, "RemovePodSandbox", { podSandboxId }));
   }
 
   /** Undefined when the sandbox is gone. */
@@ -122,7 +122,7 @@ export class RuntimeClient {
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    await call(this.#runtime, "RemoveContainer", { containerId });
+    await orMissing(call(this.#runtime, "RemoveContainer", { containerId }));
   }
 
   async listContainers(labels: Record<string, string> = {}): Promise<RuntimeContainer[]> {
@@ -144,14 +144,20 @@ export class RuntimeClient {
     await call(this.#runtime, "ReopenContainerLog", { containerId });
   }
 
-  /** Rejects with a grpc error of code DEADLINE_EXCEEDED when the command outlives the timeout. */
+  /** Rejects with a grpc error of code DEADLINE_EXCEEDED when the command outlives the timeout. A signal takes the place of the deadline. */
   execSync(
     containerId: string,
     command: readonly string[],
     timeoutSeconds: number,
+    signal?: AbortSignal,
   ): Promise<{ stdout: Buffer; stderr: Buffer; exitCode: number }> {
     const limitMs = timeoutSeconds > 0 ? timeoutSeconds * 1000 + 2_000 : deadlineMs;
-    return call(this.#runtime, "ExecSync", { containerId, cmd: command, timeout: timeoutSeconds }, limitMs);
+    return call(
+      this.#runtime,
+      "ExecSync",
+      { containerId, cmd: command, timeout: timeoutSeconds },
+      signal ?? limitMs,
+    );
   }
 
   /** The URL of a one-time streaming session. */
@@ -283,6 +289,11 @@ export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Only what the runtime itself said, as a container's status shows it. */
+export function errorDetails(error: unknown): string {
+  return (error as { details?: string }).details ?? errorText(error);
+}
+
 const codeNames: Record<number, string> = {
   1: "Canceled",
   2: "Unknown",
@@ -334,14 +345,18 @@ function call<T>(
   service: Service,
   method: string,
   request: unknown,
-  limitMs: number = deadlineMs,
+  limit: number | AbortSignal = deadlineMs,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const invoke = service[method] as Call;
-    invoke.call(service, request, { deadline: Date.now() + limitMs }, (error, response) => {
+    const [deadline, signal] = typeof limit === "number" ? [Date.now() + limit] : [Infinity, limit];
+    const cancel = () => running.cancel();
+    const running = invoke.call(service, request, { deadline }, (error, response) => {
+      signal?.removeEventListener("abort", cancel);
       if (error) reject(error);
       else resolve(response as T);
     });
+    signal?.addEventListener("abort", cancel);
   });
 }
 

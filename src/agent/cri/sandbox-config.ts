@@ -1,8 +1,9 @@
 /** The CRI description of a pod's sandbox. Pure. */
 import { podDomain, podHostname } from "../plan/dns-config.ts";
 import type { DnsConfig } from "../plan/dns-config.ts";
-import { namespaceOptions, seccompProfile } from "../plan/security.ts";
+import { namespaceOptions } from "../plan/security.ts";
 import { isSidecar } from "../plan/containers.ts";
+import { dotted } from "../plan/sysctls.ts";
 import type { Pod } from "../types.ts";
 import { podLabels } from "./labels.ts";
 import type { SandboxConfig } from "./messages.ts";
@@ -41,7 +42,7 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
     annotations: { ...metadata.annotations, "kubernetes.io/config.source": "api" },
     linux: {
       cgroupParent: input.cgroupParent,
-      sysctls: Object.fromEntries((shared.sysctls ?? []).map(({ name, value }) => [name, value])),
+      sysctls: Object.fromEntries((shared.sysctls ?? []).map(({ name, value }) => [dotted(name), value])),
       securityContext: {
         namespaceOptions: namespaceOptions(pod),
         ...(runAsUser === undefined ? {} : { runAsUser: { value: runAsUser } }),
@@ -51,7 +52,8 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
         supplementalGroups: groups,
         privileged: all.some((each) => each.securityContext?.privileged === true),
         readonlyRootfs: false,
-        seccomp: seccompProfile(shared.seccompProfile ?? { type: "RuntimeDefault" }),
+        // The pod's profile is written for its containers, and need not allow what the pause program does.
+        seccomp: { profileType: "RuntimeDefault" },
       },
     },
   };

@@ -1,4 +1,5 @@
 /** Facts about the machine that this node runs on, read from the kernel and the operating system. */
+import { existsSync } from "node:fs";
 import { readFile, statfs } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
 
@@ -12,6 +13,7 @@ export interface Machine {
   kernelVersion: string;
   osImage: string;
   architecture: string;
+  hasAppArmor: boolean;
 }
 
 export async function readMachine(dataDir: string): Promise<Machine> {
@@ -28,6 +30,9 @@ export async function readMachine(dataDir: string): Promise<Machine> {
     kernelVersion: release(),
     osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? "Linux",
     architecture: arch() === "x64" ? "amd64" : arch(),
+    hasAppArmor:
+      existsSync("/sys/kernel/security/apparmor") &&
+      (await readText("/sys/module/apparmor/parameters/enabled")).startsWith("Y"),
   };
 }
 

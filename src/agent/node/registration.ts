@@ -1,31 +1,22 @@
 /**
- * The node's own object and its lease: registers the node, keeps its status true and renews the lease,
- * the small, frequent write by which others see that the node lives.
+ * The node's own object: registers the node, again when it was deleted, keeps its status true and has its lease renewed.
  */
 import { crc32 } from "node:zlib";
 import { StatusError } from "#base/errors.ts";
-import type { Clock, Logger, Timer } from "#base/ports.ts";
+import type { Logger, Timer } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
-import type { Client } from "#client/types.ts";
-import type { KubeObject } from "#kinds/object.ts";
-import type { NodeSpec, NodeStatus, Taint } from "kubernetes-types/core/v1.js";
-import { microTimestamp } from "../plan/timestamp.ts";
-import { leases, nodes } from "../types.ts";
+import type { NodeStatus, Taint } from "kubernetes-types/core/v1.js";
+import { isNodeReady } from "../plan/node-status.ts";
+import { nodes } from "../types.ts";
+import type { Node } from "../types.ts";
+import { NodeLease } from "./lease.ts";
+import type { LeaseOptions } from "./lease.ts";
 
-export interface NodeObject extends KubeObject {
-  spec?: NodeSpec;
-  status?: NodeStatus;
-}
-
-export interface RegistrationOptions {
-  client: Client;
-  clock: Clock;
+export interface RegistrationOptions extends LeaseOptions {
   logger: Logger;
-  nodeName: string;
   labels: Readonly<Record<string, string>>;
   taints: readonly Taint[];
-  leaseDurationSeconds: number;
   leaseRenewMs: number;
   statusIntervalMs: number;
   /** The status as it is now. */
@@ -34,19 +25,14 @@ export interface RegistrationOptions {
   onStatus(before: NodeStatus | undefined, after: NodeStatus): void;
 }
 
-interface Lease extends KubeObject {
-  spec?: { holderIdentity?: string; leaseDurationSeconds?: number; renewTime?: string };
-}
-
-const leaseNamespace = "kube-node-lease";
 /** Even when nothing changes the whole status is written this often. */
 const fullStatusMs = 5 * 60_000;
 
 export class Registration {
   #options: RegistrationOptions;
-  #node: NodeObject | undefined;
-  #informer: IndexedInformer<NodeObject> | undefined;
-  #lease: Lease | undefined;
+  #node: Node | undefined;
+  #informer: IndexedInformer<Node> | undefined;
+  #lease: NodeLease;
   #lastText = "";
   #lastConditions = "";
   #lastWrittenMs = -Infinity;
@@ -56,20 +42,21 @@ export class Registration {
 
   constructor(options: RegistrationOptions) {
     this.#options = options;
+    this.#lease = new NodeLease(options);
   }
 
   get uid(): string | undefined {
     return this.#node?.metadata.uid;
   }
 
-  get node(): NodeObject | undefined {
+  get node(): Node | undefined {
     return this.#node;
   }
 
   /** Begins; registers as soon as the API answers. */
   start(): void {
     const { client, clock, logger, nodeName } = this.#options;
-    this.#informer = createInformer<NodeObject>({
+    this.#informer = createInformer<Node>({
       client,
       resource: nodes,
       fieldSelector: `metadata.name=${nodeName}`,
@@ -104,11 +91,11 @@ export class Registration {
   }
 
   /** The API's newest state: who was taken for dead says at once that it lives. */
-  #observe(node: NodeObject | undefined): void {
+  #observe(node: Node | undefined): void {
     if (this.#closed || !this.#node) return;
-    if (node) this.#node = node;
-    else this.#node = undefined;
-    if (node && conditionsText(node.status) === this.#lastConditions) return;
+    // Another Node of this name is registered with anew.
+    this.#node = node?.metadata.uid === this.uid ? node : undefined;
+    if (this.#node && conditionsText(this.#node.status) === this.#lastConditions) return;
     this.#lastText = "";
     // A failure is tried again at the next interval.
     this.refreshStatus().catch(() => undefined);
@@ -116,10 +103,7 @@ export class Registration {
 
   /** While not Ready it is looked at every second, so that Ready is not late. */
   #statusPause(): number {
-    const ready = this.#node?.status?.conditions?.some(
-      (each) => each.type === "Ready" && each.status === "True",
-    );
-    return ready ? this.#options.statusIntervalMs : 1_000;
+    return isNodeReady(this.#node?.status) ? this.#options.statusIntervalMs : 1_000;
   }
 
   /**
@@ -155,7 +139,11 @@ export class Registration {
 
   async #writeStatus(): Promise<void> {
     const { client, nodeName, clock } = this.#options;
-    if (!this.#node) this.#node = await this.#register();
+    if (!this.#node) {
+      this.#node = await this.#register();
+      // A failure is tried again at the next renewal.
+      this.#renew().catch(() => undefined);
+    }
     const before = this.#node.status;
     const status = await this.#options.status(before);
     const text = JSON.stringify(withoutHeartbeats(status));
@@ -164,7 +152,7 @@ export class Registration {
     try {
       this.#lastConditions = conditionsText(status);
       const patch = { status };
-      this.#node = await client.patch<NodeObject>(nodes, undefined, nodeName, "strategic", patch, {
+      this.#node = await client.patch<Node>(nodes, undefined, nodeName, "strategic", patch, {
         subresource: "status",
       });
       this.#lastText = text;
@@ -176,9 +164,9 @@ export class Registration {
     }
   }
 
-  async #register(): Promise<NodeObject> {
+  async #register(): Promise<Node> {
     const { client, nodeName, labels, taints } = this.#options;
-    const present = await client.get<NodeObject>(nodes, undefined, nodeName).catch((error: unknown) => {
+    const present = await client.get<Node>(nodes, undefined, nodeName).catch((error: unknown) => {
       if (error instanceof StatusError && error.code === 404) return undefined;
       throw error;
     });
@@ -188,11 +176,11 @@ export class Registration {
       );
       if (missing.length === 0) return present;
       const patch = { metadata: { labels: Object.fromEntries(missing) } };
-      return client.patch<NodeObject>(nodes, undefined, nodeName, "strategic", patch);
+      return client.patch<Node>(nodes, undefined, nodeName, "strategic", patch);
     }
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
     const status = await this.#options.status(undefined);
-    const made = await client.create<NodeObject>(nodes, {
+    const made = await client.create<Node>(nodes, {
       apiVersion: "v1",
       kind: "Node",
       metadata: {
@@ -209,45 +197,7 @@ export class Registration {
   }
 
   async #renew(): Promise<void> {
-    const { client, clock, nodeName, leaseDurationSeconds } = this.#options;
-    const spec = {
-      holderIdentity: nodeName,
-      leaseDurationSeconds,
-      renewTime: microTimestamp(clock.nowMs()),
-    };
-    try {
-      if (this.#lease) {
-        this.#lease = await client.update<Lease>(leases, {
-          ...this.#lease,
-          spec: { ...this.#lease.spec, ...spec },
-        });
-        return;
-      }
-      const lease = await client.get<Lease>(leases, leaseNamespace, nodeName);
-      this.#lease = await client.update<Lease>(leases, { ...lease, spec: { ...lease.spec, ...spec } });
-    } catch (error) {
-      if (!(error instanceof StatusError)) throw error;
-      this.#lease = undefined;
-      if (error.code !== 404) throw error;
-      this.#lease = await client.create<Lease>(leases, this.#newLease(spec));
-    }
-  }
-
-  #newLease(spec: NonNullable<Lease["spec"]>): Lease {
-    const { nodeName } = this.#options;
-    const uid = this.#node?.metadata.uid;
-    return {
-      apiVersion: "coordination.k8s.io/v1",
-      kind: "Lease",
-      metadata: {
-        name: nodeName,
-        namespace: leaseNamespace,
-        ...(uid === undefined
-          ? {}
-          : { ownerReferences: [{ apiVersion: "v1", kind: "Node", name: nodeName, uid }] }),
-      },
-      spec,
-    };
+    if (this.uid !== undefined) await this.#lease.renew(this.uid);
   }
 }
 

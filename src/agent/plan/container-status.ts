@@ -3,13 +3,19 @@
  * (an image that can't be pulled, a back-off); one that was restarted keeps how it ended the last time.
  */
 import type { ContainerStatus, Pod } from "../types.ts";
-import { allContainers } from "./containers.ts";
+import { containerStatuses } from "./container-history.ts";
+import type { ContainerSort, SortedContainer } from "./containers.ts";
+import { isRunning } from "./runtime-view.ts";
 import type { ContainerView, PodView } from "./runtime-view.ts";
+import { shouldStart } from "./sync-plan.ts";
 import type { WaitingReason } from "./sync-plan.ts";
 import { timestamp } from "./timestamp.ts";
 
-/** What the agent knows of containers beside the runtime. */
 export interface ContainerKnowledge {
+  pod: Pod;
+  view: PodView;
+  /** Nothing of the pod runs any more and nothing will be started: set once everything has stopped. */
+  ended: boolean;
   /** Why a container isn't started, by name: from the last sync. */
   waiting: ReadonlyMap<string, WaitingReason>;
   ready: (containerId: string) => boolean;
@@ -17,127 +23,79 @@ export interface ContainerKnowledge {
 }
 
 export function containerStatus(
-  container: {
-    name: string;
-    image?: string;
-    volumeMounts?: { name: string; mountPath: string; readOnly?: boolean }[];
-  },
-  init: boolean,
-  initialized: boolean,
-  input: ContainerKnowledge & { pod: Pod; view: PodView; ended: boolean },
+  { container, sort }: SortedContainer,
+  input: ContainerKnowledge,
 ): ContainerStatus {
   const instances = input.view.containers.filter((each) => each.name === container.name);
-  const newest = instances[0];
-  const old = oldStatus(input.pod, container.name);
-  const status: ContainerStatus = {
-    name: container.name,
-    state: {},
-    lastState: {},
-    ready: false,
-    restartCount: newest?.restartCount ?? old?.restartCount ?? 0,
-    image: newest?.image || container.image || "",
-    imageID: newest?.imageId ?? "",
-    started: false,
-  };
-  const mounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly }) => ({
+  const [newest] = instances;
+  const volumeMounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly }) => ({
     name,
     mountPath,
     ...(readOnly ? { readOnly, recursiveReadOnly: "Disabled" } : {}),
   }));
-  if (mounts.length > 0) status.volumeMounts = mounts;
-  if (!newest) {
-    describeMissing(status, input, old, init, initialized);
-    return status;
-  }
-  status.containerID = `containerd://${newest.id}`;
-  describeInstance(status, newest, input);
-  const previous = instances.slice(1).find((each) => each.phase === "exited");
-  const waiting = input.waiting.get(container.name);
-  if (waiting && newest.phase !== "running" && !input.ended) {
-    if (status.state?.terminated) status.lastState = { terminated: status.state.terminated };
-    status.state = { waiting: describeWaiting(waiting) };
-  } else if (previous) status.lastState = { terminated: terminated(previous) };
-  else if (old?.containerID === status.containerID && old?.lastState) status.lastState = old.lastState;
-  status.ready = isReady(init, newest, input, container.name);
-  return status;
+  return {
+    name: container.name,
+    ...states(container.name, sort, instances, input),
+    ready:
+      sort === "init"
+        ? hasSucceeded(newest)
+        : sort !== "ephemeral" && isRunning(newest) && input.ready(newest.id),
+    restartCount: newest?.restartCount ?? 0,
+    image: newest?.image || container.image || "",
+    imageID: newest?.imageId ?? "",
+    ...(newest ? { containerID: `containerd://${newest.id}` } : {}),
+    ...(sort === "ephemeral" ? {} : { started: isRunning(newest) && input.started(newest.id) }),
+    ...(volumeMounts.length > 0 ? { volumeMounts } : {}),
+  };
 }
 
-function describeMissing(
-  status: ContainerStatus,
-  input: ContainerKnowledge & { pod: Pod; ended: boolean },
-  old: ContainerStatus | undefined,
-  init: boolean,
-  initialized: boolean,
-): void {
-  const waiting = input.waiting.get(status.name);
-  if (old?.containerID && (old.state?.terminated || old.state?.running)) {
-    // The runtime has forgotten it (a reboot, a pruned container): what was last known stays true.
-    status.containerID = old.containerID;
-    status.imageID = old.imageID;
-    const ending = old.state.terminated ?? {
-      exitCode: 137,
-      reason: "ContainerStatusUnknown",
-      message: "The container could not be located when the pod was terminated",
-    };
-    if (input.ended || (init && initialized) || old.state.terminated) {
-      status.state = { terminated: ending };
-      status.ready = init && ending.exitCode === 0;
-      return;
-    }
-    status.lastState = { terminated: ending };
-  }
-  if (input.ended) {
-    const unknown = "The container could not be located when the pod was terminated";
-    status.state = { terminated: { exitCode: 137, reason: "ContainerStatusUnknown", message: unknown } };
-    if (!old?.containerID && waiting) status.state = { waiting: describeWaiting(waiting) };
-    return;
-  }
-  const hasInit = (input.pod.spec.initContainers ?? []).length > 0;
-  const reason = hasInit && !initialized ? "PodInitializing" : "ContainerCreating";
-  status.state = { waiting: waiting ? describeWaiting(waiting) : { reason } };
-}
-
-function describeInstance(status: ContainerStatus, newest: ContainerView, input: ContainerKnowledge): void {
-  if (newest.phase === "running") {
-    status.state = { running: { startedAt: timestamp(newest.startedAtMs) } };
-    status.started = input.started(newest.id);
-  } else if (newest.phase === "exited") status.state = { terminated: terminated(newest) };
-  else status.state = { waiting: {} };
-}
-
-function isReady(
-  init: boolean,
-  newest: ContainerView,
-  input: ContainerKnowledge & { pod: Pod },
+function states(
   name: string,
-): boolean {
-  const sort = allContainers(input.pod.spec).find((each) => each.container.name === name)?.sort;
-  if (init && sort === "init") return newest.phase === "exited" && newest.exitCode === 0;
-  if (sort === "ephemeral") return false;
-  return newest.phase === "running" && input.ready(newest.id);
+  sort: ContainerSort,
+  [newest, ...older]: readonly ContainerView[],
+  { pod, ended, waiting: reasons }: ContainerKnowledge,
+): Pick<ContainerStatus, "state" | "lastState"> {
+  const waiting = ended ? undefined : reasons.get(name);
+  if (newest?.phase === "exited") {
+    if (ended || !runsAgain(pod, sort, newest)) return { state: terminated(newest), lastState: {} };
+    if (waiting) return { state: { waiting }, lastState: terminated(newest) };
+  }
+  const previous = older.find((each) => each.phase === "exited");
+  const lastState = previous ? terminated(previous) : rememberedLastState(pod, name, newest);
+  if (newest?.phase === "exited") return { state: terminated(newest), lastState };
+  if (isRunning(newest))
+    return { state: { running: { startedAt: timestamp(newest.startedAtMs) } }, lastState };
+  const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
+  return { state: { waiting: waiting ?? { reason } }, lastState };
+}
+
+function runsAgain(pod: Pod, sort: ContainerSort, instance: ContainerView): boolean {
+  if (sort === "ephemeral" || (sort === "init" && hasSucceeded(instance))) return false;
+  return sort === "sidecar" || shouldStart(pod, instance);
+}
+
+function hasSucceeded(instance: ContainerView | undefined): boolean {
+  return instance?.phase === "exited" && instance.exitCode === 0;
+}
+
+/** Where the runtime no longer has the instance before the newest. */
+function rememberedLastState(pod: Pod, name: string, newest: ContainerView | undefined) {
+  const old = containerStatuses(pod.status).find((each) => each.name === name);
+  const isEarlier = (state: ContainerStatus["state"]) =>
+    state?.terminated && state.terminated.containerID !== `containerd://${newest?.id}`;
+  return [old?.state, old?.lastState].find(isEarlier) ?? {};
 }
 
 function terminated(container: ContainerView) {
   return {
-    exitCode: container.exitCode,
-    reason: container.reason || (container.exitCode === 0 ? "Completed" : "Error"),
-    ...(container.message ? { message: container.message } : {}),
-    // A container that could not be started has no start time: the epoch, as upstream shows it.
-    startedAt: timestamp(container.startedAtMs),
-    finishedAt: timestamp(container.finishedAtMs),
-    containerID: `containerd://${container.id}`,
+    terminated: {
+      exitCode: container.exitCode,
+      reason: container.reason || (container.exitCode === 0 ? "Completed" : "Error"),
+      ...(container.message ? { message: container.message } : {}),
+      // A container that could not be started has no start time: the epoch, as upstream shows it.
+      startedAt: timestamp(container.startedAtMs),
+      ...(container.finishedAtMs > 0 ? { finishedAt: timestamp(container.finishedAtMs) } : {}),
+      containerID: `containerd://${container.id}`,
+    },
   };
-}
-
-function describeWaiting({ reason, message }: WaitingReason) {
-  return message === "" ? { reason } : { reason, message };
-}
-
-function oldStatus(pod: Pod, name: string): ContainerStatus | undefined {
-  const { containerStatuses, initContainerStatuses, ephemeralContainerStatuses } = pod.status ?? {};
-  return [
-    ...(containerStatuses ?? []),
-    ...(initContainerStatuses ?? []),
-    ...(ephemeralContainerStatuses ?? []),
-  ].find((each) => each.name === name);
 }

@@ -1,5 +1,6 @@
 /** The node's status: capacity, conditions, addresses, and what it says about itself. Pure. */
 import type { NodeCondition, NodeStatus } from "kubernetes-types/core/v1.js";
+import type { RuntimeCondition } from "../cri/messages.ts";
 import { timestamp } from "./timestamp.ts";
 
 export interface NodeFactsInput {
@@ -85,6 +86,31 @@ export function nodeStatus(
       architecture: facts.architecture,
     },
   };
+}
+
+/** The labels that every node gives itself. */
+export function wellKnownLabels(nodeName: string, architecture: string): Record<string, string> {
+  return {
+    "beta.kubernetes.io/arch": architecture,
+    "beta.kubernetes.io/os": "linux",
+    "kubernetes.io/arch": architecture,
+    "kubernetes.io/hostname": nodeName,
+    "kubernetes.io/os": "linux",
+  };
+}
+
+export function isNodeReady(status: NodeStatus | undefined): boolean {
+  return (status?.conditions ?? []).some((each) => each.type === "Ready" && each.status === "True");
+}
+
+/** What the runtime's conditions say against running pods. CRI requires two; all others only inform. */
+export function runtimeProblem(conditions: readonly RuntimeCondition[]): string | undefined {
+  const required = { RuntimeReady: "container runtime", NetworkReady: "container runtime network" };
+  const problems = Object.entries(required).flatMap(([type, what]) => {
+    const { status = false, reason = "", message = "" } = conditions.find((each) => each.type === type) ?? {};
+    return status ? [] : `${what} not ready: ${type}=false reason:${reason} message:${message}`;
+  });
+  return problems.length > 0 ? problems.join(", ") : undefined;
 }
 
 export function nodeConditions(

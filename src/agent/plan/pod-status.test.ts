@@ -14,7 +14,7 @@ function status(pod: Pod, view: PodView, more: Partial<StatusInput> = {}): PodSt
     nowMs: Date.UTC(2026, 0, 1),
     hostIps: ["192.0.2.1"],
     ended: false,
-    rejected: undefined,
+    failure: undefined,
     waiting: new Map(),
     ready: () => true,
     started: () => true,
@@ -134,10 +134,10 @@ test("a host-network pod has the node's address", () => {
   assert.equal(result.podIP, "192.0.2.1");
 });
 
-test("a refused pod has failed, with the reason", () => {
+test("a pod that the agent ends has failed, with the reason", () => {
   const result = status(podOf({}), emptyView, {
     ended: true,
-    rejected: { reason: "Evicted", message: "no memory" },
+    failure: { reason: "Evicted", message: "no memory" },
   });
   assert.deepEqual([result.phase, result.reason, result.message], ["Failed", "Evicted", "no memory"]);
 });

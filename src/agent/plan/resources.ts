@@ -42,20 +42,15 @@ export function containerLimits(container: { resources?: Container["resources"] 
   };
 }
 
-/** The pod's own cgroup: the sum of its containers, or more where an init container asks for more. */
+/** The pod's own cgroup: the sum of its containers, or more where an init container asks for more, and its overhead. */
 export function podLimits(spec: PodSpec): CgroupLimits {
-  const cpuRequest = effective(spec, (each) => {
-    const limit = milliCpu(each.resources?.limits?.["cpu"]);
-    return milliCpu(each.resources?.requests?.["cpu"]) ?? limit ?? 0;
-  });
-  const all = [...spec.containers, ...(spec.initContainers ?? [])];
-  const limited = (name: string) => all.every((each) => each.resources?.limits?.[name] !== undefined);
-  const cpuLimit = limited("cpu")
-    ? effective(spec, (each) => milliCpu(each.resources?.limits?.["cpu"]) ?? 0)
-    : 0;
-  const memory = limited("memory")
-    ? effective(spec, (each) => quantityBytes(each.resources?.limits?.["memory"]) ?? 0)
-    : 0;
+  const requested = effective(
+    spec,
+    ({ resources }) => milliCpu(resources?.requests?.["cpu"] ?? resources?.limits?.["cpu"]) ?? 0,
+  );
+  const cpuRequest = requested + (milliCpu(spec.overhead?.["cpu"]) ?? 0);
+  const cpuLimit = podLimit(spec, "cpu", milliCpu);
+  const memory = podLimit(spec, "memory", quantityBytes);
   return {
     cpuShares: cpuShares(cpuRequest),
     cpuQuotaUs: cpuQuotaUs(cpuLimit),
@@ -75,6 +70,13 @@ export function oomScoreAdjustment(
   const score = 1000 - Math.floor((1000 * request) / memoryCapacityBytes);
   if (score < 3) return 3;
   return score === 1000 ? 999 : score;
+}
+
+/** 0 for none: one container without a limit leaves the pod without one. */
+function podLimit(spec: PodSpec, resource: string, read: typeof milliCpu): number {
+  const limitOf = ({ resources }: Container) => read(resources?.limits?.[resource]) ?? 0;
+  if ([...spec.containers, ...(spec.initContainers ?? [])].some((each) => limitOf(each) === 0)) return 0;
+  return effective(spec, limitOf) + (read(spec.overhead?.[resource]) ?? 0);
 }
 
 function effective(spec: PodSpec, amount: (container: Container) => number): number {

@@ -1,4 +1,5 @@
 /** The security settings of a sandbox and of a container, pod's and container's fields joined, in CRI's words. */
+import { appArmorPrefix } from "#kinds/core/pod-annotations.ts";
 import type { ContainerSecurity, NamespaceOption, SecurityProfile } from "../cri/messages.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ContainerConfigError } from "./environment.ts";
@@ -50,6 +51,7 @@ export function containerSecurity(
   const groups = [...(shared.supplementalGroups ?? [])];
   if (shared.fsGroup !== undefined) groups.push(shared.fsGroup);
   const unmasked = privileged || own.procMount === "Unmasked";
+  const apparmor = appArmorProfile(pod, container);
   return {
     ...(own.capabilities
       ? {
@@ -73,7 +75,23 @@ export function containerSecurity(
     maskedPaths: unmasked ? [] : maskedPaths,
     readonlyPaths: unmasked ? [] : readonlyPaths,
     seccomp: seccompProfile(own.seccompProfile ?? shared.seccompProfile, privileged),
+    ...(apparmor ? { apparmor } : {}),
   };
+}
+
+/** The profile that is named for a container: by its own field, else by its annotation, else by the pod's field. */
+export function appArmorProfile(pod: Pod, container: AnyContainer): SecurityProfile | undefined {
+  const own = container.securityContext?.appArmorProfile;
+  const annotation = pod.metadata.annotations?.[appArmorPrefix + container.name];
+  if (!own && annotation) {
+    if (annotation.startsWith("localhost/"))
+      return { profileType: "Localhost", localhostRef: annotation.slice("localhost/".length) };
+    return { profileType: annotation === "unconfined" ? "Unconfined" : "RuntimeDefault" };
+  }
+  const field = own ?? pod.spec.securityContext?.appArmorProfile;
+  if (field?.type === "Localhost")
+    return { profileType: "Localhost", localhostRef: field.localhostProfile ?? "" };
+  return field && { profileType: field.type === "Unconfined" ? "Unconfined" : "RuntimeDefault" };
 }
 
 /** Without a profile a container is unconfined, upstream's default. */
@@ -83,6 +101,8 @@ export function seccompProfile(
 ): SecurityProfile {
   if (privileged || !profile || profile.type === "Unconfined") return { profileType: "Unconfined" };
   if (profile.type === "RuntimeDefault") return { profileType: "RuntimeDefault" };
+  if (!profile.localhostProfile)
+    throw new ContainerConfigError("localhostProfile must be set if seccompProfile type is Localhost.");
   return { profileType: "Localhost", localhostRef: `/var/lib/kubelet/seccomp/${profile.localhostProfile}` };
 }
 

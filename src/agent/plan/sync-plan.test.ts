@@ -132,8 +132,20 @@ describe("restarts", () => {
     const never = plan(podOf({ restartPolicy: "Never" }), viewOf([instance("main")]), {
       probeFailed: () => "liveness",
     });
-    assert.deepEqual(never.stops, ["Container main failed liveness probe"]);
+    assert.deepEqual(never.stops, ["Stopping container main"]);
     assert.deepEqual(never.starts, []);
+  });
+
+  test("after failed probes back off like those after crashes", () => {
+    const view = viewOf([instance("main", { restartCount: 2 }), exited("main", 137, { restartCount: 1 })]);
+    const result = plan(podOf({}), view, {
+      probeFailed: () => "liveness",
+      backoff: () => ({ waitMs: 20_000, updatedAtMs: 9_000 }),
+    });
+    assert.deepEqual(
+      [result.stops.length, result.starts, result.waiting.get("main")?.reason],
+      [1, [], "CrashLoopBackOff"],
+    );
   });
 
   test("follow a changed image", () => {

@@ -1,7 +1,7 @@
 /**
  * The decision of one sync of one pod that is to run: which sandbox, which containers to stop and which
  * to start, and when to look again. Pure: the same pod, view and clock give the same plan. How steps are
- * done, in which order calls are made and what they answer is `../pod-worker.ts`'s.
+ * done, in which order calls are made and what they answer is `../pod/runner.ts`'s.
  */
 import type { AnyContainer, Container, Pod } from "../types.ts";
 import { backoffLeftMs, goDuration } from "./backoff.ts";
@@ -112,8 +112,8 @@ function usableSandbox(pod: Pod, view: PodView): SandboxView | undefined {
 function planNewSandbox(input: SyncInput, plan: SyncPlan): void {
   const { pod, view } = input;
   const newest = view.sandboxes[0];
-  plan.stopPod = newest !== undefined;
-  if (pod.spec.restartPolicy === "Never" && newest && view.containers.length > 0) return;
+  plan.stopPod = newest !== undefined || view.containers.length > 0;
+  if (pod.spec.restartPolicy === "Never" && view.containers.length > 0) return;
   const again = pod.spec.containers.filter((each) => {
     const last = latest(view, each.name);
     return !(pod.spec.restartPolicy === "OnFailure" && last?.phase === "exited" && last.exitCode === 0);
@@ -172,12 +172,7 @@ function planSidecar(
     return false;
   }
   if (stopIfNeeded(input, container, instance, plan)) {
-    plan.start.push({
-      container,
-      sort: "sidecar",
-      restartCount: instance.restartCount + 1,
-      afterExit: false,
-    });
+    pushStart(input, plan, container, "sidecar");
     return false;
   }
   return input.started(instance.id);
@@ -193,7 +188,7 @@ function planApps(input: SyncInput, sandbox: SandboxView, plan: SyncPlan): void 
     if (!stopIfNeeded(input, container, instance, plan)) continue;
     const changed = instance.hash !== containerHash(container);
     if (!changed && input.pod.spec.restartPolicy === "Never") continue;
-    plan.start.push({ container, sort: "app", restartCount: instance.restartCount + 1, afterExit: false });
+    pushStart(input, plan, container, "app");
   }
 }
 
@@ -212,7 +207,12 @@ function stopIfNeeded(
   const probe = input.probeFailed(instance.id);
   if (!probe) return false;
   const restarts = input.pod.spec.restartPolicy !== "Never" || isSidecar(container);
-  const message = `Container ${name} failed ${probe} probe${restarts ? ", will be restarted" : ""}`;
+  const isLast = !input.pod.spec.containers.some(
+    (each) => each !== container && isRunning(latest(input.view, each.name)),
+  );
+  const why = `Container ${name} failed ${probe} probe`;
+  // With its last container upstream stops the whole pod, and says so.
+  const message = restarts ? `${why}, will be restarted` : isLast ? `Stopping container ${name}` : why;
   plan.stop.push({ container: instance, message, probe });
   return true;
 }
@@ -221,10 +221,11 @@ function stopIfNeeded(
 function pushStart(input: SyncInput, plan: SyncPlan, container: Container, sort: ContainerSort): void {
   const { pod, view, nowMs } = input;
   const previous = latest(view, container.name);
-  const exited = previous?.phase === "exited";
+  // For an instance that is only now being stopped, the end of the one before it counts.
+  const exited = view.containers.find((each) => each.name === container.name && each.phase === "exited");
   if (exited) {
     const entry = input.backoff(container.name);
-    const leftMs = backoffLeftMs(entry, previous.finishedAtMs, nowMs);
+    const leftMs = backoffLeftMs(entry, exited.finishedAtMs, nowMs);
     if (leftMs > 0) {
       const where = `${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})`;
       plan.waiting.set(container.name, {
@@ -236,7 +237,7 @@ function pushStart(input: SyncInput, plan: SyncPlan, container: Container, sort:
     }
   }
   const restartCount = previous ? previous.restartCount + 1 : 0;
-  plan.start.push({ container, sort, restartCount, afterExit: exited });
+  plan.start.push({ container, sort, restartCount, afterExit: exited !== undefined });
 }
 
 /** All app containers have ended and none will be started again. */

@@ -3,12 +3,27 @@
  * then the sidecars, one after another, last one first, so that each outlives those that were started
  * after it. The grace period is one for the whole pod.
  */
-import type { Pod } from "../types.ts";
+import type { Pod, PodSpec, PodStatus } from "../types.ts";
 import { isSidecar } from "./containers.ts";
 import { isRunning } from "./runtime-view.ts";
 import type { ContainerView, PodView } from "./runtime-view.ts";
 
 export const defaultGraceSeconds = 30;
+
+export const deadlineExceeded = {
+  reason: "DeadlineExceeded",
+  message: "Pod was active on the node longer than the specified deadline",
+};
+
+/** What is left of activeDeadlineSeconds, which count from the pod's start on the node. Undefined: it has none. */
+export function deadlineLeftMs(
+  spec: PodSpec,
+  status: PodStatus | undefined,
+  nowMs: number,
+): number | undefined {
+  if (spec.activeDeadlineSeconds === undefined || !status?.startTime) return undefined;
+  return Date.parse(status.startTime) + spec.activeDeadlineSeconds * 1000 - nowMs;
+}
 
 /** Seconds that the pod's containers are given. `overrideSeconds`: eviction or a failed probe brings its own. */
 export function gracePeriodSeconds(pod: Pod, overrideSeconds?: number): number {

@@ -1,86 +1,102 @@
-/** HTTP probes and hooks: 200 to 399 is success. Certificates are not checked, as upstream. */
+/** The HTTP requests of probes and hooks. Certificates are not checked, as upstream; errors are in the words of Go's client. */
 import { request as httpsRequest } from "node:https";
 import type { IncomingMessage } from "node:http";
+import type { HTTPGetAction } from "kubernetes-types/core/v1.js";
+import type { AnyContainer } from "../types.ts";
+import { connectionError, hostAndPort, portNumber } from "./target.ts";
 
 const { request: httpRequest } = process.getBuiltinModule("node:http");
 
+/** A warning counts as success. An error is the agent's or the runtime's, and says nothing about the container. */
 export interface ProbeResult {
-  success: boolean;
-  /** Text for the event of a failure. */
+  outcome: "succeeded" | "warning" | "failed" | "errored";
+  /** Text for the event. */
   message: string;
 }
 
 export interface HttpTarget {
-  host: string;
-  port: number;
-  path: string;
-  https: boolean;
-  headers: readonly { name: string; value: string }[];
-  userAgent: string;
-  timeoutMs: number;
+  url: string;
+  headers: Readonly<Record<string, string | string[]>>;
 }
 
 const bodyLimitBytes = 10 * 1024;
+const requestLimit = 10;
+const redirects = new Set([301, 302, 303, 307, 308]);
 
-/** Never rejects: what goes wrong is a failed probe. */
-export async function httpProbe(target: HttpTarget): Promise<ProbeResult> {
-  const url = `${target.https ? "https" : "http"}://${target.host.includes(":") ? `[${target.host}]` : target.host}:${target.port}${target.path.startsWith("/") ? "" : "/"}${target.path}`;
+/** Throws when the container has no port of that name. */
+export function httpTarget(
+  action: HTTPGetAction,
+  container: AnyContainer,
+  podIp: string,
+  userAgent: string,
+): HttpTarget {
+  const { host, port, path = "/", scheme = "HTTP", httpHeaders = [] } = action;
+  const headers: Record<string, string | string[]> = {
+    "user-agent": userAgent,
+    accept: "*/*",
+    connection: "close",
+  };
+  for (const [name, given] of Map.groupBy(httpHeaders, (each) => each.name.toLowerCase()))
+    headers[name] = given.length === 1 || name === "host" ? given[0]!.value : given.map(({ value }) => value);
+  for (const name of ["user-agent", "accept", "host"]) if (headers[name] === "") delete headers[name];
+  const address = hostAndPort(host || podIp, portNumber(port, container));
+  return { url: `${scheme.toLowerCase()}://${address}${path.startsWith("/") ? "" : "/"}${path}`, headers };
+}
+
+/** 200 to 399 is success. Never rejects. */
+export async function httpProbe(target: HttpTarget, timeoutMs: number): Promise<ProbeResult> {
+  const signal = AbortSignal.timeout(timeoutMs);
   try {
-    const { status, body } = await get(url, target, 0);
-    if (status >= 200 && status < 400) return { success: true, message: body };
-    return { success: false, message: `HTTP probe failed with statuscode: ${status}` };
+    const response = await httpGet(target, signal);
+    const status = response.statusCode ?? 0;
+    const body = await readBody(response).catch((cause: unknown) => {
+      const late = "context deadline exceeded (Client.Timeout or context cancellation while reading body)";
+      throw new Error(signal.aborted ? late : "unexpected EOF", { cause });
+    });
+    if (status < 200 || status >= 400)
+      return { outcome: "failed", message: `HTTP probe failed with statuscode: ${status}` };
+    if (status < 300) return { outcome: "succeeded", message: "" };
+    return { outcome: "warning", message: `Probe terminated redirects, Response body: ${body}` };
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const text =
-      code === "ECONNREFUSED"
-        ? `dial tcp ${target.host}:${target.port}: connect: connection refused`
-        : code === "EHOSTUNREACH"
-          ? `dial tcp ${target.host}:${target.port}: connect: no route to host`
-          : message;
-    return { success: false, message: `Get ${JSON.stringify(url)}: ${text}` };
+    return { outcome: "failed", message: (error as Error).message };
   }
 }
 
-async function get(
-  url: string,
-  target: HttpTarget,
-  redirects: number,
-): Promise<{ status: number; body: string }> {
-  const response = await send(url, target);
-  const status = response.statusCode ?? 0;
-  const location = response.headers.location;
-  if (status >= 300 && status < 400 && location && redirects < 10) {
-    const next = new URL(location, url);
-    response.resume();
-    // A redirect to another host is not followed: that host's health is not this container's.
-    if (next.hostname !== new URL(url).hostname) return { status, body: "Probe terminated redirects" };
-    return get(next.href, target, redirects + 1);
+/** Follows redirects, but not to another host: that host's health is not this container's. */
+export async function httpGet(target: HttpTarget, signal: AbortSignal): Promise<IncomingMessage> {
+  let { url } = target;
+  const headers = { ...target.headers };
+  for (let sent = 1; ; sent++) {
+    const response = await send({ url, headers }, signal);
+    const { location } = response.headers;
+    const next = location && redirects.has(response.statusCode ?? 0) ? URL.parse(location, url) : null;
+    if (!location || next?.hostname !== new URL(url).hostname) return response;
+    response.destroy();
+    if (sent === requestLimit)
+      throw new Error(`Get ${JSON.stringify(location)}: stopped after ${requestLimit} redirects`);
+    // An absolute URL says itself which host is meant.
+    if (URL.canParse(location)) delete headers["host"];
+    url = next.href;
   }
-  return { status, body: await readBody(response) };
 }
 
-function send(url: string, target: HttpTarget): Promise<IncomingMessage> {
+function send({ url, headers }: HttpTarget, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const headers: Record<string, string> = {
-      "user-agent": target.userAgent,
-      accept: "*/*",
-      connection: "close",
-    };
-    for (const { name, value } of target.headers) headers[name.toLowerCase()] = value;
-    const options = {
-      headers,
-      agent: false as const,
-      signal: AbortSignal.timeout(target.timeoutMs),
-      ...(target.https ? { rejectUnauthorized: false } : {}),
-    };
-    const request = (target.https ? httpsRequest : httpRequest)(url, options, resolve);
-    request.on("error", (error: NodeJS.ErrnoException) =>
-      reject(
-        error.name === "AbortError" || error.name === "TimeoutError"
-          ? new Error("context deadline exceeded (Client.Timeout exceeded while awaiting headers)")
-          : error,
+    const options = { headers, signal, agent: false, rejectUnauthorized: false, maxHeaderSize: 1024 * 1024 };
+    const request = (url.startsWith("https:") ? httpsRequest : httpRequest)(url, options, resolve);
+    const fail = (why: string) => reject(new Error(`Get ${JSON.stringify(url)}: ${why}`));
+    request.on("error", (error) =>
+      fail(
+        signal.aborted
+          ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+          : connectionError(error),
       ),
     );
+    // An answer that switches protocols ends the request without a response and without an error.
+    request.on("upgrade", (_, socket) => {
+      socket.destroy();
+      fail("unexpected switch of protocols");
+    });
     request.end();
   });
 }

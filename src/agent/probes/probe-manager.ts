@@ -11,12 +11,13 @@ import type { AnyContainer, Pod, Probe } from "../types.ts";
 import { runProbe } from "./probe-runner.ts";
 
 export interface ProbeManagerOptions {
-  runtime: RuntimeClient;
+  runtime: Pick<RuntimeClient, "execSync">;
   clock: Clock;
   random: Random;
   /** A verdict changed: the pod is to be looked at. */
   onVerdict(podUid: string): void;
-  onFailure(pod: Pod, containerName: string, kind: ProbeKind, message: string): void;
+  /** A probe has not simply succeeded: what its event is to say. */
+  onWarning(pod: Pod, containerName: string, reason: string, message: string): void;
 }
 
 export interface ProbedContainer {
@@ -35,6 +36,8 @@ interface Watched {
   timers: Map<ProbeKind, Timer>;
   /** How many probes there were, by kind and outcome. */
   counts: Map<string, Sample>;
+  /** The container is being stopped. */
+  ending: boolean;
   stopped: boolean;
 }
 
@@ -54,6 +57,7 @@ export class ProbeManager {
       states: new Map(),
       timers: new Map(),
       counts: new Map(),
+      ending: false,
       stopped: false,
     };
     this.#watched.set(target.containerId, watched);
@@ -71,10 +75,16 @@ export class ProbeManager {
   /** Ends the probes of all containers of the pod that are not in `keep`. */
   retain(podUid: string, keep: ReadonlySet<string>): void {
     for (const [id, watched] of this.#watched)
-      if (watched.target.pod.metadata.uid === podUid && !keep.has(id)) this.stop(id);
+      if (watched.target.pod.metadata.uid === podUid && !keep.has(id)) this.#stop(id);
   }
 
-  stop(containerId: string): void {
+  /** The container is being stopped. Only its readiness is still probed: by that it says whether it still serves. */
+  windDown(containerId: string): void {
+    const watched = this.#watched.get(containerId);
+    if (watched) watched.ending = true;
+  }
+
+  #stop(containerId: string): void {
     const watched = this.#watched.get(containerId);
     if (!watched) return;
     watched.stopped = true;
@@ -108,7 +118,7 @@ export class ProbeManager {
   }
 
   close(): void {
-    for (const id of this.#watched.keys()) this.stop(id);
+    for (const id of this.#watched.keys()) this.#stop(id);
   }
 
   #firstDelayMs(target: ProbedContainer, probe: Probe): number {
@@ -130,33 +140,51 @@ export class ProbeManager {
     const startup = states.get("startup");
     const held = kind !== "startup" && startup !== undefined && !startup.success;
     const done = kind === "startup" && startup?.known === true;
-    if (done) return;
+    if (done || !isWanted(watched, kind)) return;
     if (held) {
       this.#schedule(watched, kind, probe, 250);
       return;
     }
     const { runtime } = this.#options;
-    const result = await runProbe({ ...target, probe, runtime }).catch((error: unknown) => ({
-      success: false,
-      message: error instanceof Error ? error.message : String(error),
-    }));
-    if (watched.stopped) return;
-    count(watched, kind, result.success);
-    const before = states.get(kind)!;
-    const after = afterProbe(before, kind, probe, result.success);
-    states.set(kind, after);
-    if (!result.success) this.#options.onFailure(target.pod, target.container.name, kind, result.message);
-    if (before.success !== after.success || before.known !== after.known)
-      this.#options.onVerdict(target.pod.metadata.uid ?? "");
+    const { outcome, message } = await runProbe({ ...target, probe, runtime });
+    if (!isWanted(watched, kind)) return;
+    if (outcome !== "succeeded") {
+      const reason = outcome === "warning" ? "ProbeWarning" : "Unhealthy";
+      this.#options.onWarning(
+        target.pod,
+        target.container.name,
+        reason,
+        `${titleOf(kind)} probe ${outcome}: ${message}`,
+      );
+    }
+    // No container is restarted because the runtime was away.
+    if (outcome !== "errored") this.#judge(watched, kind, probe, outcome !== "failed");
     // A container that is about to be stopped for this is not probed again.
-    if (isFatal(after, kind)) return;
-    this.#schedule(watched, kind, probe, (probe.periodSeconds ?? 10) * 1000);
+    if (!isFatal(states.get(kind)!, kind))
+      this.#schedule(watched, kind, probe, (probe.periodSeconds ?? 10) * 1000);
   }
+
+  #judge(watched: Watched, kind: ProbeKind, probe: Probe, success: boolean): void {
+    count(watched, kind, success);
+    const before = watched.states.get(kind)!;
+    const after = afterProbe(before, kind, probe, success);
+    watched.states.set(kind, after);
+    if (before.success !== after.success || before.known !== after.known)
+      this.#options.onVerdict(watched.target.pod.metadata.uid ?? "");
+  }
+}
+
+function isWanted({ stopped, ending }: Watched, kind: ProbeKind): boolean {
+  return !stopped && (!ending || kind === "readiness");
+}
+
+function titleOf(kind: ProbeKind): string {
+  return kind.charAt(0).toUpperCase() + kind.slice(1);
 }
 
 function count({ target, counts }: Watched, kind: ProbeKind, success: boolean): void {
   const { name: pod = "", namespace = "", uid = "" } = target.pod.metadata;
-  const type = kind.charAt(0).toUpperCase() + kind.slice(1);
+  const type = titleOf(kind);
   const result = success ? "successful" : "failed";
   const labels = { container: target.container.name, namespace, pod, pod_uid: uid, probe_type: type, result };
   const sample = counts.get(`${type} ${result}`) ?? { labels, value: 0 };

@@ -82,7 +82,8 @@ export class UsageReader {
       const uid = attributes.labels[podUidLabel] ?? "";
       const pod = pods.get(uid);
       const view = cache.view(uid).containers.find(({ id }) => id === attributes.id);
-      if (pod === undefined || view === undefined) return [];
+      // The runtime also lists instances that have ended, which would stand beside their successors under the same name.
+      if (pod === undefined || view?.phase !== "running") return [];
       const { id, name, image, startedAtMs } = view;
       const reading = this.#read(this.#containers.get(id), Number(cpu?.usageCoreNanoSeconds?.value ?? 0));
       readings.set(id, reading);

@@ -5,16 +5,10 @@
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
-import { pods } from "./types.ts";
-import type { Pod, PodStatus } from "./types.ts";
-
-const ownConditions = new Set([
-  "PodReadyToStartContainers",
-  "Initialized",
-  "Ready",
-  "ContainersReady",
-  "PodScheduled",
-]);
+import { isOwnCondition } from "../plan/pod-conditions.ts";
+import { isTerminal } from "../plan/pod-phase.ts";
+import { pods } from "../types.ts";
+import type { Pod, PodStatus } from "../types.ts";
 
 export class StatusPublisher {
   #client: Client;
@@ -39,6 +33,7 @@ export class StatusPublisher {
   observe(pod: Pod): void {
     this.#pod = pod;
     if (this.#running || !this.#sent || !this.#wanted || agrees(pod.status, this.#sent)) return;
+    if (isTerminal(pod.status?.phase)) return;
     // Somebody else wrote over it, as the node controller does when it takes the node for dead.
     this.#sentText = "";
     this.publish(this.#wanted);
@@ -49,6 +44,7 @@ export class StatusPublisher {
     if (JSON.stringify(status) === this.#sentText) return;
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
+      if (!this.#gone && this.#wanted) this.publish(this.#wanted);
     });
   }
 
@@ -69,7 +65,7 @@ export class StatusPublisher {
       const text = JSON.stringify(status);
       if (text === this.#sentText) return;
       try {
-        await this.#send(status);
+        await this.patch(statusPatch(this.#sent, status));
         this.#sent = status;
         this.#sentText = text;
         failures = 0;
@@ -93,9 +89,10 @@ export class StatusPublisher {
     }
   }
 
-  async #send(status: PodStatus): Promise<void> {
+  /** One try with a strategic merge patch of the status. */
+  async patch(status: object): Promise<void> {
     const { namespace, name, uid } = this.#pod.metadata;
-    const patch = { metadata: { uid }, status: statusPatch(this.#sent, status) };
+    const patch = { metadata: { uid }, status };
     await this.#client.patch(pods, namespace, name ?? "", "strategic", patch, { subresource: "status" });
   }
 }
@@ -104,7 +101,7 @@ export class StatusPublisher {
 function agrees(stored: PodStatus | undefined, sent: PodStatus): boolean {
   const own = (status: PodStatus | undefined) =>
     (status?.conditions ?? [])
-      .filter((each) => ownConditions.has(each.type))
+      .filter(isOwnCondition)
       .map((each) => `${each.type}=${each.status}`)
       .sort()
       .join();
@@ -119,7 +116,16 @@ export function statusPatch(before: PodStatus | undefined, after: PodStatus): Re
     const kept = ["nominatedNodeName", "resize", "conditions"].includes(key);
     if (!kept && patch[key] === undefined) patch[key] = null;
   }
-  patch["conditions"] = (after.conditions ?? []).filter((each) => ownConditions.has(each.type));
+  const own = (after.conditions ?? []).filter(isOwnCondition);
+  const dropped = (before?.conditions ?? []).filter(
+    (old) => isOwnCondition(old) && !own.some(({ type }) => type === old.type),
+  );
+  patch["conditions"] = [
+    // Conditions are merged by their type: a reason that is only left out would stay.
+    ...own.map((each) => ({ reason: null, message: null, ...each })),
+    ...dropped.map(({ type }) => ({ type, $patch: "delete" })),
+  ];
+  if (after.conditions) patch["$setElementOrder/conditions"] = after.conditions.map(({ type }) => ({ type }));
   for (const key of ["podIPs", "hostIPs"] as const) {
     const now = after[key] ?? [];
     const old = (before?.[key] ?? []).filter((each) => !now.some((other) => other.ip === each.ip));

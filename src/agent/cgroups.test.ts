@@ -1,0 +1,65 @@
+/** What is written into cgroup trees of both versions, which plain directories stand in for. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { Cgroups } from "./cgroups.ts";
+import { claimOf } from "./plan/admission.ts";
+import { container, podOf } from "./plan/pod-fixture.test-support.ts";
+
+function treeOf(context: TestContext, controllersOfV2?: string) {
+  const root = mkdtempSync(join(tmpdir(), "trivet-cgroups-"));
+  context.after(() => rmSync(root, { recursive: true }));
+  if (controllersOfV2) writeFileSync(join(root, "cgroup.controllers"), `${controllersOfV2}\n`);
+  return {
+    cgroups: new Cgroups("/kubepods", root),
+    read: (path: string) => readFileSync(join(root, path), "utf8"),
+  };
+}
+
+const limited = (memory: string) =>
+  container("main", { resources: { requests: { cpu: "1", memory }, limits: { cpu: "1", memory } } });
+const burstable = podOf({ containers: [container("main", { resources: { requests: { cpu: "250m" } } })] });
+const claims = [burstable, burstable, podOf({}), podOf({ containers: [limited("1Mi")] })].map(claimOf);
+const levels = ["kubepods", "kubepods/burstable", "kubepods/besteffort"];
+
+test("v1: the shares of the classes follow the newest pods", async (context) => {
+  const { cgroups, read } = treeOf(context);
+  await Promise.all([cgroups.weigh(4, []), cgroups.weigh(4, claims)]);
+  assert.deepEqual(
+    levels.map((each) => read(`cpu/${each}/cpu.shares`)),
+    ["4096", "512", "2"],
+  );
+});
+
+test("v2: the classes have the kubelet's weights, and controllers are passed down from the root", async (context) => {
+  const { cgroups, read } = treeOf(context, "cpuset cpu io memory pids");
+  await cgroups.weigh(4, claims);
+  assert.deepEqual(
+    levels.map((each) => read(`${each}/cpu.weight`)),
+    ["157", "20", "1"],
+  );
+  for (const each of ["", ...levels])
+    assert.equal(read(`${each}/cgroup.subtree_control`), "+cpu +memory +pids");
+});
+
+test("v2: a pod's limits include its overhead, and a limit of 0 is none", async (context) => {
+  const { cgroups, read } = treeOf(context, "cpu memory pids");
+  await cgroups.create(podOf({ containers: [limited("1M")], overhead: { cpu: "500m", memory: "2M" } }));
+  assert.deepEqual(
+    ["cpu.max", "memory.max"].map((each) => read(`kubepods/podu-1/${each}`)),
+    ["150000 100000", "3000000"],
+  );
+  await cgroups.create(podOf({ containers: [limited("1M"), limited("0")] }));
+  assert.equal(read("kubepods/burstable/podu-1/cpu.max"), "200000 100000");
+  assert.throws(() => read("kubepods/burstable/podu-1/memory.max"), { code: "ENOENT" });
+});
+
+test("v2: a controller that the kernel has switched off is named", async (context) => {
+  await assert.rejects(
+    treeOf(context, "cpu pids").cgroups.create(burstable),
+    /the memory controller of cgroup v2 is off/,
+  );
+});

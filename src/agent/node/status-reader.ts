@@ -1,0 +1,35 @@
+/** Looks at the machine and at the runtime for the node's status. */
+import type { NodeStatus } from "kubernetes-types/core/v1.js";
+import type { AgentContext } from "../context.ts";
+import { nodeStatus, runtimeProblem } from "../plan/node-status.ts";
+import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
+import { readLoad } from "./machine.ts";
+
+/** `old`: what the API has, for the times of transitions. */
+export async function readNodeStatus(
+  context: AgentContext,
+  facts: NodeFactsInput,
+  old: NodeStatus | undefined,
+): Promise<NodeStatus> {
+  const problem = await findProblem(context);
+  const load = await readLoad(context.paths.dataDir);
+  const images = problem?.includes("runtime") ? [] : await largestImages(context);
+  return nodeStatus(facts, { problem, ...load }, images, old?.conditions ?? [], context.clock.nowMs());
+}
+
+/** Why the node can't run pods now, in upstream's words. */
+async function findProblem({ runtime, cache }: AgentContext): Promise<string | undefined> {
+  const conditions = await runtime.conditions().catch(() => undefined);
+  if (!conditions) return "container runtime is down";
+  if (!cache.healthy) return "PLEG is not healthy: pleg was last seen active too long ago";
+  return runtimeProblem(conditions);
+}
+
+async function largestImages({ runtime }: AgentContext): Promise<NodeImage[]> {
+  const list = await runtime.listImages().catch(() => []);
+  return list
+    .map((image) => ({ names: [...image.repoDigests, ...image.repoTags], sizeBytes: Number(image.size) }))
+    .filter((image) => image.names.length > 0)
+    .sort((a, b) => b.sizeBytes - a.sizeBytes)
+    .slice(0, 50);
+}

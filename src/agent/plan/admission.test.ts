@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Container, Node, Pod, PodSpec } from "../types.ts";
+import { claimOf, refusalOf } from "./admission.ts";
+import type { Host } from "./admission.ts";
+import { container, podOf } from "./pod-fixture.test-support.ts";
+import { victimsFor } from "./preemption.ts";
+import { containerSecurity } from "./security.ts";
+import { dotted, forbiddenSysctl } from "./sysctls.ts";
+
+function hostOf(pods: Pod[], node: Partial<Node> = {}): Host {
+  const status = { allocatable: { cpu: "1", memory: "1Gi", pods: "3" } };
+  return { node: { metadata: { name: "a" }, status, ...node }, hasAppArmor: true, claims: pods.map(claimOf) };
+}
+
+function podWith(more: Partial<Container>, spec: Partial<PodSpec> = {}, uid = "u"): Pod {
+  return podOf({ containers: [container("main", more)], ...spec }, { uid });
+}
+
+const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
+const port = (more = {}) => ({ ports: [{ containerPort: 80, hostPort: 80, ...more }] });
+
+test("a node is filled to the last thousandth of a CPU, overhead included", () => {
+  const host = hostOf([podWith(cpu("600m"))]);
+  assert.equal(refusalOf(podWith(cpu("400m")), host), undefined);
+  assert.deepEqual(refusalOf(podWith(cpu("400m"), { overhead: { cpu: "1m" } }), host), {
+    reason: "OutOfcpu",
+    message: "Node didn't have enough resource: cpu, requested: 401, used: 600, capacity: 1000",
+  });
+});
+
+test("a pod that asks for nothing is refused only for the number of pods", () => {
+  const large = podWith(cpu("2"));
+  assert.equal(refusalOf(podOf({}), hostOf([large, large])), undefined);
+  assert.equal(refusalOf(podOf({}), hostOf([large, large, large]))?.reason, "OutOfpods");
+});
+
+test("host ports collide by number, protocol and address", () => {
+  const host = hostOf([podWith(port({ hostIP: "192.0.2.1" }))]);
+  const reasons = [{}, { hostIP: "192.0.2.2" }, { protocol: "UDP" }].map(
+    (each) => refusalOf(podWith(port(each)), host)?.reason,
+  );
+  assert.deepEqual(reasons, ["NodePorts", undefined, undefined]);
+});
+
+test("of taints only NoExecute counts", () => {
+  const tainted = (effect: string) => hostOf([], { spec: { taints: [{ key: "a", effect }] } });
+  assert.equal(refusalOf(podOf({}), tainted("NoSchedule")), undefined);
+  assert.equal(refusalOf(podOf({}), tainted("NoExecute"))?.reason, "TaintToleration");
+  assert.equal(refusalOf(podOf({ tolerations: [{ operator: "Exists" }] }), tainted("NoExecute")), undefined);
+});
+
+test("a critical pod displaces as little as it must, and nothing for a port", () => {
+  const all = { cpu: "500m", memory: "1Mi" };
+  const guaranteed = podWith({ resources: { requests: all, limits: all }, ...port() }, {}, "guaranteed");
+  const host = hostOf([podWith(cpu("500m"), {}, "burstable"), guaranteed, podWith({}, {}, "best-effort")]);
+  const victims = (more: Partial<Container>, priority = 2e9) =>
+    victimsFor(podWith(more, { priority }), host)?.map(({ uid }) => uid);
+  assert.deepEqual(victims({}), ["best-effort"]);
+  assert.deepEqual(victims(cpu("500m")), ["burstable"]);
+  assert.deepEqual([victims(cpu("2")), victims(port()), victims({}, 1e9)], [undefined, undefined, undefined]);
+});
+
+test("only sysctls of the pod's own namespaces can be allowed", () => {
+  const why = (name: string, allowed: string, spec: Partial<PodSpec> = {}) =>
+    forbiddenSysctl(podOf({ ...spec, securityContext: { sysctls: [{ name, value: "1" }] } }).spec, allowed);
+  assert.equal(why("net.core.somaxconn", "kernel.sem, net/core/*"), undefined);
+  assert.equal(
+    why("net.core.somaxconn", "net.core"),
+    'forbidden sysctl: "net.core.somaxconn" not allowlisted',
+  );
+  assert.match(why("vm.swappiness", "*") ?? "", /not allowlisted/);
+  assert.match(why("kernel.sem", "*", { hostIPC: true }) ?? "", /with host IPC enabled/);
+  assert.match(why("net.ipv4.tcp_syncookies", "", { hostNetwork: true }) ?? "", /with host Net enabled/);
+  assert.equal(dotted("net/ipv4/conf/eth0.1/rp_filter"), "net.ipv4.conf.eth0/1.rp_filter");
+});
+
+const annotated = (value: string) => ({
+  annotations: { "container.apparmor.security.beta.kubernetes.io/main": value },
+});
+
+test("AppArmor: the container's field goes before its annotation, and that before the pod's field", () => {
+  const named = (localhostProfile: string) => ({
+    securityContext: { appArmorProfile: { type: "Localhost", localhostProfile } },
+  });
+  const sent = (pod: Pod, own = {}) =>
+    containerSecurity(pod, container("main", own), { uid: 0, username: "" }).apparmor;
+  const both = podOf(named("pod"), annotated("localhost/annotation"));
+  assert.deepEqual(sent(both, named("own")), { profileType: "Localhost", localhostRef: "own" });
+  assert.equal(sent(both)?.localhostRef, "annotation");
+  assert.equal(sent(podOf(named("pod")))?.localhostRef, "pod");
+  assert.deepEqual(sent(podOf({}, annotated("runtime/default"))), { profileType: "RuntimeDefault" });
+  assert.equal(sent(podOf({})), undefined);
+});
+
+test("AppArmor: a profile that can't be applied is refused", () => {
+  const reason = (value: string, hasAppArmor: boolean) =>
+    refusalOf(podOf({}, annotated(value)), { ...hostOf([]), hasAppArmor })?.reason;
+  assert.deepEqual([reason("localhost/a", true), reason("unconfined", false)], [undefined, undefined]);
+  assert.deepEqual([reason("localhost/a", false), reason("localhost/", true)], ["AppArmor", "AppArmor"]);
+});

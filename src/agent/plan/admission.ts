@@ -1,0 +1,128 @@
+/**
+ * Whether a node takes a pod that was bound to it. The scheduler has usually checked the same, but a pod can name its node,
+ * and a node can change in between. Order, reasons and messages are the kubelet's.
+ */
+import { collides, hostPorts } from "#kinds/core/host-ports.ts";
+import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
+import { podRequests } from "#kinds/core/pod-requests.ts";
+import { isExtendedResource } from "#kinds/core/resource-list.ts";
+import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
+import type { Quantity } from "#kinds/quantity.ts";
+import type { Node, Pod } from "../types.ts";
+import { allContainers } from "./containers.ts";
+import { qosClass } from "./qos.ts";
+import type { QosClass } from "./qos.ts";
+import { appArmorProfile } from "./security.ts";
+import { allowedSysctlsAnnotation, forbiddenSysctl } from "./sysctls.ts";
+
+/** Why the agent refuses or ends a pod: its phase becomes Failed. */
+export interface Failure {
+  reason: string;
+  message: string;
+}
+
+/** What a pod holds of its node. */
+export interface Claim {
+  uid: string;
+  priority: number;
+  /** By resource, "pods" among them. CPU in thousandths. */
+  amounts: ReadonlyMap<string, number>;
+  ports: ReturnType<typeof hostPorts>;
+  qos: QosClass;
+}
+
+export interface Host {
+  node: Node;
+  hasAppArmor: boolean;
+  /** Of the pods that were admitted and have not ended. */
+  claims: readonly Claim[];
+}
+
+export function claimOf(pod: Pod): Claim {
+  const amounts = new Map([["pods", 1]]);
+  for (const [name, quantity] of podRequests(pod.spec)) amounts.set(name, amountOf(name, quantity));
+  const { priority = 0 } = pod.spec;
+  return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClass(pod.spec) };
+}
+
+export function claimed(claims: readonly Claim[], resource: string): number {
+  return claims.reduce((sum, { amounts }) => sum + (amounts.get(resource) ?? 0), 0);
+}
+
+/** The first reason against the pod; undefined when it may run. */
+export function refusalOf(pod: Pod, host: Host): Failure | undefined {
+  for (const rule of [sysctls, operatingSystem, resources, affinity, ports, taints, appArmor]) {
+    const refusal = rule(pod, host);
+    if (refusal) return refusal;
+  }
+  return undefined;
+}
+
+function sysctls({ spec }: Pod, { node }: Host): Failure | undefined {
+  const message = forbiddenSysctl(spec, node.metadata.annotations?.[allowedSysctlsAnnotation]);
+  return message === undefined ? undefined : { reason: "SysctlForbidden", message };
+}
+
+function operatingSystem({ metadata, spec }: Pod): Failure | undefined {
+  if ((metadata.labels?.["kubernetes.io/os"] ?? "linux") !== "linux")
+    return {
+      reason: "PodOSSelectorNodeLabelDoesNotMatch",
+      message: "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label",
+    };
+  if ((spec.os?.name ?? "linux") === "linux") return undefined;
+  return {
+    reason: "PodOSNotSupported",
+    message: "Failed to admit pod as the OS field doesn't match node OS",
+  };
+}
+
+function resources(pod: Pod, { node, claims }: Host): Failure | undefined {
+  const { amounts } = claimOf(pod);
+  for (const name of new Set(["pods", "cpu", "memory", "ephemeral-storage", ...amounts.keys()])) {
+    const requested = amounts.get(name) ?? 0;
+    const allocatable = node.status?.allocatable?.[name];
+    // An extended resource that the node has never heard of may be one of the whole cluster.
+    if (requested === 0 || (allocatable === undefined && isExtendedResource(name))) continue;
+    const capacity = amountOf(name, allocatable ?? "0");
+    const used = claimed(claims, name);
+    if (requested > capacity - used)
+      return {
+        reason: `OutOf${name}`,
+        message: `Node didn't have enough resource: ${name}, requested: ${requested}, used: ${used}, capacity: ${capacity}`,
+      };
+  }
+  return undefined;
+}
+
+function affinity(pod: Pod, { node }: Host): Failure | undefined {
+  if (podWantsNode(pod, node)) return undefined;
+  return failed("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
+}
+
+function ports(pod: Pod, { claims }: Host): Failure | undefined {
+  const taken = claims.flatMap((each) => each.ports);
+  if (!hostPorts(pod).some((wanted) => taken.some((each) => collides(wanted, each)))) return undefined;
+  return failed("NodePorts", "node(s) didn't have free ports for the requested pod ports");
+}
+
+function taints(pod: Pod, { node }: Host): Failure | undefined {
+  if (!untoleratedTaint(pod, node, ["NoExecute"])) return undefined;
+  return failed("TaintToleration", "node(s) had taints that the pod didn't tolerate");
+}
+
+function appArmor(pod: Pod, { hasAppArmor }: Host): Failure | undefined {
+  const profiles = allContainers(pod.spec).map(({ container }) => appArmorProfile(pod, container));
+  if (profiles.every((each) => !each || each.profileType === "Unconfined")) return undefined;
+  // For a profile without a name the runtime would apply none.
+  if (hasAppArmor && !profiles.some((each) => each?.localhostRef?.trim() === "")) return undefined;
+  const why = hasAppArmor ? "invalid empty AppArmor profile name" : "AppArmor is not enabled on the host";
+  return { reason: "AppArmor", message: `Cannot enforce AppArmor: ${why}` };
+}
+
+function failed(predicate: string, why: string): Failure {
+  return { reason: predicate, message: `Predicate ${predicate} failed: ${why}` };
+}
+
+function amountOf(resource: string, quantity: Quantity | string): number {
+  return resource === "cpu" ? quantityMilliValue(quantity) : quantityValue(quantity);
+}

@@ -1,0 +1,121 @@
+/** The conditions of a pod that its node answers for, in upstream's order and words. */
+import type { ContainerStatus, Pod, PodCondition } from "../types.ts";
+import type { ContainerKnowledge } from "./container-status.ts";
+import { isSidecar } from "./containers.ts";
+import { hasBeenStarted } from "./pod-phase.ts";
+import { timestamp } from "./timestamp.ts";
+
+const ownTypes = new Set([
+  "PodReadyToStartContainers",
+  "Initialized",
+  "Ready",
+  "ContainersReady",
+  "PodScheduled",
+]);
+
+/** All others, such as readiness gates, are written by others. */
+export function isOwnCondition({ type }: { type: string }): boolean {
+  return ownTypes.has(type);
+}
+
+/** Statuses in the order of the spec. */
+export function podConditions(
+  input: ContainerKnowledge & { nowMs: number },
+  phase: string,
+  init: readonly ContainerStatus[],
+  apps: readonly ContainerStatus[],
+): PodCondition[] {
+  const { pod, view, nowMs } = input;
+  const old = pod.status?.conditions ?? [];
+  const sandbox = view.sandboxes[0];
+  const sandboxReady = sandbox?.ready === true && (pod.spec.hostNetwork === true || sandbox.ips.length > 0);
+  const containersReady = containersReadyCondition(pod, phase, init, apps);
+  const own = [
+    { type: "PodReadyToStartContainers", status: sandboxReady && !input.ended ? "True" : "False" },
+    initializedCondition(pod, phase, init, apps),
+    readyCondition(pod, containersReady),
+    containersReady,
+    { type: "PodScheduled", status: "True" },
+  ];
+  const others = old.filter((each) => !isOwnCondition(each));
+  return [
+    ...others,
+    ...own.map((condition) => {
+      const before = old.find((each) => each.type === condition.type);
+      const same = before?.status === condition.status;
+      return {
+        type: condition.type,
+        status: condition.status,
+        lastProbeTime: null as unknown as string,
+        lastTransitionTime: same && before?.lastTransitionTime ? before.lastTransitionTime : timestamp(nowMs),
+        ...("reason" in condition && condition.reason ? { reason: condition.reason } : {}),
+        ...("message" in condition && condition.message ? { message: condition.message } : {}),
+      };
+    }),
+  ];
+}
+
+interface BareCondition {
+  type: string;
+  status: string;
+  reason?: string;
+  message?: string;
+}
+
+function initializedCondition(
+  pod: Pod,
+  phase: string,
+  init: readonly ContainerStatus[],
+  apps: readonly ContainerStatus[],
+): BareCondition {
+  const type = "Initialized";
+  const list = pod.spec.initContainers ?? [];
+  if (phase === "Succeeded") return { type, status: "True", reason: "PodCompleted" };
+  if (apps.some(hasBeenStarted)) return { type, status: "True" };
+  const incomplete = list.filter((each, index) =>
+    isSidecar(each) ? init[index]?.started !== true : init[index]?.state?.terminated?.exitCode !== 0,
+  );
+  if (incomplete.length === 0) return { type, status: "True" };
+  const names = incomplete.map((each) => each.name).join(" ");
+  return {
+    type,
+    status: "False",
+    reason: "ContainersNotInitialized",
+    message: `containers with incomplete status: [${names}]`,
+  };
+}
+
+function containersReadyCondition(
+  pod: Pod,
+  phase: string,
+  init: readonly ContainerStatus[],
+  apps: readonly ContainerStatus[],
+): BareCondition {
+  const type = "ContainersReady";
+  if (phase === "Succeeded") return { type, status: "False", reason: "PodCompleted" };
+  if (phase === "Failed") return { type, status: "False", reason: "PodFailed" };
+  const sidecars = (pod.spec.initContainers ?? []).filter(isSidecar).map((each) => each.name);
+  const counted = [...init.filter((each) => sidecars.includes(each.name)), ...apps];
+  const unready = counted.filter((each) => !each.ready).map((each) => each.name);
+  if (unready.length === 0) return { type, status: "True" };
+  return {
+    type,
+    status: "False",
+    reason: "ContainersNotReady",
+    message: `containers with unready status: [${unready.join(" ")}]`,
+  };
+}
+
+function readyCondition(pod: Pod, containersReady: BareCondition): BareCondition {
+  if (containersReady.status !== "True") return { ...containersReady, type: "Ready" };
+  const missing: string[] = [];
+  for (const { conditionType } of pod.spec.readinessGates ?? []) {
+    const gate = pod.status?.conditions?.find((each) => each.type === conditionType);
+    if (!gate)
+      missing.push(`corresponding condition of pod readiness gate "${conditionType}" does not exist.`);
+    else if (gate.status !== "True")
+      missing.push(`the status of pod readiness gate "${conditionType}" is not "True", but ${gate.status}`);
+  }
+  if (missing.length === 0) return { type: "Ready", status: "True" };
+  return { type: "Ready", status: "False", reason: "ReadinessGatesNotReady", message: missing.join(", ") };
+}

@@ -1,0 +1,48 @@
+/**
+ * Which kernel parameters a pod may set. Safe ones can't harm other pods; unsafe ones need the node's leave; those that no
+ * namespace confines are never allowed.
+ */
+import type { PodSpec } from "../types.ts";
+
+/** On a Node: names, and prefixes that end in "*", with commas between them. The kubelet's --allowed-unsafe-sysctls. */
+export const allowedSysctlsAnnotation = "trivet.dev/allowed-unsafe-sysctls";
+
+const safe = [
+  "kernel.shm_rmid_forced",
+  "net.ipv4.ip_local_port_range",
+  "net.ipv4.ip_local_reserved_ports",
+  "net.ipv4.ip_unprivileged_port_start",
+  "net.ipv4.ping_group_range",
+  "net.ipv4.tcp_fin_timeout",
+  "net.ipv4.tcp_keepalive_intvl",
+  "net.ipv4.tcp_keepalive_probes",
+  "net.ipv4.tcp_keepalive_time",
+  "net.ipv4.tcp_rmem",
+  "net.ipv4.tcp_syncookies",
+  "net.ipv4.tcp_wmem",
+];
+const ofIpc = ["kernel.sem", "kernel.shm*", "kernel.msg*", "fs.mqueue.*"];
+
+/** Why the pod may not set its sysctls, in the kubelet's words. `allowed`: the annotation's value. */
+export function forbiddenSysctl(spec: PodSpec, allowed = ""): string | undefined {
+  const patterns = [...safe, ...allowed.split(",").map((each) => dotted(each.trim()))];
+  for (const sysctl of spec.securityContext?.sysctls ?? []) {
+    const name = dotted(sysctl.name);
+    const isNetwork = name.startsWith("net.");
+    const isIpc = matches(ofIpc, name);
+    const forbidden = `forbidden sysctl: "${name}"`;
+    if (!(isNetwork || isIpc) || !matches(patterns, name)) return `${forbidden} not allowlisted`;
+    if (isIpc && spec.hostIPC) return `${forbidden} not allowed with host IPC enabled`;
+    if (isNetwork && spec.hostNetwork) return `${forbidden} not allowed with host Net enabled`;
+  }
+  return undefined;
+}
+
+/** As sysctl.d(5): where the first separator is a slash, dots and slashes change places. */
+export function dotted(name: string): string {
+  return /^[^.]*\//.test(name) ? name.replace(/[./]/g, (each) => (each === "." ? "/" : ".")) : name;
+}
+
+function matches(patterns: readonly string[], name: string): boolean {
+  return patterns.some((each) => (each.endsWith("*") ? name.startsWith(each.slice(0, -1)) : each === name));
+}

@@ -1,0 +1,48 @@
+/** Removes what a pod no longer needs, from the runtime, the machine and the API. Each step can be done twice. */
+import { StatusError } from "#base/errors.ts";
+import type { AgentContext } from "../context.ts";
+import { removeContainerLog, removePodLogs } from "../log-directories.ts";
+import { garbage } from "../plan/garbage.ts";
+import { pods } from "../types.ts";
+import type { Pod } from "../types.ts";
+
+/** Of a living pod: old instances of its containers, and old sandboxes. */
+export async function collectGarbage({ cache, paths, runtime }: AgentContext, pod: Pod): Promise<void> {
+  const old = garbage(cache.view(pod.metadata.uid ?? ""));
+  for (const container of old.containers) {
+    await runtime.removeContainer(container.id);
+    await removeContainerLog(paths, pod, container);
+  }
+  for (const id of old.sandboxes) await runtime.removeSandbox(id);
+}
+
+/** Of a pod that has ended: all but its containers and their logs. */
+export async function releasePod(context: AgentContext, uid: string): Promise<void> {
+  context.probes.retain(uid, new Set());
+  context.references.release(uid);
+  context.tokens.release(uid);
+  context.images.release(uid);
+  await context.volumes.remove(uid);
+  await context.cgroups.remove(uid);
+}
+
+/** Of a pod that is deleted: containers, sandboxes and logs. */
+export async function removeFromRuntime({ cache, paths, runtime }: AgentContext, pod: Pod): Promise<void> {
+  const uid = pod.metadata.uid ?? "";
+  const { containers, sandboxes } = cache.view(uid);
+  for (const { id } of containers) await runtime.removeContainer(id);
+  for (const { id } of sandboxes) await runtime.removeSandbox(id);
+  await removePodLogs(paths, pod);
+  await cache.refresh(uid);
+}
+
+export async function deleteFromApi({ client }: AgentContext, pod: Pod): Promise<void> {
+  const { namespace, name = "", uid = "" } = pod.metadata;
+  try {
+    await client.delete(pods, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
+  } catch (error) {
+    // Gone already, or another pod has the name by now.
+    if (error instanceof StatusError && (error.code === 404 || error.code === 409)) return;
+    throw error;
+  }
+}

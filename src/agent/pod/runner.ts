@@ -1,0 +1,158 @@
+/** Keeps the containers of one pod running: asks the plan what to do, does it, and remembers what has to wait. */
+import { StartError, recordPodEvent, startContainer } from "../container-starter.ts";
+import type { AgentContext } from "../context.ts";
+import { nextBackoff } from "../plan/backoff.ts";
+import type { BackoffEntry } from "../plan/backoff.ts";
+import { findContainer } from "../plan/containers.ts";
+import { planPodSync } from "../plan/sync-plan.ts";
+import type { StartStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
+import { gracePeriodSeconds } from "../plan/termination.ts";
+import { collectGarbage } from "./clean-up.ts";
+import { recordContainerEvent } from "./events.ts";
+import type { PodReporter } from "./reporter.ts";
+import { prepareSandbox, prepareVolumes } from "./sandbox.ts";
+import type { PreparedSandbox } from "./sandbox.ts";
+import { stopContainer, stopPod } from "./stopper.ts";
+
+/** What the earlier starts of a container mean for the next. */
+interface Attempts {
+  image: string | undefined;
+  backoff?: BackoffEntry;
+  retryAtMs?: number;
+}
+
+/** Tokens in projected volumes are renewed in time when they are looked at this often. */
+const tokenLookMs = 60_000;
+
+export class PodRunner {
+  readonly #context: AgentContext;
+  readonly #reporter: PodReporter;
+  readonly #signal: AbortSignal;
+  readonly #attempts = new Map<string, Attempts>();
+
+  /** @param signal once it is aborted, nothing more is started. */
+  constructor(context: AgentContext, reporter: PodReporter, signal: AbortSignal) {
+    this.#context = context;
+    this.#reporter = reporter;
+    this.#signal = signal;
+  }
+
+  /** One round. Resolves to the milliseconds until the next is due, or to "over" when the pod has run its course. */
+  async sync(): Promise<number | "over"> {
+    const context = this.#context;
+    const { pod, view } = this.#reporter;
+    const plan = this.#plan();
+    if (plan.stopPod && plan.createSandbox === undefined) return "over";
+    this.#holdBack(plan.waiting);
+    this.#reporter.report();
+    if (plan.stopPod) {
+      recordPodEvent(
+        context,
+        pod,
+        "Normal",
+        "SandboxChanged",
+        "Pod sandbox changed, it will be killed and re-created.",
+      );
+      await stopPod(context, pod, view, gracePeriodSeconds(pod));
+    }
+    for (const { container, message, probe } of plan.stop) {
+      const failed = probe && findContainer(pod.spec, container.name)?.container[`${probe}Probe`];
+      await stopContainer(
+        context,
+        pod,
+        container,
+        gracePeriodSeconds(pod, failed?.terminationGracePeriodSeconds),
+        message,
+      );
+    }
+    const due = plan.start.filter((step) => this.#retryLeftMs(step) === 0);
+    const starts = due.length > 0 || plan.createSandbox !== undefined;
+    if (this.#signal.aborted) return Infinity;
+    if (starts) await this.#start(plan, due);
+    else if ((pod.spec.volumes ?? []).length > 0) await prepareVolumes(context, pod);
+    if (starts || plan.stop.length > 0) {
+      await context.cache.refresh(pod.metadata.uid ?? "");
+      // What was just done may allow the next: an init container that is done, a container that failed at once.
+      return 0;
+    }
+    await collectGarbage(context, pod);
+    const hasTokens = (pod.spec.volumes ?? []).some((each) => each.projected);
+    return Math.min(
+      plan.wakeAfterMs ?? Infinity,
+      hasTokens ? tokenLookMs : Infinity,
+      ...plan.start.map((step) => this.#retryLeftMs(step)),
+    );
+  }
+
+  #plan(): SyncPlan {
+    const { clock, probes } = this.#context;
+    const { pod, view } = this.#reporter;
+    this.#reporter.watchProbes(view);
+    return planPodSync({
+      pod,
+      view,
+      nowMs: clock.nowMs(),
+      backoff: (name) => this.#attemptsOf(name).backoff,
+      probeFailed: (id) => probes.failed(id),
+      started: (id) => probes.started(id),
+    });
+  }
+
+  #holdBack(held: ReadonlyMap<string, WaitingReason>): void {
+    const { pod, waiting } = this.#reporter;
+    const { name: podName, namespace, uid } = pod.metadata;
+    for (const [name, reason] of held) {
+      if (waiting.get(name)?.message === reason.message) continue;
+      waiting.set(name, reason);
+      const message = `Back-off restarting failed container ${name} in pod ${podName}_${namespace}(${uid})`;
+      recordContainerEvent(this.#context, pod, name, { type: "Warning", reason: "BackOff", message });
+    }
+  }
+
+  async #start(plan: SyncPlan, due: readonly StartStep[]): Promise<void> {
+    const sandbox = await prepareSandbox(this.#context, this.#reporter.pod, plan);
+    if (plan.createSandbox !== undefined) this.#reporter.report();
+    for (const step of due) if (!this.#signal.aborted) await this.#startOne(step, sandbox);
+  }
+
+  async #startOne(step: StartStep, sandbox: PreparedSandbox): Promise<void> {
+    const { clock, logger } = this.#context;
+    const { pod, view, waiting, starting } = this.#reporter;
+    const { name } = step.container;
+    const attempts = this.#attemptsOf(name);
+    const backOff = () => {
+      if (step.afterExit) attempts.backoff = nextBackoff(attempts.backoff, clock.nowMs());
+    };
+    starting.add(name);
+    try {
+      await startContainer(this.#context, { ...sandbox, pod, step, view, signal: this.#signal });
+      waiting.delete(name);
+      backOff();
+    } catch (error) {
+      if (this.#signal.aborted) return;
+      if (!(error instanceof StartError)) throw error;
+      logger.debug("a container could not be started", { name, reason: error.reason, error: error.message });
+      waiting.set(name, { reason: error.reason, message: error.message });
+      attempts.retryAtMs = clock.monotonicMs() + Math.max(error.retryAfterMs, 1_000);
+      // Where no instance came to be, "CrashLoopBackOff" would only hide the reason.
+      if (["RunContainerError", "PostStartHookError"].includes(error.reason)) backOff();
+    } finally {
+      // A container whose hook was given up never becomes ready.
+      if (!this.#signal.aborted) starting.delete(name);
+    }
+  }
+
+  /** Another image is a new beginning. */
+  #attemptsOf(name: string): Attempts {
+    const image = findContainer(this.#reporter.pod.spec, name)?.container.image;
+    const known = this.#attempts.get(name);
+    const attempts = known && known.image === image ? known : { image };
+    this.#attempts.set(name, attempts);
+    return attempts;
+  }
+
+  #retryLeftMs({ container }: StartStep): number {
+    const { retryAtMs = 0 } = this.#attemptsOf(container.name);
+    return Math.max(0, Math.ceil(retryAtMs - this.#context.clock.monotonicMs()));
+  }
+}

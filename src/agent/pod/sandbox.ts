@@ -1,0 +1,79 @@
+/** What the containers of a pod need before they can start: its volumes, its cgroup, its sandbox and its /etc/hosts. */
+import { readFile } from "node:fs/promises";
+import { recordPodEvent } from "../container-starter.ts";
+import type { StartInput } from "../container-starter.ts";
+import type { AgentContext } from "../context.ts";
+import type { SandboxConfig } from "../cri/messages.ts";
+import { errorText } from "../cri/runtime-client.ts";
+import { sandboxConfig } from "../cri/sandbox-config.ts";
+import { hostsFile, podDns } from "../plan/dns-config.ts";
+import type { SyncPlan } from "../plan/sync-plan.ts";
+import type { Pod } from "../types.ts";
+import { writeHosts } from "../volumes/container-mounts.ts";
+import { VolumeError } from "../volumes/volume-manager.ts";
+
+export type PreparedSandbox = Pick<StartInput, "sandboxId" | "sandboxConfig" | "podIps" | "volumes">;
+
+/** The plan's sandbox, or a new one. What goes wrong is told in an event and thrown. */
+export async function prepareSandbox(
+  context: AgentContext,
+  pod: Pod,
+  plan: SyncPlan,
+): Promise<PreparedSandbox> {
+  const { cache, cgroups, clusterDns, hostDns, paths } = context;
+  const uid = pod.metadata.uid ?? "";
+  let volumes = await prepareVolumes(context, pod);
+  const config = sandboxConfig({
+    pod,
+    attempt: plan.createSandbox ?? plan.sandbox?.attempt ?? 0,
+    logDirectory: paths.podLogsOf(pod),
+    dns: podDns(pod, clusterDns, await hostDns()),
+    clusterDomain: clusterDns.domain,
+    cgroupParent: cgroups.podPath(pod),
+  });
+  const sandboxId = plan.sandbox?.id ?? (await createSandbox(context, pod, config));
+  const { containers } = await cache.refresh(uid);
+  const podIps = podAddresses(context, pod);
+  // Also where an earlier agent got no further than the sandbox.
+  if (!containers.some((each) => each.sandboxId === sandboxId)) {
+    const own = pod.spec.hostNetwork ? await readFile("/etc/hosts", "utf8") : "";
+    await writeHosts(paths.hosts(uid), hostsFile(pod, podIps, clusterDns.domain, own));
+    // Now that the address is known, files that show it can be right.
+    volumes = await prepareVolumes(context, pod);
+  }
+  return { sandboxId, sandboxConfig: config, podIps, volumes };
+}
+
+/** Also carries changed ConfigMaps, Secrets and tokens into a running pod. */
+export async function prepareVolumes(context: AgentContext, pod: Pod): Promise<StartInput["volumes"]> {
+  try {
+    await context.references.use(pod);
+    return await context.volumes.prepare(pod, podAddresses(context, pod));
+  } catch (error) {
+    const message =
+      error instanceof VolumeError ? error.message : `MountVolume.SetUp failed : ${errorText(error)}`;
+    recordPodEvent(context, pod, "Warning", "FailedMount", message);
+    throw error;
+  }
+}
+
+export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly string[] {
+  return pod.spec.hostNetwork ? node().hostIps : (cache.view(pod.metadata.uid ?? "").sandboxes[0]?.ips ?? []);
+}
+
+async function createSandbox(context: AgentContext, pod: Pod, config: SandboxConfig): Promise<string> {
+  const { cgroups, runtime, startLimit } = context;
+  try {
+    await cgroups.create(pod);
+    return await startLimit.use(() => runtime.runSandbox(config));
+  } catch (error) {
+    recordPodEvent(
+      context,
+      pod,
+      "Warning",
+      "FailedCreatePodSandBox",
+      `Failed to create pod sandbox: ${errorText(error)}`,
+    );
+    throw error;
+  }
+}

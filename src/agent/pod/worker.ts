@@ -1,0 +1,238 @@
+/**
+ * One pod on this node, from its arrival to its end. One sync at a time; every change pokes the next. Stages only go forward:
+ * new (not admitted yet), running, terminating (asked to stop), ended (nothing runs any more), finished (nothing is left).
+ */
+import type { Timer } from "#base/ports.ts";
+import { recordPodEvent } from "../container-starter.ts";
+import type { AgentContext } from "../context.ts";
+import { errorText } from "../cri/runtime-client.ts";
+import type { Failure } from "../plan/admission.ts";
+import { isTerminal } from "../plan/pod-phase.ts";
+import { preempted, preemptedCondition } from "../plan/preemption.ts";
+import { isRunning } from "../plan/runtime-view.ts";
+import { deadlineExceeded, deadlineLeftMs, gracePeriodSeconds } from "../plan/termination.ts";
+import type { Pod, PodStatus } from "../types.ts";
+import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
+import { PodReporter } from "./reporter.ts";
+import { PodRunner } from "./runner.ts";
+import { stopPod } from "./stopper.ts";
+
+type Stage = "new" | "running" | "terminating" | "ended" | "finished";
+
+const retryMs = 2_000;
+/** A deadline is a time of day: the clock may be set, and no timer lasts for months. */
+const deadlineLookMs = 60_000;
+
+export class PodWorker {
+  readonly uid: string;
+  readonly #context: AgentContext;
+  readonly #reporter: PodReporter;
+  readonly #runner: PodRunner;
+  readonly #onFinished: () => void;
+  readonly #abort = new AbortController();
+  #stage: Stage = "new";
+  /** The API no longer has the pod: nothing is to be reported or deleted there. */
+  #removed = false;
+  #dirty = false;
+  #loop: Promise<void> | undefined;
+  #timer: Timer | undefined;
+  #deadline: Timer | undefined;
+  #failures = 0;
+  /** Undefined until its containers are being stopped. */
+  #stopGraceSeconds: number | undefined;
+  #closed = false;
+
+  /**
+   * Starts and stops nothing until `update` or `remove` is called.
+   * @param onFinished called once nothing of the pod is left on this node and in the API.
+   */
+  constructor(context: AgentContext, pod: Pod, onFinished: () => void) {
+    this.#context = context;
+    this.uid = pod.metadata.uid ?? "";
+    this.#reporter = new PodReporter(context, pod);
+    this.#runner = new PodRunner(context, this.#reporter, this.#abort.signal);
+    this.#onFinished = onFinished;
+    // What an earlier agent has admitted is not judged again: labels, taints and resources may have changed under it.
+    if (pod.status?.startTime !== undefined || context.cache.view(this.uid).sandboxes.length > 0) {
+      this.#stage = "running";
+      if (!isTerminal(pod.status?.phase)) context.admission.hold(pod);
+    }
+  }
+
+  get pod(): Pod {
+    return this.#reporter.pod;
+  }
+
+  /** The status as the agent knows it, newer than the API's. */
+  get status(): PodStatus | undefined {
+    return this.#reporter.status;
+  }
+
+  /** The pod as the API has it now. */
+  update(pod: Pod): void {
+    this.#reporter.observe(pod);
+    const isOver = isTerminal(pod.status?.phase);
+    // The scheduler gives away its share from now on.
+    if (isOver) this.#context.admission.release(this.uid);
+    if (isOver || pod.metadata.deletionTimestamp !== undefined) this.#terminate();
+    this.#watchDeadline();
+    this.poke();
+  }
+
+  /** The API has removed the pod (or never had it): stop it and leave nothing behind. */
+  remove(): void {
+    this.#removed = true;
+    this.#reporter.close();
+    this.#context.admission.release(this.uid);
+    this.#terminate();
+    this.poke();
+  }
+
+  /** Ends the pod to make room for a critical one. */
+  async preempt(): Promise<void> {
+    await this.#reporter.addCondition(preemptedCondition);
+    this.#fail("Warning", preempted);
+  }
+
+  /** A probe has a new verdict. It is told at once: a sync may be waiting for a pull, a hook or a grace period. */
+  probed(): void {
+    this.#reporter.report();
+    this.poke();
+  }
+
+  /** Something about the pod may have changed. */
+  poke(): void {
+    this.#dirty = true;
+    if (this.#closed || this.#stage === "finished") return;
+    if (this.#stage === "terminating" && this.#reporter.view.containers.some(isRunning))
+      this.#reporter.report();
+    this.#loop ??= this.#run().finally(() => {
+      this.#loop = undefined;
+      if (this.#dirty) this.poke();
+    });
+  }
+
+  /** Leaves the pod's containers as they are. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#abort.abort();
+    this.#timer?.cancel();
+    this.#deadline?.cancel();
+    this.#reporter.close();
+    // A grace period may be long. The next agent takes it up again.
+    if (this.#stage !== "terminating") await this.#loop;
+  }
+
+  #watchDeadline(): void {
+    const { clock } = this.#context;
+    this.#deadline?.cancel();
+    if (this.#stage !== "running" || this.#closed) return;
+    const leftMs = deadlineLeftMs(this.pod.spec, this.status, clock.nowMs());
+    if (leftMs === undefined) return;
+    if (leftMs <= 0) this.#fail("Normal", deadlineExceeded);
+    else this.#deadline = clock.setTimer(Math.min(leftMs, deadlineLookMs), () => this.#watchDeadline());
+  }
+
+  #fail(eventType: "Normal" | "Warning", failure: Failure): void {
+    if (this.#stage !== "running") return;
+    recordPodEvent(this.#context, this.pod, eventType, failure.reason, failure.message);
+    this.#reporter.fail(failure);
+    this.#terminate();
+    this.poke();
+  }
+
+  #terminate(): void {
+    if (this.#stage === "terminating") void this.#hurry();
+    if (this.#stage !== "new" && this.#stage !== "running") return;
+    this.#stage = "terminating";
+    this.#deadline?.cancel();
+    // Gives up a pull or a hook: the pod isn't wanted any more.
+    this.#abort.abort();
+  }
+
+  /** A shorter grace period may have come while containers are being stopped. */
+  async #hurry(): Promise<void> {
+    const seconds = gracePeriodSeconds(this.pod);
+    if (seconds >= (this.#stopGraceSeconds ?? 0)) return;
+    this.#stopGraceSeconds = seconds;
+    const live = this.#reporter.view.containers.filter(isRunning);
+    await Promise.allSettled(live.map((each) => this.#context.runtime.stopContainer(each.id, seconds)));
+  }
+
+  async #run(): Promise<void> {
+    while (this.#dirty && !this.#closed && this.#stage !== "finished") {
+      this.#dirty = false;
+      this.#timer?.cancel();
+      try {
+        await this.#sync();
+        this.#failures = 0;
+      } catch (error) {
+        if (this.#closed) return;
+        this.#failures++;
+        this.#context.logger.warn("sync of a pod failed, will be tried again", {
+          pod: `${this.pod.metadata.namespace}/${this.pod.metadata.name}`,
+          error: errorText(error),
+        });
+        this.#wake(Math.min(retryMs * 2 ** (this.#failures - 1), 60_000));
+      }
+    }
+  }
+
+  #wake(delayMs: number): void {
+    if (delayMs === 0) this.#dirty = true;
+    else if (delayMs !== Infinity && !this.#closed)
+      this.#timer = this.#context.clock.setTimer(delayMs, () => this.poke());
+  }
+
+  async #sync(): Promise<void> {
+    const stage = this.#stage;
+    if (stage === "new") await this.#admit();
+    else if (stage === "terminating") await this.#end();
+    else if (stage === "ended") await this.#finish();
+    else {
+      const next = await this.#runner.sync();
+      if (next === "over") this.#terminate();
+      else this.#wake(next);
+    }
+    if (this.#stage !== stage) this.#dirty = true;
+  }
+
+  async #admit(): Promise<void> {
+    const refusal = await this.#context.admission.admit(this.pod);
+    if (this.#stage !== "new") return;
+    this.#stage = refusal ? "ended" : "running";
+    if (refusal) {
+      recordPodEvent(this.#context, this.pod, "Warning", refusal.reason, refusal.message);
+      this.#reporter.refuse(refusal);
+    } else {
+      this.#reporter.report();
+      this.#watchDeadline();
+    }
+  }
+
+  /** Stops everything. Afterwards nothing of the pod runs. */
+  async #end(): Promise<void> {
+    const { admission, cache } = this.#context;
+    const view = await cache.refresh(this.uid);
+    this.#reporter.report();
+    const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? 1;
+    this.#stopGraceSeconds = gracePeriodSeconds(this.pod, this.#removed ? removedGrace : undefined);
+    await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);
+    await cache.refresh(this.uid);
+    this.#stage = "ended";
+    admission.release(this.uid);
+    this.#reporter.end();
+  }
+
+  /** Cleans up, and once the pod is deleted takes it out of the API. */
+  async #finish(): Promise<void> {
+    const deleting = this.#removed || this.pod.metadata.deletionTimestamp !== undefined;
+    if (deleting) await removeFromRuntime(this.#context, this.pod);
+    await releasePod(this.#context, this.uid);
+    if (!deleting) return;
+    await this.#reporter.flush();
+    if (!this.#removed) await deleteFromApi(this.#context, this.pod);
+    this.#stage = "finished";
+    this.#onFinished();
+  }
+}

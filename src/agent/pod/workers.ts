@@ -1,0 +1,92 @@
+/**
+ * One worker per pod of this node. The pods come from the API, what runs comes from the runtime; a pod that only the
+ * runtime knows is stopped and removed, one that both know is adopted as it is.
+ */
+import type { Informer } from "#client/types.ts";
+import type { AgentContext } from "../context.ts";
+import { removeLogsExcept } from "../log-directories.ts";
+import type { Pod } from "../types.ts";
+import { releasePod } from "./clean-up.ts";
+import { PodWorker } from "./worker.ts";
+
+export class PodWorkers {
+  readonly #context: AgentContext;
+  readonly #workers = new Map<string, PodWorker>();
+  #closed = false;
+
+  constructor(context: AgentContext) {
+    this.#context = context;
+  }
+
+  get(uid: string): PodWorker | undefined {
+    return this.#workers.get(uid);
+  }
+
+  /** With their newest status. */
+  pods(): Pod[] {
+    return [...this.#workers.values()].map(({ pod, status }) => (status ? { ...pod, status } : pod));
+  }
+
+  /** Begins with the informer's first list. Never rejects. */
+  async follow(pods: Informer<Pod>): Promise<void> {
+    const { cache, logger, references } = this.#context;
+    await pods.whenSynced();
+    if (this.#closed) return;
+    // All that were admitted before hold their share before the first new one is judged; of those the oldest goes first.
+    const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? "");
+    const workers = pods
+      .list()
+      .toSorted((a, b) => createdMs(a) - createdMs(b))
+      .map((pod) => this.#add(pod));
+    for (const worker of workers) worker.update(worker.pod);
+    pods.onChange((pod, old) => this.#onPod(pod, old));
+    cache.onChange((uid) => {
+      const worker = this.get(uid);
+      if (worker) worker.poke();
+      else this.#removeOrphans();
+    });
+    references.onChange((uids) => {
+      for (const uid of uids) this.get(uid)?.poke();
+    });
+    this.#removeOrphans();
+    await this.#removeLeftovers().catch((error: unknown) => {
+      logger.warn("leftovers of pods could not be removed", { error: String(error) });
+    });
+  }
+
+  /** Leaves the containers as they are. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await Promise.all([...this.#workers.values()].map((worker) => worker.close()));
+  }
+
+  #onPod(pod: Pod | undefined, old: Pod | undefined): void {
+    if (this.#closed) return;
+    // Also where the name was deleted and made again between two looks.
+    if (old && old.metadata.uid !== pod?.metadata.uid) this.get(old.metadata.uid ?? "")?.remove();
+    if (pod) (this.get(pod.metadata.uid ?? "") ?? this.#add(pod)).update(pod);
+  }
+
+  #add(pod: Pod): PodWorker {
+    const uid = pod.metadata.uid ?? "";
+    const worker = new PodWorker(this.#context, pod, () => this.#workers.delete(uid));
+    this.#workers.set(uid, worker);
+    return worker;
+  }
+
+  /** Pods that run here but are not in the API any more. */
+  #removeOrphans(): void {
+    if (this.#closed) return;
+    for (const { uid, name, namespace } of this.#context.cache.all())
+      if (!this.#workers.has(uid))
+        this.#add({ metadata: { uid, name, namespace }, spec: { containers: [] } }).remove();
+  }
+
+  /** Files and cgroups of pods that neither the API nor the runtime knows: an agent died while cleaning up. */
+  async #removeLeftovers(): Promise<void> {
+    const { paths, volumes } = this.#context;
+    const stays = (uid: string) => this.#closed || this.#workers.has(uid);
+    for (const uid of await volumes.leftovers()) if (!stays(uid)) await releasePod(this.#context, uid);
+    await removeLogsExcept(paths, stays);
+  }
+}

@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { test } from "node:test";
+import type { HTTPGetAction } from "kubernetes-types/core/v1.js";
+import { httpProbe, httpTarget } from "./http-probe.ts";
+import type { ProbeResult } from "./http-probe.ts";
+
+async function probe(answer: RequestListener, action: Partial<HTTPGetAction> = {}): Promise<ProbeResult> {
+  const server = process.getBuiltinModule("node:http").createServer(answer).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  return httpProbe(httpTarget({ port, ...action }, { name: "main" }, "127.0.0.1", "probe"), 60_000).finally(
+    () => server.close(),
+  );
+}
+
+function redirectTo(origin: string): RequestListener {
+  return ({ url, socket }, response) =>
+    void response
+      .writeHead(url === "/" ? 302 : 500, { location: `${origin}:${socket.localPort}/next` })
+      .end("moved");
+}
+
+test("a redirect is followed on the same host, also to HTTPS", async () => {
+  assert.deepEqual(await probe(redirectTo("http://127.0.0.1")), {
+    outcome: "failed",
+    message: "HTTP probe failed with statuscode: 500",
+  });
+  assert.match(
+    (await probe(redirectTo("https://127.0.0.1"))).message,
+    /^Get "https:.*: http: server gave HTTP response to HTTPS client$/,
+  );
+});
+
+test("a redirect to another host is a warning", async () => {
+  assert.deepEqual(await probe(redirectTo("http://localhost")), {
+    outcome: "warning",
+    message: "Probe terminated redirects, Response body: moved",
+  });
+});
+
+test("headers can be repeated, replaced and taken away; those of the answer may be large", async () => {
+  const httpHeaders = Object.entries({ A: "1", a: "2", Accept: "", Host: "shop" }).map(([name, value]) => ({
+    name,
+    value,
+  }));
+  let seen = {};
+  const answer: RequestListener = ({ headers }, response) => {
+    seen = { ...headers };
+    response.writeHead(200, { large: "x".repeat(50_000) }).end();
+  };
+  assert.equal((await probe(answer, { httpHeaders })).outcome, "succeeded");
+  assert.deepEqual(seen, { a: "1, 2", host: "shop", connection: "close", "user-agent": "probe" });
+});
+
+test("a server that hangs up or switches protocols fails the probe", async () => {
+  assert.match((await probe(({ socket }) => void socket.end())).message, /^Get ".*": EOF$/);
+  const upgrade = "HTTP/1.1 101 Yes\r\nconnection: upgrade\r\nupgrade: other\r\n\r\n";
+  assert.equal((await probe(({ socket }) => void socket.end(upgrade))).outcome, "failed");
+});

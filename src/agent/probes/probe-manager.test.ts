@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { systemClock, systemRandom } from "#client/system-clock.ts";
+import { container, podOf } from "../plan/pod-fixture.test-support.ts";
+import { ProbeManager } from "./probe-manager.ts";
+
+/** A ready container "c" whose probes end as `exitCode` says, and what lets a period pass. */
+function probed(context: TestContext, exitCode: () => number) {
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const events: string[] = [];
+  const probes = new ProbeManager({
+    runtime: {
+      execSync: () =>
+        Promise.resolve({ exitCode: exitCode(), stdout: Buffer.from("no"), stderr: Buffer.of() }),
+    },
+    clock: systemClock,
+    random: systemRandom,
+    onVerdict() {},
+    onWarning: (_pod, _name, _reason, message) => events.push(message),
+  });
+  const probe = { exec: { command: ["check"] }, failureThreshold: 1 };
+  const main = container("main", { livenessProbe: probe, readinessProbe: probe });
+  probes.watch({
+    pod: podOf({}),
+    container: main,
+    containerId: "c",
+    podIp: "",
+    startedAtMs: 0,
+    wasReady: true,
+  });
+  const period = async () => {
+    context.mock.timers.tick(10_000);
+    await new Promise(setImmediate);
+  };
+  return { probes, events, period };
+}
+
+test("a container that is being stopped is probed for readiness alone", async (context) => {
+  let exitCode = 0;
+  const { probes, events, period } = probed(context, () => exitCode);
+  probes.windDown("c");
+  await period();
+  assert.equal(probes.ready("c"), true);
+  exitCode = 1;
+  await period();
+  assert.deepEqual(
+    [probes.ready("c"), probes.failed("c"), events],
+    [false, undefined, ["Readiness probe failed: no"]],
+  );
+});
+
+test("a runtime that is away changes no verdict", async (context) => {
+  const { probes, events, period } = probed(context, () => {
+    throw new Error("away");
+  });
+  await period();
+  assert.deepEqual(events.sort(), ["Liveness probe errored: away", "Readiness probe errored: away"]);
+  assert.deepEqual([probes.ready("c"), probes.failed("c")], [true, undefined]);
+});
