@@ -1,0 +1,180 @@
+/** What a node takes and refuses, what it keeps over a restart and a reboot, and how it weighs what it has taken. */
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import { after, afterEach, before, describe, test } from "node:test";
+import { Cgroups } from "#agent/cgroups.ts";
+import { cpuWeight } from "#agent/plan/resources.ts";
+import { allowedSysctlsAnnotation } from "#agent/plan/sysctls.ts";
+import { leases, nodes, pods } from "#agent/types.ts";
+import type { Pod, PodSpec, PodStatus } from "#agent/types.ts";
+import { missingContainers } from "./containers.ts";
+import { waitFor } from "./harness.ts";
+import { createPod } from "./pods/play.ts";
+import { cgroupParent, nodeAddress, nodeName, startScratchNode } from "./pods/scratch-node.ts";
+import type { ScratchNode } from "./pods/scratch-node.ts";
+import { exec, idle, isOver, isReady, killSandbox, main, runs, stubborn } from "./pods/story.ts";
+import type { State } from "./pods/story.ts";
+
+const withPort = {
+  hostNetwork: true,
+  ...main(idle, { ports: [{ containerPort: 21017, hostPort: 21017, hostIP: nodeAddress }] }),
+};
+
+describe("a node", { skip: missingContainers }, () => {
+  let node: ScratchNode;
+  before(async () => void (node = await startScratchNode("trivet")));
+  after(() => node?.close());
+  afterEach(async () => {
+    for (const { metadata } of (await node.client.list(pods)).items) await remove(metadata.name!);
+  });
+
+  const get = (name: string) => node.client.get<Pod>(pods, "default", name);
+  const remove = (name: string, gracePeriodSeconds = 0) =>
+    node.client.delete(pods, "default", name, { gracePeriodSeconds });
+  const changeNode = (metadata: object) =>
+    node.client.patch(nodes, undefined, nodeName, "merge", { metadata });
+
+  function until(name: string, state: State): Promise<PodStatus> {
+    return waitFor(`pod ${name}`, async () => {
+      const { status = {} } = await get(name);
+      assert.ok(state(status), JSON.stringify(status));
+      return status;
+    });
+  }
+
+  async function run(name: string, spec: Partial<PodSpec>, state = isReady): Promise<PodStatus> {
+    await createPod(node, name, { spec });
+    return until(name, state);
+  }
+
+  test("refuses a pod whose host port is taken, until its StatefulSet finds it free", async () => {
+    await run("holder", withPort);
+    assert.equal((await run("second", withPort, isOver)).reason, "NodePorts");
+    const sets = { group: "apps", version: "v1", plural: "statefulsets" };
+    const labels = { app: "db" };
+    await node.client.create(sets, {
+      apiVersion: "apps/v1",
+      kind: "StatefulSet",
+      metadata: { name: "db", namespace: "default" },
+      spec: {
+        selector: { matchLabels: labels },
+        template: { metadata: { labels }, spec: { ...withPort, nodeName } },
+      },
+    });
+    await waitFor("db-0 is refused twice", async () => {
+      const fieldSelector = "involvedObject.name=db-0,reason=NodePorts";
+      return (await node.client.list({ ...pods, plural: "events" }, { fieldSelector })).items.length > 1;
+    });
+    await remove("holder");
+    await until("db-0", isReady);
+    await node.client.delete(sets, "default", "db");
+    await waitFor(
+      "db-0 is gone",
+      async () => (await node.client.list(pods, { labelSelector: "app" })).items.length === 0,
+    );
+  });
+
+  test("keeps what it has admitted over a restart and a reboot, though it would refuse it now", async () => {
+    await changeNode({ labels: { disk: "ssd" } });
+    const kept = await run("kept", { ...withPort, nodeSelector: { disk: "ssd" } });
+    const done = await run(
+      "done",
+      { restartPolicy: "Never", ...main("echo bye > /dev/termination-log") },
+      isOver,
+    );
+    await run("only-once", { restartPolicy: "Never" });
+    await node.withoutAgent(async () => {
+      await changeNode({ labels: { disk: null } });
+      await createPod(node, "a-rival", { spec: withPort });
+    });
+    const refused = await until("a-rival", isOver);
+    assert.equal(refused.reason, "NodePorts");
+    assert.deepEqual((await get("kept")).status, kept);
+    await node.withoutAgent(async () => {
+      for (const { id } of await node.runtime.listSandboxes()) {
+        await node.runtime.stopSandbox(id);
+        await node.runtime.removeSandbox(id);
+      }
+    });
+    const again = await until("kept", runs("main", 1));
+    assert.equal(again.containerStatuses?.[0]?.lastState?.terminated?.reason, "ContainerStatusUnknown");
+    assert.equal((await until("only-once", isOver)).phase, "Failed");
+    assert.deepEqual((await get("done")).status, done);
+    assert.deepEqual((await get("a-rival")).status, refused);
+  });
+
+  test("sets an unsafe sysctl once its annotation allows it", async () => {
+    await changeNode({ annotations: { [allowedSysctlsAnnotation]: "kernel.msg*" } });
+    const securityContext = { sysctls: [{ name: "kernel.msgmax", value: "9999" }] };
+    const reader = main("cat /proc/sys/kernel/msgmax > /dev/termination-log");
+    const status = await run("tuned", { restartPolicy: "Never", securityContext, ...reader }, isOver);
+    assert.equal(status.containerStatuses?.[0]?.state?.terminated?.message, "9999\n");
+  });
+
+  test("ends an ordinary pod to make room for a critical one", async () => {
+    const one = { "example.com/card": "1" };
+    const status = { capacity: one, allocatable: one };
+    await node.client.patch(nodes, undefined, nodeName, "merge", { status }, { subresource: "status" });
+    const spec = main(idle, { resources: { limits: one } });
+    await run("ordinary", spec);
+    assert.equal((await run("equal", spec, isOver)).reason, "OutOfexample.com/card");
+    await run("critical", { ...spec, priorityClassName: "system-node-critical" });
+    const ended = await until("ordinary", isOver);
+    assert.deepEqual([ended.phase, ended.reason], ["Failed", "Preempting"]);
+    assert.ok(ended.conditions?.some(({ type }) => type === "DisruptionTarget"));
+  });
+
+  test("weighs the QoS classes by their pods", async () => {
+    const weighs = (qos: string, shares: number) =>
+      waitFor(`${qos} has ${shares} shares`, async () => {
+        const isV2 = new Cgroups(cgroupParent).version === 2;
+        const file = isV2 ? `${cgroupParent}/${qos}/cpu.weight` : `/cpu${cgroupParent}/${qos}/cpu.shares`;
+        return (
+          Number(await readFile(`/sys/fs/cgroup${file}`, "utf8")) === (isV2 ? cpuWeight(shares) : shares)
+        );
+      });
+    for (const name of ["one", "two"])
+      await run(name, main(idle, { resources: { requests: { cpu: "250m" } } }));
+    await weighs("besteffort", 2);
+    await weighs("burstable", 512);
+    await node.withoutAgent(() => remove("one"));
+    await weighs("burstable", 256);
+    await remove("two", 1);
+    await weighs("burstable", 2);
+  });
+
+  test("ends a pod at its deadline while a postStart hook hangs", async () => {
+    const hanging = main(stubborn, { lifecycle: { postStart: exec(stubborn) } });
+    const status = await run(
+      "late",
+      { activeDeadlineSeconds: 2, terminationGracePeriodSeconds: 1, ...hanging },
+      isOver,
+    );
+    assert.equal(status.reason, "DeadlineExceeded");
+  });
+
+  test("takes down the network of a sandbox that has died", async () => {
+    await run("moved", {});
+    const pod = await get("moved");
+    await killSandbox(node, pod);
+    const { podIP } = await until("moved", runs("main", 1));
+    const addresses = [];
+    for (const { id, metadata } of await node.runtime.listSandboxes())
+      if (metadata.uid === pod.metadata.uid)
+        addresses.push((await node.runtime.sandboxStatus(id))?.network?.ip);
+    assert.deepEqual(addresses.filter(Boolean), [podIP]);
+  });
+
+  test("owns its lease, also when it was deleted and has registered again", async () => {
+    const owner = () =>
+      waitFor("the lease is the Node's", async () => {
+        const { uid } = (await node.client.get(nodes, undefined, nodeName)).metadata;
+        const { metadata } = await node.client.get(leases, "kube-node-lease", nodeName);
+        assert.deepEqual(metadata.ownerReferences, [{ apiVersion: "v1", kind: "Node", name: nodeName, uid }]);
+        return uid;
+      });
+    const first = await owner();
+    await node.client.delete(nodes, undefined, nodeName);
+    assert.notEqual(await owner(), first);
+  });
+});

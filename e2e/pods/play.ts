@@ -1,0 +1,118 @@
+/** Plays the story of a pod on a node, and tells its outcome without what differs from one run to the next. */
+import { pods } from "#agent/types.ts";
+import type { Pod, PodStatus } from "#agent/types.ts";
+import type { ResourceName } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { waitFor } from "../harness.ts";
+import { nodeName } from "./scratch-node.ts";
+import type { ScratchNode } from "./scratch-node.ts";
+import { main } from "./story.ts";
+import type { Story } from "./story.ts";
+
+export const recordingPath = new URL("recorded.yaml", import.meta.url);
+
+export interface Outcome {
+  status?: PodStatus;
+  events?: string[];
+}
+
+export interface Played {
+  /** Every status that the pod has had. */
+  history(): PodStatus[];
+  /** As it is now. */
+  outcome(): Outcome;
+}
+
+interface Event extends KubeObject {
+  type: string;
+  reason: string;
+  message: string;
+}
+
+export function createPod(
+  { client }: ScratchNode,
+  name: string,
+  { spec, metadata }: Omit<Story, "end"> = {},
+): Promise<Pod> {
+  return client.create<Pod>(pods, {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name, namespace: "default", ...metadata },
+    spec: { nodeName, automountServiceAccountToken: false, ...main(), ...spec },
+  });
+}
+
+/** Makes the pod, takes the story's steps, lets `look` at it, and deletes it. */
+export async function play<T>(
+  node: ScratchNode,
+  name: string,
+  story: Story,
+  look: (played: Played) => Promise<T>,
+): Promise<T> {
+  const { resourceVersion = "" } = (await createPod(node, name, story)).metadata;
+  const abort = new AbortController();
+  const follow = <O extends KubeObject>(resource: ResourceName, field: string): O[] => {
+    const seen: O[] = [];
+    const options = {
+      namespace: "default",
+      fieldSelector: `${field}=${name}`,
+      resourceVersion,
+      signal: abort.signal,
+    };
+    void (async () => {
+      for await (const { type, object } of node.client.watch<O>(resource, options))
+        if (type !== "BOOKMARK") seen.push(object);
+    })();
+    return seen;
+  };
+  const states = follow<Pod>(pods, "metadata.name");
+  const events = follow<Event>({ ...pods, plural: "events" }, "involvedObject.name");
+  const history = () => states.map(({ status }) => status ?? {});
+  try {
+    let from = 0;
+    for (const [state, action] of story.steps ?? []) {
+      const pod = await waitFor(`${name}: the state before a step`, () =>
+        states.slice(from).find(({ status }) => state(status ?? {})),
+      );
+      from = states.length;
+      await action(node, pod);
+    }
+    return await look({ history, outcome: () => outcomeOf(story, history().slice(from), events) });
+  } finally {
+    abort.abort();
+    await node.client.delete(pods, "default", name, { gracePeriodSeconds: 0 });
+  }
+}
+
+function outcomeOf(story: Story, history: readonly PodStatus[], events: readonly Event[]): Outcome {
+  const status = history.findLast(story.end);
+  const lines = events
+    .map(({ type, reason, message }) => `${type} ${reason}: ${message}`)
+    .filter((line) => story.events?.test(line));
+  // Containers are numbered, so that it shows which of them are the same.
+  const ids: string[] = [];
+  const text = JSON.stringify(status ?? null, (key, value: unknown) => {
+    if (key === "containerID")
+      return `container ${ids.indexOf(String(value)) + 1 || ids.push(String(value))}`;
+    if (typeof value === "string") return lasting(value);
+    if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+    return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
+  });
+  return {
+    ...(status ? { status: JSON.parse(text) as PodStatus } : {}),
+    ...(story.events ? { events: [...new Set(lines.map(lasting))].sort() } : {}),
+  };
+}
+
+function lasting(text: string): string {
+  return (
+    text
+      .replace(/^2\d{3}-.*Z$/, "TIME")
+      .replace(/[0-9a-f]{64}/g, "HASH")
+      .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
+      .replace(/10\.199\.78\.\d+/g, "POD-IP")
+      .replace(/capacity: \d+/, "capacity: ALL")
+      // These words are containerd's and runc's, and change with their versions.
+      .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS")
+  );
+}

@@ -1,0 +1,177 @@
+/**
+ * One node for a test: Trivet's control plane in this process, a containerd of its own, and on them either Trivet's agent or
+ * upstream's kubelet.
+ */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { startAgent } from "#agent/agent.ts";
+import { Cgroups } from "#agent/cgroups.ts";
+import { RuntimeClient } from "#agent/cri/runtime-client.ts";
+import { nodes, serviceAccounts } from "#agent/types.ts";
+import { freePort } from "#base/free-port.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import type { Client } from "#client/types.ts";
+import { issue } from "#cluster/certificates.ts";
+import { tlsAgentDialer } from "#main/agent-dialer.ts";
+import { startControlPlane } from "../../scripts/serve-control-plane.ts";
+import type { ControlPlane } from "../../scripts/serve-control-plane.ts";
+import { startUpstreamProgram } from "../../scripts/upstream.ts";
+import { quiet, startContainers } from "../containers.ts";
+import { must, waitFor } from "../harness.ts";
+
+export const nodeName = "scratch";
+/** Put on the loopback interface: a node's address may not be 127.0.0.1. */
+export const nodeAddress = "10.199.79.1";
+export const cgroupParent = `/trivet-test-${process.pid}`;
+
+export interface ScratchNode {
+  /** An administrator's. */
+  client: Client;
+  kubeconfigPath: string;
+  runtime: RuntimeClient;
+  /** Stops the agent, does the work, and starts another agent. */
+  withoutAgent(work: () => Promise<unknown>): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface Ground {
+  directory: string;
+  plane: ControlPlane;
+  socket: string;
+}
+
+/** Resolves when the node takes pods. */
+export async function startScratchNode(program: "trivet" | "kubelet"): Promise<ScratchNode> {
+  const undo = new AsyncDisposableStack();
+  try {
+    const ground = await prepare(undo);
+    const start = program === "trivet" ? startTrivet : startKubelet;
+    let agent = await start(ground);
+    undo.defer(() => agent.close());
+    const runtime = undo.adopt(new RuntimeClient(ground.socket), (each) => each.close());
+    const client = clientOf(ground.plane, "admin", "system:masters");
+    await waitFor("the node is Ready", async () => {
+      await client.get(serviceAccounts, "default", "default");
+      return !JSON.stringify((await client.get(nodes, undefined, nodeName))["spec"]).includes("not-ready");
+    }).catch((error: unknown) => {
+      if (program === "trivet") throw error;
+      throw new Error(readFileSync(join(ground.directory, "kubelet.log"), "utf8").slice(-5000), {
+        cause: error,
+      });
+    });
+    return {
+      client,
+      kubeconfigPath: ground.plane.kubeconfigPath,
+      runtime,
+      async withoutAgent(work) {
+        await agent.close();
+        await work();
+        agent = await start(ground);
+      },
+      close: () => undo.disposeAsync(),
+    };
+  } catch (error) {
+    await undo.disposeAsync();
+    throw error;
+  }
+}
+
+async function prepare(undo: AsyncDisposableStack): Promise<Ground> {
+  const directory = mkdtempSync("/tmp/trivet-node-");
+  undo.defer(() => rmSync(directory, { recursive: true, force: true }));
+  let credentials = { ca: "", cert: "", key: "" };
+  const plane = await startControlPlane({
+    directory,
+    port: 0,
+    serviceCidr: "10.96.0.0/16",
+    verbose: false,
+    agentDialer: tlsAgentDialer(() => credentials),
+  });
+  undo.defer(() => plane.close());
+  const own = await issue(plane.authority, {
+    commonName: "kube-apiserver",
+    hosts: [],
+    usages: ["client"],
+    validDays: 1,
+  });
+  credentials = { ca: plane.authority.certificate, cert: own.certificate, key: own.key };
+  // The second is where containerd puts the containers of a kubelet that names no cgroup.
+  for (const parent of [cgroupParent, "/k8s.io"]) undo.defer(() => new Cgroups(parent).removeAll());
+  const containers = await startContainers(directory, "10.199.78.0/24");
+  undo.defer(() => containers.close());
+  const onLoopback = async (change: "add" | "del") =>
+    void (await must("ip", ["address", change, `${nodeAddress}/32`, "dev", "lo"]));
+  await onLoopback("add");
+  undo.defer(() => onLoopback("del"));
+  mkdirSync(join(directory, "logs"));
+  return { directory, plane, socket: containers.containerd.socket };
+}
+
+function clientOf(plane: ControlPlane, name: string, group: string): Client {
+  const user = { name, groups: [group, "system:authenticated"] };
+  return createClient({ transport: plane.api.handler, userAgent: "test", user });
+}
+
+function startTrivet({ directory, plane, socket }: Ground): Promise<{ close(): Promise<void> }> {
+  return startAgent({
+    client: clientOf(plane, `system:node:${nodeName}`, "system:nodes"),
+    nodeName,
+    nodeIPs: [nodeAddress],
+    containerdSocket: socket,
+    dataDir: join(directory, "agent"),
+    logDir: join(directory, "logs"),
+    cgroupParent,
+    logger: quiet,
+    leaseDurationSeconds: 40,
+    leaseRenewMs: 10_000,
+    clusterDns: ["10.96.0.10"],
+    clusterDomain: "cluster.local",
+  });
+}
+
+async function startKubelet({ directory, plane, socket }: Ground): Promise<{ close(): Promise<void> }> {
+  const serving = await issue(plane.authority, {
+    commonName: nodeName,
+    hosts: [nodeName],
+    usages: ["server"],
+    validDays: 1,
+  });
+  const file = (name: string, content: string): string => {
+    writeFileSync(join(directory, name), content, { mode: 0o600 });
+    return join(directory, name);
+  };
+  const configuration = {
+    kind: "KubeletConfiguration",
+    apiVersion: "kubelet.config.k8s.io/v1beta1",
+    address: nodeAddress,
+    port: await freePort(),
+    healthzPort: 0,
+    tlsCertFile: file("kubelet.crt", serving.certificate),
+    tlsPrivateKeyFile: file("kubelet.key", serving.key),
+    authentication: {
+      x509: { clientCAFile: file("ca.crt", plane.authority.certificate) },
+      webhook: { enabled: false },
+    },
+    authorization: { mode: "AlwaysAllow" },
+    containerRuntimeEndpoint: `unix://${socket}`,
+    cgroupDriver: "cgroupfs",
+    // It would take /kubepods for its own and kill the pods there, which may be those of a node on this machine.
+    cgroupsPerQOS: false,
+    enforceNodeAllocatable: [],
+    makeIPTablesUtilChains: false,
+    failSwapOn: false,
+    imageGCHighThresholdPercent: 100,
+    evictionHard: { "nodefs.available": "0%", "imagefs.available": "0%" },
+    podLogsDir: join(directory, "logs"),
+    clusterDNS: ["10.96.0.10"],
+    clusterDomain: "cluster.local",
+    syncFrequency: "3s",
+  };
+  return startUpstreamProgram("kubelet", directory, {
+    kubeconfig: plane.kubeconfigPath,
+    config: file("kubelet.json", JSON.stringify(configuration)),
+    "root-dir": join(directory, "kubelet"),
+    "hostname-override": nodeName,
+    "node-ip": nodeAddress,
+  });
+}

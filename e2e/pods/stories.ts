@@ -1,0 +1,369 @@
+/** Pods that fail, restart and end in all ways. What upstream's kubelet writes of each stands in `recorded.yaml`. */
+import type { Container, Probe } from "#agent/types.ts";
+import { nodeAddress } from "./scratch-node.ts";
+import {
+  backsOff,
+  container,
+  deletion,
+  exec,
+  has,
+  hasExited,
+  idle,
+  inside,
+  isOver,
+  isReady,
+  main,
+  once,
+  patch,
+  runs,
+  sidecar,
+  killSandbox,
+  stubborn,
+  waits,
+} from "./story.ts";
+import type { State, Story } from "./story.ts";
+
+type Stories = Record<string, Story>;
+type Spec = NonNullable<Story["spec"]>;
+
+const never = { restartPolicy: "Never" };
+const onFailure = { restartPolicy: "OnFailure" };
+const noImage = { image: "trivet.local/none:1", imagePullPolicy: "Never" };
+const noCommand = { command: ["/none"] };
+const noVolume = {
+  volumes: [{ name: "data", configMap: { name: "none" } }],
+  ...main(idle, { volumeMounts: [{ name: "data", mountPath: "/data" }] }),
+};
+const often = { periodSeconds: 1, timeoutSeconds: 60, failureThreshold: 1 };
+const failing = { ...exec("echo no; exit 1"), ...often };
+const short = { terminationGracePeriodSeconds: 1 };
+/** Started only when it is prepared for SIGTERM. */
+const prepared = { lifecycle: { postStart: exec("until [ -e /tmp/idle ]; do sleep 0.1; done") } };
+const endsWell = main(idle, prepared);
+
+const exits: Stories = {
+  running: { end: isReady, events: /./ },
+  "host-network": { spec: { hostNetwork: true }, end: isReady },
+  succeeds: job(main("true")),
+  fails: job(main("exit 3")),
+  "one-of-two-fails": job({ containers: [container("zeta", "exit 1"), container("alpha", "true")] }),
+  "one-fails-one-runs": {
+    spec: { ...never, containers: [container("zeta"), container("alpha", "exit 1")] },
+    end: hasExited("alpha"),
+  },
+  "on-failure-recovers": { spec: { ...onFailure, ...main(once("exit 2", "true")) }, end: isOver },
+  "on-failure-loops": { spec: { ...onFailure, ...main("exit 2") }, end: backsOff(), events: /BackOff/ },
+  "always-recovers": { spec: main(once("exit 2", idle)), end: runs("main", 1) },
+  "always-completes": { spec: main("true"), end: backsOff() },
+  "out-of-memory": job(
+    main("sleep 1; dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 1; exit 137", {
+      resources: { requests: { memory: "0" }, limits: { memory: "32Mi" } },
+    }),
+  ),
+  "message-in-file": job(main("echo bye > /dev/termination-log")),
+  "message-in-log": job(
+    main("echo one; echo two; exit 1", { terminationMessagePolicy: "FallbackToLogsOnError" }),
+  ),
+  "with-mounts": job({
+    volumes: [{ name: "data", emptyDir: {} }],
+    ...main("true", {
+      volumeMounts: [
+        { name: "data", mountPath: "/a", readOnly: true },
+        { name: "data", mountPath: "/b" },
+      ],
+    }),
+  }),
+  "ephemeral-fails": {
+    steps: [
+      [
+        isReady,
+        patch({ spec: { ephemeralContainers: [container("debug", "exit 4")] } }, "ephemeralcontainers"),
+      ],
+    ],
+    end: hasExited("debug"),
+  },
+};
+
+const failedStarts: Stories = {
+  "no-command-never": job(main("", noCommand)),
+  "no-command-always": { spec: main("", noCommand), end: backsOff() },
+  "no-image": stuck("ErrImageNeverPull", noImage),
+  "bad-image-name": stuck("InvalidImageName", { image: "a::b" }),
+  "no-config-map": stuck("CreateContainerConfigError", { envFrom: [{ configMapRef: { name: "none" } }] }),
+  "no-secret": stuck("CreateContainerConfigError", {
+    env: [{ name: "A", valueFrom: { secretKeyRef: { name: "none", key: "a" } } }],
+  }),
+  "root-forbidden": stuck("CreateContainerConfigError", { securityContext: { runAsNonRoot: true } }),
+  "no-seccomp-profile": stuck("CreateContainerError", {
+    securityContext: { seccompProfile: { type: "Localhost", localhostProfile: "none.json" } },
+  }),
+  "no-seccomp-profile-of-pod": {
+    spec: { securityContext: { seccompProfile: { type: "Localhost", localhostProfile: "none.json" } } },
+    end: waits("CreateContainerError"),
+  },
+  "no-volume": { spec: noVolume, end: waits("ContainerCreating"), events: /FailedMount/ },
+  "one-of-two-has-no-image": {
+    spec: { containers: [container("main"), container("other", idle, noImage)] },
+    end: runs(),
+  },
+  "post-start-fails": {
+    ...job({ ...short, ...main(stubborn, { lifecycle: { postStart: exec("exit 1") } }) }),
+    events: /Hook/,
+  },
+  "post-start-not-found": {
+    spec: {
+      initContainers: [
+        sidecar(`httpd -h /www; ${idle}`, {
+          startupProbe: { ...often, failureThreshold: 60, tcpSocket: { port: 80 } },
+        }),
+      ],
+      ...main(idle, { lifecycle: { postStart: { httpGet: { port: 80, path: "/none" } } } }),
+    },
+    end: isReady,
+    events: /Hook/,
+  },
+  "one-of-two-has-no-command": {
+    spec: { ...never, containers: [container("other", "", noCommand), container("main")] },
+    end: runs(),
+  },
+  "image-changed-to-none": {
+    spec: { ...short, ...main(stubborn, { imagePullPolicy: "Never" }) },
+    steps: [[isReady, patch({ spec: { containers: [{ name: "main", image: noImage.image }] } })]],
+    end: waits("ErrImageNeverPull"),
+    events: /Killing/,
+  },
+  "image-mended": {
+    spec: main(idle, noImage),
+    steps: [[waits("ErrImageNeverPull"), patch({ spec: main() })]],
+    end: isReady,
+  },
+};
+
+const initialization: Stories = {
+  "init-runs": { spec: inits(idle, "true"), end: runs("init-0") },
+  "init-done": { spec: inits("true"), end: isReady },
+  "init-done-app-succeeds": job({ ...inits("true"), ...main("true") }),
+  "init-done-app-fails": job({ ...inits("true"), ...main("exit 1") }),
+  "init-done-app-has-no-image": {
+    spec: { ...inits("true"), ...main(idle, noImage) },
+    end: waits("ErrImageNeverPull"),
+  },
+  "init-first-fails": job(inits("exit 1", "true")),
+  "init-second-fails": job(inits("true", "exit 1")),
+  "init-loops": { spec: inits("exit 1", "true"), end: backsOff("init-0") },
+  "init-recovers": { spec: inits(once("exit 1", "true")), end: isReady },
+  "init-has-no-command": job({ initContainers: [container("init", "", noCommand)] }),
+  "init-has-no-image": {
+    spec: { initContainers: [container("init", "", noImage)] },
+    end: waits("ErrImageNeverPull", "init"),
+  },
+  "sidecar-runs": { spec: { initContainers: [sidecar()] }, end: isReady },
+  "sidecar-ends-with-job": job({ initContainers: [sidecar(idle, prepared)], ...main("true") }),
+  "sidecar-killed-after-job": job({ ...short, initContainers: [sidecar(stubborn)], ...main("true") }),
+  "sidecar-then-init-fails": job({ initContainers: [sidecar(idle, prepared), container("init", "exit 1")] }),
+  "sidecar-not-started": {
+    spec: { initContainers: [sidecar(idle, { startupProbe: { ...failing, failureThreshold: 9999 } })] },
+    end: runs("side"),
+  },
+  "sidecar-unready": { spec: { initContainers: [sidecar(idle, { readinessProbe: failing })] }, end: runs() },
+  "sidecar-loops": {
+    spec: { initContainers: [sidecar("until [ -e /dev/shm/go ]; do sleep 0.2; done; exit 1")] },
+    steps: [[isReady, inside("touch /dev/shm/go")]],
+    end: backsOff("side"),
+  },
+};
+
+const probes: Stories = {
+  "unready-exec": unready(failing),
+  "unready-exec-late": unready({ ...exec("exec sleep 5"), timeoutSeconds: 1 }),
+  "unready-exec-missing": unready({ exec: noCommand }),
+  "unready-exec-variables": unready(
+    { exec: { command: ["sh", "-c", "echo '$(WORD)'; exit 1"] } },
+    { env: [{ name: "WORD", value: "expanded" }] },
+  ),
+  "unready-tcp": unready({ tcpSocket: { port: 81 } }),
+  "unready-grpc": unready({ grpc: { port: 81 }, timeoutSeconds: 1 }),
+  "unready-http-refused": unready({ httpGet: { port: 81, path: "/ready?a=b" } }),
+  "unready-port-name": unready({ httpGet: { port: "none" } }),
+  "unready-http-500": { spec: answering("500 Broken", "readinessProbe"), end: runs(), events: /statuscode/ },
+  "redirected-in-circles": {
+    spec: answering("302 Found\\r\\nLocation: /cgi-bin/probe", "readinessProbe"),
+    end: runs(),
+    events: /redirects/,
+  },
+  "redirected-elsewhere": {
+    spec: answering(`302 Found\\r\\nLocation: http://${nodeAddress}:81/`, "livenessProbe"),
+    end: isReady,
+    events: /ProbeWarning/,
+  },
+  "liveness-port-name": {
+    spec: main(idle, { livenessProbe: { ...often, tcpSocket: { port: "none" } } }),
+    end: isReady,
+    events: /Unhealthy|Killing/,
+  },
+  "liveness-fails-never": {
+    ...job({ ...short, ...main(stubborn, { livenessProbe: failing }) }),
+    events: /probe failed: no|Killing/,
+  },
+  "liveness-fails-once": {
+    spec: { ...short, ...main(stubborn, { livenessProbe: { ...often, ...exec(once("false", "true")) } }) },
+    end: runs("main", 1),
+    events: /Killing/,
+  },
+  "startup-fails-never": {
+    ...job({ ...short, ...main(stubborn, { startupProbe: failing }) }),
+    events: /probe failed: no|Killing/,
+  },
+  "ready-later": {
+    spec: main(idle, { readinessProbe: { ...often, ...exec(once("false", "true")) } }),
+    end: isReady,
+  },
+  "gate-missing": { spec: { readinessGates: [{ conditionType: "example.com/gate" }] }, end: runs() },
+  "gate-opened": {
+    spec: { readinessGates: [{ conditionType: "example.com/gate" }] },
+    steps: [
+      [runs(), patch({ status: { conditions: [{ type: "example.com/gate", status: "True" }] } }, "status")],
+    ],
+    end: isReady,
+  },
+};
+
+const endings: Stories = {
+  "deleted-ends-well": { ...deleted(endsWell, isReady, 60), events: /Killing/ },
+  "deleted-is-killed": deleted(main(stubborn), isReady),
+  "deleted-after-restart": deleted(main(once("exit 2", stubborn)), runs("main", 1)),
+  "deleted-in-back-off": deleted(main("exit 2"), backsOff()),
+  "deleted-without-image": deleted(main(idle, noImage), waits("ErrImageNeverPull")),
+  "deleted-without-volume": deleted(noVolume, waits("ContainerCreating")),
+  "deleted-in-init": deleted(inits(stubborn, "true"), runs("init-0")),
+  "deleted-after-init": deleted({ ...inits("true"), ...main(idle, noImage) }, waits("ErrImageNeverPull")),
+  "deleted-before-init": deleted(
+    { initContainers: [container("init", "", noImage), container("next")] },
+    waits("ErrImageNeverPull", "init"),
+  ),
+  "deleted-between-inits": deleted(
+    { initContainers: [container("init", "true"), container("next", "", noImage)] },
+    waits("ErrImageNeverPull", "next"),
+  ),
+  "deleted-after-sidecar": deleted(
+    { initContainers: [sidecar(stubborn)], ...main(idle, noImage) },
+    waits("ErrImageNeverPull"),
+  ),
+  "sandbox-dies-always": {
+    spec: { ...inits("true"), ...endsWell },
+    steps: [[isReady, killSandbox]],
+    end: runs("main", 1),
+    events: /SandboxChanged/,
+  },
+  "sandbox-dies-never": { ...job({ ...short, ...main(stubborn) }), steps: [[isReady, killSandbox]] },
+  "deleted-pre-stop-fails": {
+    ...deleted(main(idle, { lifecycle: { ...prepared.lifecycle, preStop: exec("exit 1") } }), isReady, 60),
+    events: /Hook/,
+  },
+  "terminating-unready": {
+    spec: main(stubborn, {
+      readinessProbe: { ...often, ...exec("! [ -e /tmp/draining ]") },
+      lifecycle: { preStop: exec("touch /tmp/draining") },
+    }),
+    steps: [[isReady, deletion(600)]],
+    end: has("main", ({ ready }) => !ready),
+    events: /Unhealthy/,
+  },
+  "deadline-set": overdue(endsWell, isReady),
+  "deadline-lowered": overdue({ ...short, ...main(stubborn), activeDeadlineSeconds: 9999 }, isReady),
+  "deadline-in-init": overdue({ ...short, ...inits(stubborn) }, runs("init-0")),
+  "deadline-without-image": overdue(main(idle, noImage), waits("ErrImageNeverPull")),
+};
+
+const refusals: Stories = {
+  "refused-cpu": refused(main(idle, { resources: { requests: { cpu: "5000" } } })),
+  "refused-memory": refused({
+    initContainers: [container("init", idle, { resources: { requests: { memory: "100Ti" } } })],
+  }),
+  "refused-storage": refused(main(idle, { resources: { requests: { "ephemeral-storage": "1Pi" } } })),
+  "refused-selector": refused({ nodeSelector: { disk: "none" } }),
+  "refused-affinity": refused({
+    affinity: {
+      nodeAffinity: {
+        requiredDuringSchedulingIgnoredDuringExecution: {
+          nodeSelectorTerms: [{ matchExpressions: [{ key: "disk", operator: "Exists" }] }],
+        },
+      },
+    },
+  }),
+  "refused-os": refused({ os: { name: "windows" } }),
+  "refused-os-label": { ...refused({}), metadata: { labels: { "kubernetes.io/os": "windows" } } },
+  "refused-sysctl": refused({ securityContext: { sysctls: [{ name: "kernel/msgmax", value: "9999" }] } }),
+  "refused-apparmor": refused({ securityContext: { appArmorProfile: { type: "RuntimeDefault" } } }),
+  "safe-sysctl": job({
+    securityContext: { sysctls: [{ name: "net/ipv4/tcp_fin_timeout", value: "17" }] },
+    ...main("cat /proc/sys/net/ipv4/tcp_fin_timeout > /dev/termination-log"),
+  }),
+  "unknown-extended-resource": job(main("true", { resources: { limits: { "example.com/licence": "1" } } })),
+};
+
+export const stories: Stories = {
+  ...exits,
+  ...failedStarts,
+  ...initialization,
+  ...probes,
+  ...endings,
+  ...refusals,
+};
+
+function job(spec: Spec): Story {
+  return { spec: { ...never, ...spec }, end: isOver };
+}
+
+function stuck(reason: string, more: Partial<Container>): Story {
+  return { spec: main(idle, more), end: waits(reason), events: /Failed|Err/ };
+}
+
+function inits(...scripts: string[]): Spec {
+  return { initContainers: scripts.map((script, index) => container(`init-${index}`, script)) };
+}
+
+function unready(probe: Probe, more: Partial<Container> = {}): Story {
+  return {
+    spec: main(idle, { readinessProbe: { ...often, ...probe }, ...more }),
+    end: runs(),
+    events: /Unhealthy/,
+  };
+}
+
+/** A web server that answers the probe with this status and headers. */
+function answering(head: string, kind: "readinessProbe" | "livenessProbe"): Spec {
+  const script = [
+    "cat > /www/cgi-bin/probe <<'END'",
+    "#!/bin/sh",
+    `printf 'HTTP/1.1 ${head}\\r\\n\\r\\nthe body'`,
+    "END",
+    `chmod +x /www/cgi-bin/probe; httpd -h /www; ${idle}`,
+  ];
+  return main(script.join("\n"), {
+    [kind]: { ...often, failureThreshold: 60, httpGet: { port: 80, path: "/cgi-bin/probe" } },
+  });
+}
+
+/** The finalizer keeps the last status in sight. */
+function deleted(spec: Spec, when: State, graceSeconds = 1): Story {
+  return {
+    spec,
+    metadata: { finalizers: ["example.com/keep"] },
+    steps: [[when, deletion(graceSeconds)]],
+    end: isOver,
+  };
+}
+
+function overdue(spec: Spec, when: State): Story {
+  return {
+    spec,
+    steps: [[when, patch({ spec: { activeDeadlineSeconds: 1 } })]],
+    end: isOver,
+    events: /Deadline/,
+  };
+}
+
+function refused(spec: Spec): Story {
+  return { spec, end: isOver, events: /./ };
+}

@@ -1,0 +1,102 @@
+/** The words in which stories of pods are written: containers, states to wait for, and what is done to a pod. */
+import { glob, readFile } from "node:fs/promises";
+import { podUidLabel } from "#agent/cri/labels.ts";
+import { demoImageName } from "#agent/images/images.ts";
+import { containerStatuses } from "#agent/plan/container-history.ts";
+import { pods } from "#agent/types.ts";
+import type { Container, ContainerStatus, Pod, PodSpec, PodStatus } from "#agent/types.ts";
+import type { ScratchNode } from "./scratch-node.ts";
+
+export type State = (status: PodStatus) => boolean;
+type Action = (node: ScratchNode, pod: Pod) => Promise<unknown>;
+
+export interface Story {
+  /** Default: one container "main" that runs until it is stopped, and is restarted. */
+  spec?: Partial<PodSpec>;
+  metadata?: Pod["metadata"];
+  /** Each action is done once the pod has been in the state. */
+  steps?: [State, Action][];
+  /** The last status in this state is the story's outcome. */
+  end: State;
+  /** Events of which reason and message together match this belong to the outcome. */
+  events?: RegExp;
+}
+
+/** Scripts. `idle` ends well at SIGTERM, `stubborn` ignores it. */
+export const idle = "trap 'exit 0' TERM; : > /tmp/idle; sleep 9999 & wait";
+export const stubborn = "exec sleep 9999";
+
+/** Runs `first` in the pod's first container that asks, `later` in all others: /dev/shm is the pod's. */
+export function once(first: string, later: string): string {
+  return `if mkdir /dev/shm/once; then ${first}; else ${later}; fi`;
+}
+
+export function container(name: string, script = idle, more: Partial<Container> = {}): Container {
+  return { name, image: demoImageName, command: ["sh", "-c", script], ...more };
+}
+
+export function sidecar(script = idle, more: Partial<Container> = {}): Container {
+  return container("side", script, { restartPolicy: "Always", ...more });
+}
+
+export function main(script = idle, more: Partial<Container> = {}): Pick<PodSpec, "containers"> {
+  return { containers: [container("main", script, more)] };
+}
+
+export function exec(script: string): { exec: { command: string[] } } {
+  return { exec: { command: ["sh", "-c", script] } };
+}
+
+export function isOver({ phase }: PodStatus): boolean {
+  return phase === "Succeeded" || phase === "Failed";
+}
+
+export function isReady({ conditions = [] }: PodStatus): boolean {
+  return conditions.some(({ type, status }) => type === "Ready" && status === "True");
+}
+
+export function runs(name = "main", restarts = 0): State {
+  return has(name, ({ state, restartCount }) => state?.running !== undefined && restartCount === restarts);
+}
+
+export function waits(reason: string, name = "main"): State {
+  return has(name, ({ state }) => state?.waiting?.reason === reason);
+}
+
+export function backsOff(name = "main"): State {
+  return has(name, ({ state }) => state?.waiting?.message?.startsWith("back-off 10s") === true);
+}
+
+export function hasExited(name: string): State {
+  return has(name, ({ state }) => state?.terminated !== undefined);
+}
+
+export function has(name: string, check: (status: ContainerStatus) => boolean): State {
+  return (status) => containerStatuses(status).some((each) => each.name === name && check(each));
+}
+
+export function deletion(gracePeriodSeconds: number): Action {
+  return ({ client }, { metadata }) => client.delete(pods, "default", metadata.name!, { gracePeriodSeconds });
+}
+
+export function patch(change: object, subresource?: string): Action {
+  return ({ client }, { metadata }) =>
+    client.patch(pods, "default", metadata.name!, "strategic", change, subresource ? { subresource } : {});
+}
+
+/** Runs the script in the pod's first app container. */
+export function inside(script: string): Action {
+  return ({ runtime }, { status }) => {
+    const id = status?.containerStatuses?.[0]?.containerID?.replace("containerd://", "") ?? "";
+    return runtime.execSync(id, ["sh", "-c", script], 0);
+  };
+}
+
+/** Kills the pause process, and leaves the containers. */
+export async function killSandbox({ runtime }: ScratchNode, { metadata }: Pod): Promise<void> {
+  const [sandbox] = await runtime.listSandboxes({ [podUidLabel]: metadata.uid! });
+  for await (const path of glob("/proc/[0-9]*/cgroup")) {
+    const cgroups = await readFile(path, "utf8").catch(() => "");
+    if (cgroups.includes(sandbox!.id)) process.kill(Number(path.split("/")[2]), "SIGKILL");
+  }
+}
