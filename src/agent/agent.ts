@@ -154,6 +154,7 @@ class NodeAgent implements Agent {
       runtime,
       cache: new RuntimeCache(runtime, paths, clock, logger),
       admission: new Admission({
+        clock,
         hasAppArmor: machine.hasAppArmor,
         knownNode: () => this.#registration.node,
         readNode: () => client.get(nodes, undefined, options.nodeName),

@@ -65,11 +65,6 @@ export class Registration {
     });
     this.#informer.onChange((node) => this.#observe(node));
     this.#repeat(
-      "lease",
-      () => this.#leasePause(),
-      () => this.#renew(),
-    );
-    this.#repeat(
       "status",
       () => this.#statusPause(),
       () => this.refreshStatus(),
@@ -116,6 +111,7 @@ export class Registration {
     return leaseRenewMs - ((clock.nowMs() - ownMs) % leaseRenewMs);
   }
 
+  /** Now, and after each pause. Takes the place of an earlier repetition of this name. */
   #repeat(name: string, pauseMs: () => number, work: () => Promise<void>): void {
     const run = async () => {
       let failed = false;
@@ -129,6 +125,7 @@ export class Registration {
       }
       if (this.#closed) return;
       const delayMs = failed ? Math.min(1_000, pauseMs()) : pauseMs();
+      this.#timers.get(name)?.cancel();
       this.#timers.set(
         name,
         this.#options.clock.setTimer(delayMs, () => void run()),
@@ -141,8 +138,11 @@ export class Registration {
     const { client, nodeName, clock } = this.#options;
     if (!this.#node) {
       this.#node = await this.#register();
-      // A failure is tried again at the next renewal.
-      this.#renew().catch(() => undefined);
+      this.#repeat(
+        "lease",
+        () => this.#leasePause(),
+        () => this.#renew(),
+      );
     }
     const before = this.#node.status;
     const status = await this.#options.status(before);

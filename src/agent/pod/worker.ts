@@ -198,13 +198,15 @@ export class PodWorker {
   }
 
   async #admit(): Promise<void> {
-    const refusal = await this.#context.admission.admit(this.pod);
+    const { refusal, waitMs } = await this.#context.admission.admit(this.pod);
     if (this.#stage !== "new") return;
-    this.#stage = refusal ? "ended" : "running";
-    if (refusal) {
+    if (waitMs !== undefined) this.#wake(waitMs);
+    else if (refusal) {
+      this.#stage = "ended";
       recordPodEvent(this.#context, this.pod, "Warning", refusal.reason, refusal.message);
       this.#reporter.refuse(refusal);
     } else {
+      this.#stage = "running";
       this.#reporter.report();
       this.#watchDeadline();
     }
