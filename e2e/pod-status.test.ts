@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { parse } from "yaml";
+import { goDuration } from "#agent/plan/backoff.ts";
 import { containerStatuses } from "#agent/plan/container-history.ts";
 import type { PodStatus } from "#agent/types.ts";
 import { missingContainers } from "./containers.ts";
@@ -33,6 +34,7 @@ describe("the status of pods is the kubelet's", { skip: missingContainers, concu
         assert.ok(expected, `not recorded: node e2e/pods/record.ts ${name}`);
         // Where it never comes, the comparison says more than the time-out.
         await waitFor(name, () => isDeepStrictEqual(played.outcome(), expected)).catch(() => undefined);
+        assert.ok(played.outcome().status, `it got as far as ${JSON.stringify(played.history().at(-1))}`);
         assert.deepEqual(played.outcome(), expected);
         checkAllAlong(played.history());
       }),
@@ -47,6 +49,8 @@ function checkAllAlong(history: readonly PodStatus[]): void {
     for (const { name, state, started, restartCount } of containerStatuses(status)) {
       assert.ok(!started || state?.running, `${name} is told as started, but does not run`);
       assert.ok(!isOver(status) || !state?.running, `${name} runs in a pod that is over`);
+      if (state?.waiting?.reason === "CrashLoopBackOff")
+        assert.equal(state.waiting.message?.split(" ")[1], goDuration(5_000 * 2 ** restartCount));
       const was = containerStatuses(earlier).find((each) => each.name === name);
       assert.ok(restartCount >= (was?.restartCount ?? 0), `the restarts of ${name} became fewer`);
     }

@@ -77,23 +77,32 @@ export async function play<T>(
       from = states.length;
       await action(node, pod);
     }
-    return await look({ history, outcome: () => outcomeOf(story, history().slice(from), events) });
+    return await look({ history, outcome: () => outcomeOf(story, history(), from, events) });
   } finally {
     abort.abort();
     await node.client.delete(pods, "default", name, { gracePeriodSeconds: 0 });
   }
 }
 
-function outcomeOf(story: Story, history: readonly PodStatus[], events: readonly Event[]): Outcome {
-  const status = history.findLast(story.end);
+/** `from`: where in the history the last step was taken. */
+function outcomeOf(
+  story: Story,
+  history: readonly PodStatus[],
+  from: number,
+  events: readonly Event[],
+): Outcome {
+  const status = history.slice(from).findLast(story.end);
   const lines = events
     .map(({ type, reason, message }) => `${type} ${reason}: ${message}`)
     .filter((line) => story.events?.test(line));
+  // Which round of a crash loop is seen depends on the machine's speed.
+  const loops = JSON.stringify(history).includes("CrashLoopBackOff");
   // Containers are numbered, so that it shows which of them are the same.
   const ids: string[] = [];
   const text = JSON.stringify(status ?? null, (key, value: unknown) => {
     if (key === "containerID")
       return `container ${ids.indexOf(String(value)) + 1 || ids.push(String(value))}`;
+    if (key === "restartCount" && loops && value !== 0) return "some";
     if (typeof value === "string") return lasting(value);
     if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
     return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
@@ -111,6 +120,7 @@ function lasting(text: string): string {
       .replace(/[0-9a-f]{64}/g, "HASH")
       .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
       .replace(/10\.199\.78\.\d+/g, "POD-IP")
+      .replace(/^back-off \w+/, "back-off WAIT")
       .replace(/capacity: \d+/, "capacity: ALL")
       // These words are containerd's and runc's, and change with their versions.
       .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS")

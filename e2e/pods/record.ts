@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { Document, isScalar, parse, visit } from "yaml";
 import { Semaphore } from "#agent/semaphore.ts";
+import { runOnTestHost } from "../../scripts/test-host.ts";
 import { waitFor } from "../harness.ts";
 import { play, recordingPath } from "./play.ts";
 import type { Outcome, Played } from "./play.ts";
@@ -15,6 +16,10 @@ import { stories } from "./stories.ts";
 
 /** The kubelet doesn't say when it has written its last word. It compares its statuses with the API's every 10 s. */
 const quietMs = 12_000;
+
+// The kubelet writes to /var/lib and /var/log, whatever directories it is given.
+if (process.env["TRIVET_RECORDING"] === undefined)
+  process.exit(await runOnTestHost(["env", "TRIVET_RECORDING=1", ...process.argv]));
 
 const pattern = new RegExp(process.argv[2] ?? "");
 const outcomes = parse(readFileSync(recordingPath, "utf8")) as Record<string, Outcome>;

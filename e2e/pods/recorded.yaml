@@ -8,25 +8,12 @@ running:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -41,76 +28,28 @@ host-network:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: 10.199.79.1
-    podIPs: [{ ip: 10.199.79.1 }]
+    podIPs: [ { ip: 10.199.79.1 } ]
     qosClass: BestEffort
     startTime: TIME
 succeeds:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 fails:
@@ -119,37 +58,14 @@ fails:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 one-of-two-fails:
@@ -158,56 +74,16 @@ one-of-two-fails:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
     containerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: alpha,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        }
-      - {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: zeta,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 one-fails-one-runs:
@@ -215,106 +91,33 @@ one-fails-one-runs:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [alpha]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [alpha]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
     containerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: alpha,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
-      - {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: zeta,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 on-failure-recovers:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 on-failure-loops:
@@ -322,53 +125,15 @@ on-failure-loops:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: back-off 10s restarting failed container=main pod=on-failure-loops_default(UID),
-                  reason: CrashLoopBackOff,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=on-failure-loops_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -381,29 +146,12 @@ always-recovers:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: main,
-          ready: true,
-          restartCount: 1,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 always-completes:
@@ -411,59 +159,15 @@ always-completes:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: back-off 10s restarting failed container=main pod=always-completes_default(UID),
-                  reason: CrashLoopBackOff,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=always-completes_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 out-of-memory:
@@ -472,95 +176,30 @@ out-of-memory:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 137,
-                  finishedAt: TIME,
-                  reason: OOMKilled,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: OOMKilled, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: Burstable
     startTime: TIME
 message-in-file:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  message: "bye\n",
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "bye\n", reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 message-in-log:
@@ -569,100 +208,30 @@ message-in-log:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 1,
-                  finishedAt: TIME,
-                  message: "one\ntwo\n",
-                  reason: Error,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, message: "one\ntwo\n", reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 with-mounts:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-          volumeMounts:
-            [
-              { mountPath: /a, name: data, readOnly: true, recursiveReadOnly: Disabled },
-              { mountPath: /b, name: data },
-            ],
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, volumeMounts: [ { mountPath: /a, name: data, readOnly: true, recursiveReadOnly: Disabled }, { mountPath: /b, name: data } ] } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 ephemeral-fails:
@@ -673,42 +242,13 @@ ephemeral-fails:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
-    ephemeralContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: debug,
-          ready: false,
-          restartCount: 0,
-          state:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 4, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    ephemeralContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: debug, ready: false, restartCount: 0, state: { terminated: { containerID: container 2, exitCode: 4, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 no-command-never:
@@ -717,44 +257,14 @@ no-command-never:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 128,
-                  finishedAt: TIME,
-                  message: RUNTIME'S WORDS,
-                  reason: StartError,
-                  startedAt: 1970-01-01T00:00:00Z,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 no-command-always:
@@ -762,60 +272,15 @@ no-command-always:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 128,
-                  finishedAt: TIME,
-                  message: RUNTIME'S WORDS,
-                  reason: StartError,
-                  startedAt: 1970-01-01T00:00:00Z,
-                },
-            },
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: back-off 10s restarting failed container=main pod=no-command-always_default(UID),
-                  reason: CrashLoopBackOff,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=no-command-always_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 no-image:
@@ -823,48 +288,15 @@ no-image:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: Container image "trivet.local/none:1" is not present with pull policy of Never,
-                  reason: ErrImageNeverPull,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -875,93 +307,34 @@ bad-image-name:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: a::b,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: 'Failed to apply default image tag "a::b": couldn''t parse image name "a::b": invalid reference format',
-                  reason: InvalidImageName,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: a::b, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: "Failed to apply default image tag \"a::b\": couldn't parse image name \"a::b\": invalid reference format", reason: InvalidImageName } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
     - "Warning Failed: Error: InvalidImageName"
-    - 'Warning InspectFailed: Failed to apply default image tag "a::b": couldn''t parse image name "a::b": invalid reference format'
+    - "Warning InspectFailed: Failed to apply default image tag \"a::b\": couldn't parse image name \"a::b\": invalid reference format"
 no-config-map:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { message: configmap "none" not found, reason: CreateContainerConfigError } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: configmap "none" not found, reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -971,41 +344,15 @@ no-secret:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { message: secret "none" not found, reason: CreateContainerConfigError } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: secret "none" not found, reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -1015,48 +362,15 @@ root-forbidden:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: 'container has runAsNonRoot and image will run as root (pod: "root-forbidden_default(UID)", container: main)',
-                  reason: CreateContainerConfigError,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: 'container has runAsNonRoot and image will run as root (pod: "root-forbidden_default(UID)", container: main)', reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -1066,41 +380,15 @@ no-seccomp-profile:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -1110,41 +398,15 @@ no-seccomp-profile-of-pod:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 no-volume:
@@ -1152,39 +414,12 @@ no-volume:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: ContainerCreating } },
-          volumeMounts: [{ mountPath: /data, name: data }],
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: ContainerCreating } }, volumeMounts: [ { mountPath: /data, name: data } ] } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     qosClass: BestEffort
     startTime: TIME
@@ -1195,57 +430,17 @@ one-of-two-has-no-image:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [other]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [other]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
     containerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        }
-      - {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: other,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: Container image "trivet.local/none:1" is not present with pull policy of Never,
-                  reason: ErrImageNeverPull,
-                },
-            },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { image: trivet.local/none:1, imageID: "", lastState: {}, name: other, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } }
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 post-start-fails:
@@ -1254,37 +449,14 @@ post-start-fails:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -1298,103 +470,33 @@ post-start-not-found:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
-  events: []
+  events:
+    []
 one-of-two-has-no-command:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [other]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [other]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
     containerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        }
-      - {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: other,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 128,
-                  finishedAt: TIME,
-                  message: RUNTIME'S WORDS,
-                  reason: StartError,
-                  startedAt: 1970-01-01T00:00:00Z,
-                },
-            },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: other, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } }
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 image-changed-to-none:
@@ -1402,53 +504,15 @@ image-changed-to-none:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: Container image "trivet.local/none:1" is not present with pull policy of Never,
-                  reason: ErrImageNeverPull,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -1461,96 +525,31 @@ image-mended:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-runs:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-0 init-1]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        }
-      - {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: init-1,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-done:
@@ -1561,124 +560,30 @@ init-done:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-done-app-succeeds:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-done-app-fails:
@@ -1687,61 +592,15 @@ init-done-app-fails:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-done-app-has-no-image:
@@ -1749,299 +608,73 @@ init-done-app-has-no-image:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: Container image "trivet.local/none:1" is not present with pull policy of Never,
-                  reason: ErrImageNeverPull,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-first-fails:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-0 init-1]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
-      - {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: init-1,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-second-fails:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-1]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        }
-      - {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-1,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-loops:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-0 init-1]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: init-0,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: back-off 10s restarting failed container=init-0 pod=init-loops_default(UID),
-                  reason: CrashLoopBackOff,
-                },
-            },
-        }
-      - {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: init-1,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: init-0, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=init-0 pod=init-loops_default(UID), reason: CrashLoopBackOff } } }
+      - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-recovers:
@@ -2052,184 +685,47 @@ init-recovers:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 1, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-has-no-command:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 128,
-                  finishedAt: TIME,
-                  message: RUNTIME'S WORDS,
-                  reason: StartError,
-                  startedAt: 1970-01-01T00:00:00Z,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 init-has-no-image:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: init,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: Container image "trivet.local/none:1" is not present with pull policy of Never,
-                  reason: ErrImageNeverPull,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-runs:
@@ -2240,324 +736,83 @@ sidecar-runs:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-ends-with-job:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-killed-after-job:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-then-init-fails:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [side init]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        }
-      - {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-not-started:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [side]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { running: { startedAt: TIME } } } ]
     phase: Pending
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-unready:
@@ -2565,56 +820,16 @@ sidecar-unready:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sidecar-loops:
@@ -2622,67 +837,16 @@ sidecar-loops:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 2,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: side,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              waiting:
-                {
-                  message: back-off 10s restarting failed container=side pod=sidecar-loops_default(UID),
-                  reason: CrashLoopBackOff,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: side, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=side pod=sidecar-loops_default(UID), reason: CrashLoopBackOff } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 unready-exec:
@@ -2690,42 +854,15 @@ unready-exec:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2736,42 +873,15 @@ unready-exec-late:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2781,42 +891,15 @@ unready-exec-missing:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2826,42 +909,15 @@ unready-exec-variables:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2872,42 +928,15 @@ unready-tcp:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2917,42 +946,15 @@ unready-grpc:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -2962,42 +964,15 @@ unready-http-refused:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3007,42 +982,15 @@ unready-port-name:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3052,42 +1000,15 @@ unready-http-500:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3097,42 +1018,15 @@ redirected-in-circles:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3145,25 +1039,12 @@ redirected-elsewhere:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3176,25 +1057,12 @@ liveness-port-name:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3205,37 +1073,14 @@ liveness-fails-never:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3250,29 +1095,12 @@ liveness-fails-once:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-          name: main,
-          ready: true,
-          restartCount: 1,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3283,37 +1111,14 @@ startup-fails-never:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3328,25 +1133,12 @@ ready-later:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 gate-missing:
@@ -3354,35 +1146,15 @@ gate-missing:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: corresponding condition of pod readiness gate "example.com/gate" does not exist.,
-          reason: ReadinessGatesNotReady,
-          status: "False",
-          type: Ready,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: corresponding condition of pod readiness gate "example.com/gate" does not exist., reason: ReadinessGatesNotReady, status: "False", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 gate-opened:
@@ -3394,76 +1166,28 @@ gate-opened:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: true,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-ends-well:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -3474,37 +1198,14 @@ deleted-is-killed:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-after-restart:
@@ -3513,37 +1214,14 @@ deleted-after-restart:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-in-back-off:
@@ -3552,37 +1230,14 @@ deleted-in-back-off:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: some, started: false, state: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-without-image:
@@ -3590,51 +1245,15 @@ deleted-without-image:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-without-volume:
@@ -3642,49 +1261,12 @@ deleted-without-volume:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-          volumeMounts: [{ mountPath: /data, name: data }],
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } }, volumeMounts: [ { mountPath: /data, name: data } ] } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     qosClass: BestEffort
     startTime: TIME
@@ -3692,75 +1274,19 @@ deleted-in-init:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-0 init-1]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        }
-      - {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: init-1,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-after-init:
@@ -3768,313 +1294,71 @@ deleted-after-init:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-before-init:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init next]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init next]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: init,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-        }
-      - {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: next,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { image: trivet.local/none:1, imageID: "", lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } }
+      - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: next, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-between-inits:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [next]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [next]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init,
-          ready: true,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        }
-      - {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: next,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { image: trivet.local/none:1, imageID: "", lastState: {}, name: next, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-after-sidecar:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [side]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [side main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: side,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 sandbox-dies-always:
@@ -4085,59 +1369,13 @@ sandbox-dies-always:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState:
-            {
-              terminated:
-                {
-                  containerID: container 2,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-          name: main,
-          ready: true,
-          restartCount: 1,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 3,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: true,
-          restartCount: 1,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 3,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 3, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 1, started: false, state: { terminated: { containerID: container 3, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -4148,88 +1386,30 @@ sandbox-dies-never:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 deleted-pre-stop-fails:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -4239,42 +1419,15 @@ terminating-unready:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: Ready,
-        }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with unready status: [main]",
-          reason: ContainersNotReady,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: true,
-          state: { running: { startedAt: TIME } },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Running
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
@@ -4285,44 +1438,15 @@ deadline-set:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     reason: DeadlineExceeded
     startTime: TIME
@@ -4334,38 +1458,15 @@ deadline-lowered:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     reason: DeadlineExceeded
     startTime: TIME
@@ -4375,60 +1476,18 @@ deadline-in-init:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          message: "containers with incomplete status: [init-0]",
-          reason: ContainersNotInitialized,
-          status: "False",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0]", reason: ContainersNotInitialized, status: "False", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/demo:0.1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state: { waiting: { reason: PodInitializing } },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
-    initContainerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: init-0,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME },
-            },
-        },
-      ]
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     message: Pod was active on the node longer than the specified deadline
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     reason: DeadlineExceeded
     startTime: TIME
@@ -4440,43 +1499,15 @@ deadline-without-image:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodFailed,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          image: trivet.local/none:1,
-          imageID: "",
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  exitCode: 137,
-                  finishedAt: null,
-                  message: The container could not be located when the pod was terminated,
-                  reason: ContainerStatusUnknown,
-                  startedAt: null,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
     phase: Failed
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     reason: DeadlineExceeded
     startTime: TIME
@@ -4567,102 +1598,31 @@ safe-sysctl:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  message: "17\n",
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "17\n", reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
 unknown-extended-resource:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "True",
-          type: Initialized,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
       - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - {
-          lastProbeTime: null,
-          lastTransitionTime: TIME,
-          reason: PodCompleted,
-          status: "False",
-          type: ContainersReady,
-        }
+      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
       - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses:
-      [
-        {
-          containerID: container 1,
-          image: trivet.local/demo:0.1,
-          imageID: sha256:HASH,
-          lastState: {},
-          name: main,
-          ready: false,
-          restartCount: 0,
-          started: false,
-          state:
-            {
-              terminated:
-                {
-                  containerID: container 1,
-                  exitCode: 0,
-                  finishedAt: TIME,
-                  reason: Completed,
-                  startedAt: TIME,
-                },
-            },
-        },
-      ]
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
-    hostIPs: [{ ip: 10.199.79.1 }]
+    hostIPs: [ { ip: 10.199.79.1 } ]
     phase: Succeeded
     podIP: POD-IP
-    podIPs: [{ ip: POD-IP }]
+    podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME

@@ -64,7 +64,7 @@ export function waits(reason: string, name = "main"): State {
 }
 
 export function backsOff(name = "main"): State {
-  return has(name, ({ state }) => state?.waiting?.message?.startsWith("back-off 10s") === true);
+  return waits("CrashLoopBackOff", name);
 }
 
 export function hasExited(name: string): State {

@@ -2,6 +2,7 @@
 import { request as httpsRequest } from "node:https";
 import type { IncomingMessage } from "node:http";
 import type { HTTPGetAction } from "kubernetes-types/core/v1.js";
+import { maxHeadBytes } from "#base/request-heads.ts";
 import type { AnyContainer } from "../types.ts";
 import { connectionError, hostAndPort, portNumber } from "./target.ts";
 
@@ -82,7 +83,7 @@ export async function httpGet(target: HttpTarget, signal: AbortSignal): Promise<
 
 function send({ url, headers }: HttpTarget, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const options = { headers, signal, agent: false, rejectUnauthorized: false, maxHeaderSize: 1024 * 1024 };
+    const options = { headers, signal, agent: false, rejectUnauthorized: false, maxHeaderSize: maxHeadBytes };
     const request = (url.startsWith("https:") ? httpsRequest : httpRequest)(url, options, resolve);
     const fail = (why: string) => reject(new Error(`Get ${JSON.stringify(url)}: ${why}`));
     request.on("error", (error) =>
