@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isGivenEmpty } from "#kinds/decode.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { applySchemaDefaults, decodeCustom } from "./decode-custom.ts";
 
@@ -25,4 +26,9 @@ test("nulls in lists and maps get their default", () => {
   const object = { list: [null, "a"], map: { a: null } };
   applySchemaDefaults(object, { properties: { list: { items: text }, map: { additionalProperties: text } } });
   assert.deepEqual(object, { list: ["d", "a"], map: { a: "d" } });
+});
+
+test("an empty list of managers counts as none given", () => {
+  const { object } = decodeCustom({ metadata: { managedFields: [] } }, {});
+  assert.equal(isGivenEmpty(object["metadata"] as object, "managedFields"), false);
 });

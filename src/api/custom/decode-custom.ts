@@ -3,7 +3,7 @@
  * validation), metadata is decoded as upstream's ObjectMeta; and the defaulting of the schema.
  */
 import { setMember } from "#base/member.ts";
-import { decode } from "#kinds/decode.ts";
+import { decode, forget } from "#kinds/decode.ts";
 import type { Decoded } from "#kinds/decode.ts";
 import { quoteValue } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
@@ -103,6 +103,8 @@ class Pruner {
 function decodeMetadata(value: unknown): Decoded {
   const decoded = decode(objectMetaName, value);
   if (decoded.object["creationTimestamp"] === null) delete decoded.object["creationTimestamp"];
+  // Upstream writes this metadata anew, without empty lists: so `managedFields: []` resets nothing here.
+  if (decoded.object["managedFields"] === undefined) forget(decoded.object, "managedFields");
   return decoded;
 }
 
