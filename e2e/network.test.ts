@@ -215,6 +215,15 @@ test("firewalls that refuse everything let the cluster pass, also after a reload
   });
 });
 
+test("a reload that follows the repair at once is repaired too", async () => {
+  for (let load = 0; load < 2; load++) {
+    await lab.must("n2", ["iptables-legacy-restore"], { input: iptablesFirewall });
+    await eventually(async () =>
+      assert.match(await lab.must("n2", ["iptables-legacy-save"]), /-j TRIVET-FORWARD/),
+    );
+  }
+});
+
 test("a network policy lets in and out only whom it names, and the node's probes", async () => {
   const onlyFromA1 = {
     podSelector: { matchLabels: { name: "b1" } },

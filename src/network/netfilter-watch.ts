@@ -18,11 +18,21 @@ export interface NetfilterWatchOptions {
   onForeignChange(): void;
 }
 
-const intervalMs = 2_000;
+export interface NetfilterWatch {
+  /**
+   * The next look reports a change, whatever it finds. Call it after writing into the tables of others: a reload
+   * may undo that before the look, and all would seem as it was.
+   */
+  forget(): void;
+  close(): void;
+}
 
-export function watchNetfilter(options: NetfilterWatchOptions): { close(): void } {
+const intervalMs = 2_000;
+const unknown = { generation: -1, foreign: -1, legacy: "" };
+
+export function watchNetfilter(options: NetfilterWatchOptions): NetfilterWatch {
   const { clock, logger } = options;
-  let seen = { generation: -1, foreign: 0, legacy: "" };
+  let seen = unknown;
   let timer = clock.setTimer(0, look);
 
   function look(): void {
@@ -41,7 +51,12 @@ export function watchNetfilter(options: NetfilterWatchOptions): { close(): void 
     }
   }
 
-  return { close: () => timer.cancel() };
+  return {
+    forget() {
+      seen = unknown;
+    },
+    close: () => timer.cancel(),
+  };
 }
 
 function foreignChecksum(): number {

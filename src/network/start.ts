@@ -109,12 +109,24 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     sandboxes.trigger();
   });
 
+  // Tools that write rules get them as their input.
+  const runWatched: RunCommand = async (command, args, input, variables) => {
+    const output = await run(command, args, input, variables);
+    if (input !== undefined) watch.forget();
+    return output;
+  };
+
   const firewall = reconciler("opening the host's firewall", watchedResyncMs, async () => {
     if (!nodes.synced) return;
     try {
       setSysctls();
       const peerIPs = peerAddresses(nodes.list(), node);
-      await reconcileFirewalls(run, { clusterCidr, nodeIP, peerIPs, servedPorts: options.servedPorts ?? [] });
+      await reconcileFirewalls(runWatched, {
+        clusterCidr,
+        nodeIP,
+        peerIPs,
+        servedPorts: options.servedPorts ?? [],
+      });
     } finally {
       // Pods wait for the attempt, not for its success: the administrator may have opened what is needed.
       if (!firewallTried) links.trigger();
@@ -125,7 +137,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const sandboxes = reconciler("repairing the networks of pods", watchedResyncMs, async () => {
     if (current === undefined) return;
     await stopStranded(current.podCIDR, options);
-    await reconcileHostPorts(run, options.cniDataDir);
+    await reconcileHostPorts(runWatched, options.cniDataDir);
   });
 
   const watch = watchNetfilter({
