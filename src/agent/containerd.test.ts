@@ -34,6 +34,11 @@ test("containerd counts as started once it answers, not when it only listens", a
 test("containerd is adopted as long as its settings are the same", async (t) => {
   const { dir, start } = scratch(t);
   const first = await start();
+  assert.ok(
+    readFileSync(join(dir, "config.toml"), "utf8").includes(
+      `config_path = "${dir}/certs.d:/etc/containerd/certs.d"`,
+    ),
+  );
   assert.equal((await start()).pid, first.pid);
   writeFileSync(join(dir, "environment"), '# for pulls\nexport HTTPS_PROXY="http://proxy.test:3128"\n');
   const second = await start();

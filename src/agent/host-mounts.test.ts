@@ -27,10 +27,20 @@ test("with shared mounts, a bound tree goes without the host's mounts in it", op
   assert.equal(left, "shared\nhost/disk/mark\n");
 });
 
+test("a hidden mount does not pass for the tmpfs that keeps secrets off the disk", options, () => {
+  const ask = `call 'isMountPoint("lib/memory").then(String).then(console.log)' volumes/mounts`;
+  assert.equal(
+    inNamespace(`
+    mounted lib/memory; ${ask}
+    mounted lib; mkdir lib/memory; ${ask}`),
+    "true\nfalse\n",
+  );
+});
+
 function inNamespace(script: string): string {
   using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-mounts-"));
   const words = `mounted() { mkdir -p "$1"; mount -t tmpfs tmpfs "$1"; touch "$1/mark"; }
-    call() { "${process.execPath}" -e "require('${import.meta.dirname}/host-mounts.ts').$1"; }`;
+    call() { "${process.execPath}" -e "require('${import.meta.dirname}/\${2:-host-mounts}.ts').$1"; }`;
   return execFileSync("unshare", ["--mount", "sh", "-ec", words + script], {
     cwd: scratch.path,
     encoding: "utf8",

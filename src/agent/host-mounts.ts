@@ -54,8 +54,9 @@ async function run(program: string, ...words: string[]): Promise<void> {
   }
 }
 
-function mountTable(): Mount[] {
-  return readFileSync("/proc/self/mountinfo", "utf8")
+/** mountinfo writes blanks and backslashes as octal. */
+export function mountTable(mountinfo = readFileSync("/proc/self/mountinfo", "utf8")): Mount[] {
+  return mountinfo
     .trimEnd()
     .split("\n")
     .map((line) => {

@@ -2,8 +2,8 @@
 import { execFile } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
 import { promisify } from "node:util";
-import { ignoring } from "../files/pinned.ts";
-import type { Pinned } from "../files/pinned.ts";
+import { ignoring, Pinned } from "../files/pinned.ts";
+import { mountTable } from "../host-mounts.ts";
 
 const run = promisify(execFile);
 
@@ -11,16 +11,17 @@ const run = promisify(execFile);
 export async function mountsBelow(path: string): Promise<string[]> {
   const real = await realpath(path).catch(ignoring("ENOENT"));
   if (real === undefined) return [];
-  const table = await readFile("/proc/self/mountinfo", "utf8");
-  return table
-    .split("\n")
-    .map((line) => unescape(line.split(" ")[4] ?? ""))
+  return mountTable(await readFile("/proc/self/mountinfo", "utf8"))
+    .map(({ point }) => point)
     .filter((point) => point === real || point.startsWith(`${real}/`))
     .sort((a, b) => b.length - a.length);
 }
 
-export async function isMountPoint(path: string): Promise<boolean> {
-  return (await mountsBelow(path)).includes(await realpath(path));
+/** Not by the table, which also has mounts that lie hidden under later ones. */
+export async function isMountPoint(directory: string): Promise<boolean> {
+  await using inner = await Pinned.trusted(directory);
+  await using outer = await Pinned.trusted(`${directory}/..`);
+  return (await inner.mountId()) !== (await outer.mountId());
 }
 
 /** `sizeBytes` undefined: half of the memory, the kernel's default. */
@@ -54,9 +55,4 @@ export async function unmountBelow(path: string): Promise<void> {
       await run("mount", ["--no-canonicalize", "--make-rprivate", top]);
     await run("umount", ["--no-canonicalize", "--lazy", top]);
   }
-}
-
-/** mountinfo writes blanks and backslashes as octal. */
-function unescape(text: string): string {
-  return text.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 }
