@@ -55,6 +55,7 @@ export async function stopContainer(
   const leftSeconds =
     usedSeconds > 0 ? Math.max(graceSeconds - usedSeconds, minimumStopSeconds) : graceSeconds;
   await context.runtime.stopContainer(instance.id, leftSeconds);
+  context.probes.end(instance.id);
 }
 
 async function preStop(

@@ -50,6 +50,13 @@ test("a container that is being stopped is probed for readiness alone", async (c
   );
 });
 
+test("a container that has been stopped is not probed", async (context) => {
+  const { probes, events, period } = probed(context, () => 1);
+  probes.end("c");
+  await period();
+  assert.deepEqual(events, []);
+});
+
 test("a runtime that is away changes no verdict", async (context) => {
   const { probes, events, period } = probed(context, () => {
     throw new Error("away");

@@ -84,11 +84,16 @@ export class ProbeManager {
     if (watched) watched.ending = true;
   }
 
-  #stop(containerId: string): void {
+  /** The container has been stopped: it is not probed again, whatever an older view of the runtime says. */
+  end(containerId: string): void {
     const watched = this.#watched.get(containerId);
     if (!watched) return;
     watched.stopped = true;
     for (const timer of watched.timers.values()) timer.cancel();
+  }
+
+  #stop(containerId: string): void {
+    this.end(containerId);
     this.#watched.delete(containerId);
   }
 
