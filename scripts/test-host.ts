@@ -23,7 +23,7 @@ mkdir -p /run/etc/changes /run/etc/work
 cp /etc/hosts /run/etc/changes
 : > /run/etc/changes/resolv.conf
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/changes,workdir=/run/etc/work overlay /etc
-rm -rf /etc/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
+rm -rf /etc/default/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
 unset KUBECONFIG TRIVET_DATA_DIR
 export HOME=/var/lib/home
 mkdir "$HOME"

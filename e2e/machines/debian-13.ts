@@ -1,0 +1,4 @@
+/** `npm run machines` on Debian 13. */
+import { describeLife } from "./life.ts";
+
+describeLife(13);

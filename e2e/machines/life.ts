@@ -1,0 +1,167 @@
+/**
+ * The life of a node on a stock Debian with systemd, cgroup v2 and AppArmor: first on a machine that has nothing, then
+ * beside Docker and firewalls. Each test goes on where the one before it ended.
+ */
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { skipUnlessRoot, waitFor } from "../harness.ts";
+import { Machine } from "./machine.ts";
+import { NodeOnMachine, install, trivet } from "./node.ts";
+
+export function describeLife(version: 12 | 13): void {
+  describe(`Debian ${version}`, { skip: skipUnlessRoot }, () => {
+    const machine = new Machine(version);
+    const node = new NodeOnMachine(machine);
+    before(() => machine.start());
+    after(() => machine.stop());
+    describe("with nothing installed", () => {
+      firstMinutes(machine, node);
+      confinement(machine, node);
+      failures(machine, node);
+    });
+    describe("beside Docker and firewalls", () => besideOthers(machine, node));
+  });
+}
+
+function firstMinutes(machine: Machine, node: NodeOnMachine): void {
+  test("up and demo give a page that answers, and the user behind sudo a kubeconfig", async () => {
+    assert.notEqual((await machine.run("dpkg -s libatomic1 || dpkg -s containerd")).code, 0);
+    await node.upWithDemo();
+    await machine.must(`${install} kubernetes-client`);
+    assert.match(await machine.must("su - debian -c 'kubectl get nodes'"), / Ready /);
+    assert.equal(await machine.must("stat -c %U:%a ~debian/.kube/config"), "debian:600");
+    assert.match(await machine.must("dpkg -s busybox"), /Status: install ok installed/);
+    assert.equal((await machine.run("systemctl is-active containerd")).stdout, "inactive\n");
+    assert.equal(await machine.must("systemctl show --value -p TasksMax trivet"), "infinity");
+  });
+}
+
+function confinement(machine: Machine, node: NodeOnMachine): void {
+  test("limits and CPU weights reach cgroup v2", async () => {
+    await node.start("limited", { resources: { limits: { cpu: "500m", memory: "64Mi" } } });
+    assert.equal(
+      await node.exec("limited", "cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max"),
+      "50000 100000\n67108864",
+    );
+    const weights =
+      "cd /sys/fs/cgroup/kubepods; cat besteffort/cpu.weight burstable/cpu.weight pod*/cpu.weight";
+    assert.equal(await machine.must(weights), "1\n2\n20");
+  });
+
+  test("a container beyond its memory is OOMKilled", async () => {
+    const command = ["sh", "-c", "sleep 5; dd if=/dev/zero of=/dev/null bs=200M; sleep 5; exit 1"];
+    await node.create(
+      "greedy",
+      { command, resources: { limits: { memory: "32Mi" } } },
+      { restartPolicy: "Never" },
+    );
+    assert.equal(
+      await node.awaitStatus("greedy", "containerStatuses[0].state.terminated.reason"),
+      "OOMKilled",
+    );
+  });
+
+  test("AppArmor confines by default and by a named profile; without that profile nothing starts", async () => {
+    const named = (localhostProfile: string) => ({
+      securityContext: { appArmorProfile: { type: "Localhost", localhostProfile } },
+    });
+    assert.equal(
+      await node.exec("limited", "cat /proc/1/attr/current"),
+      "cri-containerd.apparmor.d (enforce)",
+    );
+    await machine.must(
+      "echo 'profile no-tmp flags=(attach_disconnected) { file, signal, unix, deny /tmp/** w, }' | apparmor_parser -r",
+    );
+    await node.create("unknown", named("not-loaded"));
+    await node.start("named", named("no-tmp"));
+    await assert.rejects(node.exec("named", "touch /tmp/file"), /Permission denied/);
+    assert.match(
+      await node.awaitStatus("unknown", "containerStatuses[0].state.waiting.message"),
+      /apparmor profile not found/,
+    );
+    await machine.must("kubectl delete pod named unknown greedy --grace-period=1");
+  });
+}
+
+function failures(machine: Machine, node: NodeOnMachine): void {
+  test("containers outlive kill -9 of the node and of containerd", async () => {
+    const containers = "kubectl get pods -o jsonpath='{..containerID}'";
+    const running = await machine.must(containers);
+    for (const pid of [
+      "systemctl show --value -p MainPID trivet",
+      "cat /var/lib/trivet/containerd/containerd.pid",
+    ]) {
+      await machine.must(`kill -9 $(${pid})`);
+      await waitFor("exec works again", () => node.exec("limited", "true"));
+    }
+    assert.equal(await machine.must(containers), running);
+    assert.match(await machine.must(`${trivet} status`), /started again after it ended by itself/);
+    assert.doesNotMatch(await machine.must("journalctl -u trivet"), /left-over/);
+  });
+
+  test("a start that fails says why, and so does status", async () => {
+    await machine.must(`${trivet} stop; systemd-run --unit squatter busybox httpd -f -p 16443`);
+    try {
+      await assert.rejects(machine.must(`${trivet} start`), /16443[^]*journalctl -u trivet/);
+      const { stdout, stderr } = await machine.run(`${trivet} status`);
+      assert.match(stdout + stderr, /16443/);
+    } finally {
+      await machine.must("systemctl stop squatter");
+    }
+  });
+
+  test("reset leaves nothing", async () => {
+    await machine.must(`${trivet} reset --yes`);
+    assert.equal(await node.traces(), "");
+    assert.equal(await machine.must("sysctl -n net.ipv4.ip_forward"), "0");
+  });
+}
+
+function besideOthers(machine: Machine, node: NodeOnMachine): void {
+  test("with Docker and ufw, up and demo give a page that answers, also to pods and neighbours", async () => {
+    await machine.must(`${install} docker.io ufw kubernetes-client; ufw --force enable`);
+    assert.match(await machine.must("iptables -S"), /-P INPUT DROP\n-P FORWARD DROP/);
+    await node.upWithDemo();
+    await node.start("client", { ports: [{ containerPort: 80, hostPort: 8088 }] });
+    await node.awaitNetwork("client");
+  });
+
+  test("and after both have loaded their rules anew", async () => {
+    await machine.must("ufw disable; nft flush ruleset; ufw --force enable; systemctl restart docker");
+    await node.awaitNetwork("client");
+  });
+
+  test("and after a reboot, which a pod that ignores SIGTERM does not hold up", async () => {
+    await machine.reboot();
+    assert.match(await machine.must("journalctl -b -1 -u trivet-pods"), /pods ended/);
+    assert.doesNotMatch(await machine.must("journalctl -b -1 _PID=1"), /timed out/);
+    await node.awaitNetwork("client");
+  });
+
+  test("and with firewalld in the place of ufw, also after its reload", async () => {
+    await machine.must(`ufw disable; ${install} firewalld; systemctl start firewalld`);
+    await node.awaitNetwork("client");
+    await machine.must("firewall-cmd --reload");
+    await node.awaitNetwork("client");
+  });
+
+  test("with systemd-resolved, pods get the real name servers", async () => {
+    await machine.must(
+      `${install} systemd-resolved; systemctl restart systemd-resolved; resolvectl dns eth0 10.0.2.4`,
+    );
+    assert.match(await machine.must("cat /etc/resolv.conf"), /nameserver 127.0.0.53/);
+    await node.start("plain", {}, { dnsPolicy: "Default" });
+    assert.deepEqual((await node.exec("plain", "cat /etc/resolv.conf")).match(/^(nameserver|search).*/gm), [
+      "nameserver 10.0.2.4",
+    ]);
+  });
+
+  test("reset leaves nothing, and Docker what it needs", async () => {
+    await machine.must(`${trivet} reset --yes`);
+    assert.equal(await node.traces(), "");
+    assert.equal(
+      await machine.must("systemctl is-active docker containerd; sysctl -n net.ipv4.ip_forward"),
+      "active\nactive\n1",
+    );
+  });
+}

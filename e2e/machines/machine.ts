@@ -1,0 +1,84 @@
+/** A stock Debian with this checkout in it, as tests use it. Building and booting are the script `machine`'s. */
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { installPackages } from "#cli/system.ts";
+import { must, root, run } from "../harness.ts";
+import type { Outcome } from "../harness.ts";
+
+const script = join(import.meta.dirname, "machine");
+const store =
+  process.env["TRIVET_MACHINES"] ??
+  join(process.env["XDG_CACHE_HOME"] ?? join(homedir(), ".cache"), "trivet-machines");
+/** What apt finds inside, beside that which `up` installs. */
+const packages = "docker.io,ufw,firewalld,systemd-resolved,curl,apparmor";
+const buildPackages =
+  "debootstrap e2fsprogs gcc libc6-dev make flex bison bc libelf-dev xz-utils openssh-client".split(" ");
+const patient = { timeoutMs: 3_600_000 };
+
+export class Machine {
+  readonly #version: string;
+
+  constructor(version: 12 | 13) {
+    this.#version = String(version);
+  }
+
+  /** As Debian's installer leaves it, and /opt/trivet. Builds it first where that has not been done. */
+  async start(): Promise<void> {
+    await this.#build();
+    await must(script, ["start", this.#version, "--fresh"], patient);
+    await this.#copyCheckout();
+  }
+
+  /** A line of bash, as root. */
+  run(command: string): Promise<Outcome> {
+    return run(script, ["run", this.#version, "--limit", "900", command], patient);
+  }
+
+  /** Lines of bash, as root, that must all succeed. Returns their output, trimmed. */
+  async must(commands: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(`set -e\n${commands}`);
+    if (code !== 0) throw new Error(`${commands}\nended with ${code}\n${stdout}${stderr}`);
+    return stdout.trim();
+  }
+
+  async reboot(): Promise<void> {
+    await must(script, ["reboot", this.#version], patient);
+  }
+
+  async stop(): Promise<void> {
+    await must(script, ["stop", this.#version], patient);
+  }
+
+  async #build(): Promise<void> {
+    const stamp = join(store, this.#version, "recipe");
+    const recipe = createHash("sha256").update(readFileSync(script)).update(packages).digest("hex");
+    if (existsSync(stamp) && readFileSync(stamp, "utf8") === recipe) return;
+    await installPackages(buildPackages);
+    mkdirSync(store, { recursive: true });
+    // One at a time: the first also builds the kernel for both.
+    const build = await run(
+      "flock",
+      [store, script, "build", this.#version, "--packages", packages],
+      patient,
+    );
+    const log = join(store, `build-${this.#version}.log`);
+    writeFileSync(log, build.stdout + build.stderr);
+    if (build.code !== 0) throw new Error(`Debian ${this.#version} could not be built: see ${log}`);
+    writeFileSync(stamp, recipe);
+  }
+
+  /** With the npm packages that the launcher would fetch: the machine has no network. */
+  async #copyCheckout(): Promise<void> {
+    const copy = mkdtempSync(join(store, "checkout-"));
+    const fill = `git -C "$1" ls-files -z --cached --others --exclude-standard | tar -C "$1" --null --ignore-failed-read -cT - | tar -C "$2" -x
+      cd "$2" && npm ci --omit=dev --prefer-offline --no-audit --no-fund`;
+    try {
+      await must("sh", ["-ec", fill, "sh", root, copy], patient);
+      await must(script, ["copy", this.#version, copy, "/opt/trivet"], patient);
+    } finally {
+      rmSync(copy, { recursive: true });
+    }
+  }
+}

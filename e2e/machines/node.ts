@@ -1,0 +1,78 @@
+/** What an administrator does with the node of a machine. */
+import assert from "node:assert/strict";
+import { demoImage } from "#cli/demo.ts";
+import { waitFor } from "../harness.ts";
+import type { Machine } from "./machine.ts";
+
+export const trivet = "/opt/trivet/trivet";
+export const install = "apt-get update -qq; DEBIAN_FRONTEND=noninteractive apt-get install -qq";
+
+/** Another computer on a cable to the machine. */
+const neighbour = `test -e /run/netns/neighbour || {
+  ip netns add neighbour
+  ip link add eth1 up type veth peer name eth0 netns neighbour
+  ip address add 192.0.2.1/24 dev eth1
+  printf 'address add 192.0.2.2/24 dev eth0\\nlink set eth0 up\\nroute add default via 192.0.2.1\\n' | ip -n neighbour -batch -
+}
+ip netns exec neighbour`;
+
+export class NodeOnMachine {
+  readonly #machine: Machine;
+  #demoUrl = "";
+
+  constructor(machine: Machine) {
+    this.#machine = machine;
+  }
+
+  /** As the first user types them. */
+  async upWithDemo(): Promise<void> {
+    const said = await this.#machine.must(`su - debian -c 'sudo ${trivet} up && sudo ${trivet} demo'`);
+    this.#demoUrl = /The demo answers at (\S+)/.exec(said)?.[1] ?? assert.fail(said);
+  }
+
+  /** A pod of one container, which by default sleeps and ignores SIGTERM. */
+  async create(name: string, container: object, spec: object = {}): Promise<void> {
+    const containers = [{ name: "main", image: demoImage, command: ["sleep", "86400"], ...container }];
+    const pod = { apiVersion: "v1", kind: "Pod", metadata: { name }, spec: { ...spec, containers } };
+    await this.#machine.must(`kubectl create --validate=false -f - <<'END'\n${JSON.stringify(pod)}\nEND`);
+  }
+
+  /** As `create`, and waits until it runs. */
+  async start(name: string, container: object, spec: object = {}): Promise<void> {
+    await this.create(name, container, spec);
+    await this.#machine.must(`kubectl wait --for=condition=Ready --timeout=180s pod/${name}`);
+  }
+
+  exec(pod: string, command: string): Promise<string> {
+    return this.#machine.must(`kubectl exec ${pod} -- ${command}`);
+  }
+
+  /** A field of the pod's status, once it is there. */
+  awaitStatus(pod: string, path: string): Promise<string> {
+    const get = `kubectl get pod ${pod} -o jsonpath='{.status.${path}}'`;
+    return waitFor(`${path} of ${pod}`, async () => (await this.#machine.must(get)) || undefined);
+  }
+
+  /** Until the demo answers the machine and its neighbour, and the pod reaches DNS, the demo's Service and the API. */
+  async awaitNetwork(pod: string): Promise<void> {
+    const get = "timeout 10 busybox wget -qO-";
+    const inPod = `kubectl exec ${pod} --`;
+    for (const command of [
+      `${get} ${this.#demoUrl}`,
+      `${neighbour} ${get} ${this.#demoUrl}`,
+      `${inPod} ${get} http://trivet-demo/`,
+    ])
+      assert.match(await waitFor(command, () => this.#machine.must(command)), /It stands/);
+    await this.exec(pod, "nc -w 10 kubernetes 443 -e true");
+  }
+
+  /** Files, units, processes, mounts, devices and rules of a node, a line each. */
+  async traces(): Promise<string> {
+    const { stdout } = await this.#machine.run(`
+      ls -d /var/lib/trivet* /etc/systemd/system/{,*/}trivet* /sys/fs/cgroup/kubepods /var/log/{pods,containers}/*
+      systemctl list-units --all --no-legend 'trivet*'
+      pgrep -l containerd-shim
+      { cat /proc/mounts; ip link; nft list ruleset; iptables-save; } | grep -v hostfs | grep -i 'trivet\\|CNI-'`);
+    return stdout;
+  }
+}
