@@ -7,3 +7,5 @@
   reason: Pod templates keep the init-container annotations of Kubernetes 1.7, since dropping them would roll out stored workloads. Pods lose them.
 - told: 'TokenReview/\S* create\s+upstream: body.status.user'
   reason: Upstream repeats the user that a client has written into the status of a review of a token that it refuses.
+- told: 'Pruned/below-any-key \w+\s+upstream: [^\n]*anything\.a\.b'
+  reason: "Upstream empties objects below `additionalProperties: true`. Resources that are stored with them must not lose them."

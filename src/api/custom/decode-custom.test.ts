@@ -21,6 +21,16 @@ test("an array preserves the unknown fields of its items, but not below those th
   );
 });
 
+test("what stands below additionalProperties: true stays whole", () => {
+  const object = { values: { a: { b: [{ c: null }] }, d: [{ e: 1 }] } };
+  const values: Schema = { type: "object", additionalProperties: true };
+  assert.deepEqual(decodeCustom(object, { properties: { values } }), {
+    object,
+    unknownFields: [],
+    errors: [],
+  });
+});
+
 test("nulls in lists and maps get their default", () => {
   const text: Schema = { type: "string", default: "d" };
   const object = { list: [null, "a"], map: { a: null } };

@@ -34,8 +34,11 @@ export function pruneDefault(value: unknown, schema: Schema): Pick<Decoded, "unk
   return pruner;
 }
 
-/** `additionalProperties` without a schema leaves keys to validation, and names no field below them. */
-const anyScalar: Schema = { nullable: true };
+/**
+ * `additionalProperties` without a schema leaves keys to validation. Upstream empties the objects below them; here they
+ * stay, since stored resources are pruned as they are read, and would lose what they hold.
+ */
+const anyValue: Schema = { nullable: true, "x-kubernetes-preserve-unknown-fields": true };
 
 class Pruner {
   readonly unknownFields: string[] = [];
@@ -56,7 +59,7 @@ class Pruner {
   ): JsonObject {
     const result: JsonObject = {};
     const { properties, additionalProperties } = schema;
-    const others = typeof additionalProperties === "boolean" ? anyScalar : additionalProperties;
+    const others = typeof additionalProperties === "boolean" ? anyValue : additionalProperties;
     for (const key of Object.keys(value)) {
       const member = value[key];
       const memberPath = path === "" ? key : `${path}.${key}`;

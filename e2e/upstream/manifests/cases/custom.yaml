@@ -175,7 +175,12 @@ open: [{ a: { b: 1 } }]
 apiVersion: cases.example/v1
 kind: Pruned
 metadata: { name: maps }
-anything: { a: { b: 1 }, c: [{ d: 1 }], e: null, f: 1 }
+anything: { e: null, f: 1 }
+---
+apiVersion: cases.example/v1
+kind: Pruned
+metadata: { name: below-any-key }
+anything: { a: { b: 1 }, c: [{ d: 1 }] }
 ---
 apiVersion: cases.example/v1
 kind: Pruned
