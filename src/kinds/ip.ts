@@ -54,15 +54,6 @@ export function cidrContains(cidr: Cidr, ip: Ip): boolean {
   return cidr.value >> shift === ip.value >> shift;
 }
 
-/**
- * The one spelling of an address; other text stays. Objects keep addresses as they were written, and the C library reads
- * "10.0.0.011" as 10.0.0.9: this is the form to compare, and to give to sockets and programs.
- */
-export function canonicalIp(text: string): string {
-  const ip = parseIp(text);
-  return ip === undefined ? text : formatIp(ip);
-}
-
 export function formatIp(ip: Ip): string {
   if (ip.family === 4) return [24n, 16n, 8n, 0n].map((shift) => String((ip.value >> shift) & 255n)).join(".");
   const groups = Array.from({ length: 8 }, (_, index) =>

@@ -8,7 +8,8 @@ import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
 import { familyErrors } from "#kinds/core/service-families.ts";
 import { goStrings } from "#kinds/go/go-syntax.ts";
-import { canonicalIp, cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
 import type { Cidr, Ip } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { CacheIndex } from "../cache/cache-index.ts";
@@ -119,7 +120,7 @@ export class ServiceAddresses {
     if ((spec.clusterIP ?? "") === "") spec.clusterIP = dryRun ? this.at(0) : this.#freeAddress();
     else if (
       spec.clusterIP !== "None" &&
-      canonicalIp(spec.clusterIP ?? "") !== canonicalIp(old.clusterIP ?? "")
+      canonicalAddress(spec.clusterIP ?? "") !== canonicalAddress(old.clusterIP ?? "")
     )
       this.#checkGivenAddress(object, spec.clusterIP ?? "");
     spec.clusterIPs = [spec.clusterIP ?? ""];
@@ -129,7 +130,7 @@ export class ServiceAddresses {
     const ip = parseIp(address);
     const problem =
       ip === undefined || !this.#isUsable(ip)
-        ? `failed to allocate IP ${address}: the provided IP (${canonicalIp(address)}) is not in the valid range. The range of valid IPs is ${this.#rangeText}`
+        ? `failed to allocate IP ${address}: the provided IP (${canonicalAddress(address)}) is not in the valid range. The range of valid IPs is ${this.#rangeText}`
         : this.#isTaken(addressKey(address))
           ? `failed to allocate IP ${address}: provided IP is already allocated`
           : undefined;
@@ -307,7 +308,7 @@ function needsHealthCheckPort(spec: ServiceSpec): boolean {
 
 /** One key, however the address is written. */
 function addressKey(address: string): string {
-  return addressPrefix + canonicalIp(address);
+  return addressPrefix + canonicalAddress(address);
 }
 
 /** The keys that a Service's spec holds. */

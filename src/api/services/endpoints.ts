@@ -1,5 +1,5 @@
 /** Where a Service's port is answered at the moment: one of its ready endpoints. */
-import { canonicalIp } from "#kinds/ip.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { objectKey } from "../registry.ts";
 import type { ResourceRegistry } from "../registry.ts";
@@ -30,7 +30,7 @@ export function endpointOf(
       .map((each) => ({ ip: each.addresses[0] ?? "", port }));
   });
   const chosen = ready[turn++ % ready.length];
-  return chosen && { ...chosen, ip: canonicalIp(chosen.ip) };
+  return chosen && { ...chosen, ip: canonicalAddress(chosen.ip) };
 }
 
 export interface ServiceReference {

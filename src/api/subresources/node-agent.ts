@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
-import { canonicalIp } from "#kinds/ip.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
 import { joinSockets, relayedAnswer, requestOver } from "../listener/relay.ts";
@@ -62,7 +62,7 @@ export class AgentProxy {
     }
     const port = node.status?.daemonEndpoints?.kubeletEndpoint?.Port ?? defaultAgentPort;
     try {
-      return await this.#dialer.dial({ name: nodeName, address: canonicalIp(address), port });
+      return await this.#dialer.dial({ name: nodeName, address: canonicalAddress(address), port });
     } catch (error) {
       if (error instanceof StatusError) throw error;
       const why = error instanceof Error ? error.message : String(error);

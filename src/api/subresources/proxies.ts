@@ -4,7 +4,7 @@ import net from "node:net";
 import tls from "node:tls";
 import type { HttpResponse } from "#base/http.ts";
 import { StatusError } from "#base/errors.ts";
-import { canonicalIp } from "#kinds/ip.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
@@ -112,7 +112,7 @@ async function podBackend(core: ApiCore, request: ApiRequest): Promise<Backend> 
   const pod = await readPod(core, { ...request, info: { ...request.info, name } });
   const ip = pod.status?.podIP;
   if (ip === undefined || nonSpecialIpErrors(ip, "").length > 0) throw badRequest("address not allowed");
-  return { scheme, ip: canonicalIp(ip), port: portNumber(pod, port) };
+  return { scheme, ip: canonicalAddress(ip), port: portNumber(pod, port) };
 }
 
 function portNumber(pod: PodObject, port: string): number {
