@@ -1,6 +1,6 @@
 /**
  * The server's end of an HTTP/2 connection (RFC 9113): no push and no priorities. It does no IO: bytes come by
- * `receive`, and leave by the link. Node's own HTTP/2 costs five times the processor time per call (docs/performance.md).
+ * `receive`, and leave by the link. Node's own HTTP/2 costs five times the processor time per call (ARCHITECTURE.md).
  */
 import type { Http2ErrorKind } from "./error.ts";
 import { errorCodes, Http2Error } from "./error.ts";
