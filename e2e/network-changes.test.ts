@@ -92,6 +92,17 @@ describe("the network of running pods", { skip }, () => {
     assert.equal((await inPod("plain", "cat /etc/resolv.conf")).trim(), `nameserver ${second}`);
   });
 
+  test("a firewall that can't be opened is a warning on its Node", async () => {
+    await hosts.must("n2", ["sh", "-c", "mount --bind /bin/false $(command -v iptables-nft)"]);
+    await hosts.must("n2", [
+      "nft",
+      "add table ip filter; add chain ip filter OUTPUT { type filter hook output priority 0; policy accept; }",
+    ]);
+    await waitFor("the warning", async () =>
+      /Warning +FirewallNotOpened .*iptables-nft/.test(await lab.kubectl.ok(["describe", "node", "n2"])),
+    );
+  });
+
   async function startPod(name: string, nodeName: string, more = {}, hostPort?: number): Promise<void> {
     const containers = [{ name: "web", image: demoImage, ports: [{ containerPort: 8080, hostPort }] }];
     const pod = {

@@ -6,6 +6,7 @@
 import { rm } from "node:fs/promises";
 
 import type { Clock, Logger } from "#base/ports.ts";
+import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import type { Client } from "#client/types.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
@@ -116,6 +117,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     return output;
   };
 
+  const recorder = createEventRecorder({ client, clock, logger, component: "kube-proxy", host: nodeName });
   const firewall = reconciler("opening the host's firewall", watchedResyncMs, async () => {
     if (!nodes.synced) return;
     try {
@@ -127,6 +129,10 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
         peerIPs,
         servedPorts: options.servedPorts ?? [],
       });
+    } catch (error) {
+      const target = { apiVersion: "v1", kind: "Node", name: nodeName, uid: nodeName };
+      recorder.event(target, "Warning", "FirewallNotOpened", `Pods may have no network: ${String(error)}`);
+      throw error;
     } finally {
       // Pods wait for the attempt, not for its success: the administrator may have opened what is needed.
       if (!firewallTried) links.trigger();
