@@ -10,6 +10,7 @@ import type { AddressInfo } from "node:net";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
 import { clients } from "../scripts/clients.ts";
 import { startProgram } from "../scripts/programs.ts";
@@ -18,7 +19,7 @@ import { hasKubectl, Kubectl, must, root, waitFor } from "./harness.ts";
 import { startHollowCluster } from "./hollow-cluster.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
 
-const skip = clients.areThere && hasKubectl ? false : "needs micromamba's programs and kubectl";
+const skip = clients.areThere && hasKubectl ? false : needs.condaForge;
 // Endpoints may not be on a loopback.
 const ownAddress = Object.values(networkInterfaces())
   .flatMap((each) => each ?? [])

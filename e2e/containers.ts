@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 import { startContainerd } from "#agent/containerd.ts";
 import type { Containerd } from "#agent/containerd.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
@@ -84,7 +85,7 @@ function networkOf(bridge: string, subnet: string, dataDir: string): object {
 }
 
 function missing(): string | false {
-  if (process.getuid?.() !== 0) return "needs root";
+  if (process.getuid?.() !== 0) return needs.root;
   const tool = ["containerd", "ctr", "runc"].find((each) => findProgram(each) === undefined);
   return tool !== undefined && `needs ${tool}`;
 }

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { convertedDefinition, startConversionServer } from "#api/custom/conversion-server.test-suite.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
@@ -12,7 +13,7 @@ import type { ApiOnly } from "../scripts/serve-api.ts";
 import { hasKubectl, patienceMs } from "./harness.ts";
 import { certificateDefinition, certificateSpecWith, group, largeDefinitions } from "./large-definitions.ts";
 
-const skip = hasKubectl ? false : "kubectl is not installed";
+const skip = hasKubectl ? false : needs.debianPackages;
 const directory = mkdtempSync(join(tmpdir(), "trivet-definitions-"));
 let server: ApiOnly;
 

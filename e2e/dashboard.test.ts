@@ -9,6 +9,7 @@ import { createServer } from "node:http";
 import type { Server, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import type { AddressInfo } from "node:net";
+import { needs } from "#base/needs.test-suite.ts";
 import { chromium } from "playwright-core";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { createClient } from "#client/client.ts";
@@ -20,7 +21,7 @@ import type { ApiOnly } from "../scripts/serve-api.ts";
 import { waitFor } from "./harness.ts";
 
 const browserPath = "/usr/bin/chromium";
-const skip = existsSync(browserPath) ? false : "needs Debian's chromium";
+const skip = existsSync(browserPath) ? false : needs.debianPackages;
 const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 const core = (plural: string): ResourceName => ({ group: "", version: "v1", plural });
 const deployments: ResourceName = { group: "apps", version: "v1", plural: "deployments" };

@@ -1,11 +1,12 @@
 /** Nodes on machines that nobody looks after: a disk that fills up, and a clock that is far ahead. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import type { CertificateInfo } from "#cli/certs.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const aheadDays = 300;
 
 describe("a full disk and a wrong clock", { skip }, () => {

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { CoreV1Api, CustomObjectsApi, KubeConfig, Watch } from "@kubernetes/client-node";
 import type { KubeObject } from "#kinds/object.ts";
 import { startExtensionServer } from "#api/aggregation/extension-server.test-suite.ts";
@@ -16,7 +17,7 @@ import type { ControlPlane } from "../scripts/serve-control-plane.ts";
 import { hasKubectl, Kubectl, waitFor } from "./harness.ts";
 import { certificateDefinition, group } from "./large-definitions.ts";
 
-describe("extensions", { skip: hasKubectl ? false : "kubectl is not installed" }, () => {
+describe("extensions", { skip: hasKubectl ? false : needs.debianPackages }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-extensions-"));
   let controlPlane: ControlPlane;
   let kubectl: Kubectl;

@@ -5,14 +5,15 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
 const skip =
   skipUnlessRoot ||
-  (hasKubectl ? false : "needs kubectl") ||
-  (existsSync("/usr/bin/etcd") ? false : "needs etcd");
+  (hasKubectl ? false : needs.debianPackages) ||
+  (existsSync("/usr/bin/etcd") ? false : needs.debianPackages);
 /** The machine's address in the lab. */
 const machine = "10.66.0.1";
 const members = ["a", "b", "c"];

@@ -2,11 +2,12 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 
 const golden = join(import.meta.dirname, "../../shared/golden/api");
 
 /** Why tests are skipped, or false. */
-export const missingConversations = !existsSync(golden) && "the golden data are not here";
+export const missingConversations = !existsSync(golden) && needs.golden;
 
 export interface ScenarioReport {
   rel: string;

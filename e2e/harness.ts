@@ -2,12 +2,13 @@
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
+import { needs } from "#base/needs.test-suite.ts";
 
 export const root = new URL("..", import.meta.url).pathname.replace(/\/$/, "");
 export const launcher = `${root}/trivet`;
 export const isRoot = process.getuid?.() === 0;
 /** For `test(name, { skip: … })`: says why where a test can't run. */
-export const skipUnlessRoot = isRoot ? false : "needs root";
+export const skipUnlessRoot = isRoot ? false : needs.root;
 
 export interface Outcome {
   code: number;

@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 import { commandLines } from "../scripts/clients.ts";
 import type { Outcome } from "./harness.ts";
 import { hasKubectl, Kubectl, root, run } from "./harness.ts";
@@ -16,7 +17,7 @@ import { startHollowCluster } from "./hollow-cluster.ts";
 const chart = `${root}/e2e/helm/chart`;
 const wait = ["--wait", "--wait-for-jobs", "--timeout", "120s"];
 
-describe("Helm", { skip: commandLines.areThere && hasKubectl ? false : "needs helm and kubectl" }, () => {
+describe("Helm", { skip: commandLines.areThere && hasKubectl ? false : needs.condaForge }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-helm-"));
   let cluster: HollowCluster;
   let kubectl: Kubectl;

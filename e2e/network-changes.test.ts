@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 
 import { demoImage } from "#cli/demo.ts";
 import { openLab } from "#lab/lab.ts";
@@ -9,7 +10,7 @@ import type { Lab } from "#lab/lab.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
 describe("the network of running pods", { skip }, () => {
   let lab: TestLab;

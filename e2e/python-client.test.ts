@@ -4,11 +4,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import assert from "node:assert/strict";
+import { needs } from "#base/needs.test-suite.ts";
 import { startHollowCluster } from "./hollow-cluster.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
 import { hasPythonClient, python, root, run } from "./harness.ts";
 
-describe("the Python client", { skip: hasPythonClient ? false : "needs python3-kubernetes" }, () => {
+describe("the Python client", { skip: hasPythonClient ? false : needs.debianPackages }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-python-"));
   let cluster: HollowCluster;
 

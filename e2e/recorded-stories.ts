@@ -2,10 +2,11 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 
 const recorded = new URL("../../shared/golden/outcomes/", import.meta.url).pathname;
 const runner = join(recorded, "outcomes.mjs");
-export const missingStories = existsSync(runner) ? false : "the recorded outcomes are not here";
+export const missingStories = existsSync(runner) ? false : needs.golden;
 
 /** Where stories are: `scenarios/NAME.json` and `outcomes/NAME.json`. */
 export const corpora = { recorded, own: new URL("outcomes/", import.meta.url).pathname };

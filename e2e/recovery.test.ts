@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, Kubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const backup = "/var/lib/trivet/cluster.backup";
 
 describe("recovery", { skip }, () => {

@@ -1,12 +1,13 @@
 /** The roles of a datastore that grows, and how they heal. */
 import { after, describe, test } from "node:test";
 import assert from "node:assert/strict";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import type { DrillReport } from "#cli/drill.ts";
 import { TestLab } from "./lab.ts";
 import { Writer } from "./writer.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
 async function roles(lab: TestLab, from: string): Promise<Record<string, string>> {
   const { members } = (await lab.status(from)).highAvailability;

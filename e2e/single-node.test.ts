@@ -17,6 +17,7 @@ import {
 } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 import { findDaemon, findShims, isAlive } from "#agent/containerd-processes.ts";
 import { demoImage } from "#cli/demo.ts";
 import {
@@ -32,7 +33,7 @@ import {
 import { run, skipUnlessRoot, waitFor } from "./harness.ts";
 import { intoPodFromJavaScript } from "./javascript-streams.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const dataDir = "/var/lib/trivet-e2e";
 const home = mkdtempSync("/tmp/trivet-e2e-home-");
 const environment = { TRIVET_DATA_DIR: dataDir, HOME: home, SUDO_USER: "root" };

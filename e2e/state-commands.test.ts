@@ -6,9 +6,10 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, Kubectl, launcher, must, run, skipUnlessRoot, waitFor } from "./harness.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
 describe("questions to a running node", { skip }, () => {
   const directory = mkdtempSync("/tmp/trivet-e2e-state-");

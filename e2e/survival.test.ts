@@ -2,12 +2,13 @@
 import { after, before, describe, test } from "node:test";
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
+import { needs } from "#base/needs.test-suite.ts";
 import { demoImage } from "#cli/demo.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 import { Writer } from "./writer.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
 interface Pod {
   metadata: { name: string; deletionTimestamp?: string };

@@ -4,13 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { demoImageName } from "#agent/images/images.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { missingContainers } from "./containers.ts";
 import { must, waitFor } from "./harness.ts";
 import { startScratchNode } from "./pods/scratch-node.ts";
 
-const skip = hasUpstream ? missingContainers : "upstream's programs are not here";
+const skip = hasUpstream ? missingContainers : needs.condaForge;
 
 test("upstream's node agent runs the pods of Trivet's control plane", { skip }, async (context) => {
   const node = await startScratchNode("kubelet");

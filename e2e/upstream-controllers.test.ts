@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { keepToLoopback } from "../scripts/loopback.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import { hasUpstream, startUpstreamControllers } from "../scripts/upstream.ts";
@@ -13,7 +14,7 @@ import { corpora, missingStories, replay } from "./recorded-stories.ts";
 
 if (hasUpstream) keepToLoopback();
 
-const skip = hasUpstream ? missingStories : "upstream's programs are not here";
+const skip = hasUpstream ? missingStories : needs.condaForge;
 const stories = [
   "deploy-roll-1-1",
   "job-indexed",

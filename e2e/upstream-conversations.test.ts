@@ -1,6 +1,7 @@
 /** The same conversations, always, with upstream's API server and Trivet's: both say the same. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { startBoth } from "./upstream/both.ts";
 import type { SurfaceDifference } from "./upstream/surface.ts";
@@ -24,30 +25,26 @@ function seedsUpTo(last: number, but: Readonly<Record<number, string>>): number[
   return Array.from({ length: last }, (_, index) => index + 1).filter((seed) => !(seed in but));
 }
 
-test(
-  "conversations as with upstream",
-  { skip: !hasUpstream && "upstream's programs are not installed" },
-  async () => {
-    const { upstream, trivet, close } = await startBoth();
-    const differences: string[] = [];
-    const both = [upstream, trivet] as const;
-    const onSurface = (each: SurfaceDifference): void => {
-      differences.push(`${each.about}\n  upstream: ${each.upstream}\n  trivet: ${each.trivet}`);
-    };
-    try {
-      await compareSurface(both, /./, onSurface);
-      await compareOpenApi(both, onSurface);
-      await compareMetrics(both, onSurface);
-      for (const talk of talks)
-        await converse({
-          upstream,
-          trivet,
-          ...talk,
-          report: (difference) => differences.push(describeDifference(difference)),
-        });
-    } finally {
-      await close();
-    }
-    assert.equal(differences.join("\n\n"), "");
-  },
-);
+test("conversations as with upstream", { skip: !hasUpstream && needs.condaForge }, async () => {
+  const { upstream, trivet, close } = await startBoth();
+  const differences: string[] = [];
+  const both = [upstream, trivet] as const;
+  const onSurface = (each: SurfaceDifference): void => {
+    differences.push(`${each.about}\n  upstream: ${each.upstream}\n  trivet: ${each.trivet}`);
+  };
+  try {
+    await compareSurface(both, /./, onSurface);
+    await compareOpenApi(both, onSurface);
+    await compareMetrics(both, onSurface);
+    for (const talk of talks)
+      await converse({
+        upstream,
+        trivet,
+        ...talk,
+        report: (difference) => differences.push(describeDifference(difference)),
+      });
+  } finally {
+    await close();
+  }
+  assert.equal(differences.join("\n\n"), "");
+});

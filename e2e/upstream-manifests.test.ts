@@ -1,6 +1,7 @@
 /** The short form of `node e2e/upstream/manifests.ts`: upstream's API server and Trivet's are sent the same manifests. */
 import assert from "node:assert/strict";
 import test from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { startBoth } from "./upstream/both.ts";
 import { differencesOf } from "./upstream/manifests/comparison.ts";
@@ -12,29 +13,23 @@ import { compareYaml } from "./upstream/manifests/yaml-bodies.ts";
 /** Many kinds and mistakes, and few large CRDs. */
 const sample = publicFiles().filter((file) => /(k8s-website-inline|ingress-nginx|karpenter)\./.test(file));
 
-test(
-  "manifests get upstream's answers",
-  { skip: !hasUpstream && "upstream's programs are not installed" },
-  async (t) => {
-    const both = await startBoth();
-    t.after(() => both.close());
-    const compare = async (files: readonly string[]): Promise<void> => {
-      for (const project of readProjects(files)) {
-        const answers = await Promise.all([install(both.upstream, project), install(both.trivet, project)]);
-        assert.ok(
-          answers[0].some(({ table }) => table?.status === 200),
-          `nothing of ${project.name} was stored`,
-        );
-        assertAllMeant(differencesOf(project, ...answers));
-      }
-    };
-    await t.test("columns, spellings and custom resources", () => compare(ownFiles()));
-    await t.test("YAML with typing errors", async () => assertAllMeant(await compareYaml(both, 500)));
-    await t.test("public projects", { skip: sample.length === 0 && "the golden data are not here" }, () =>
-      compare(sample),
-    );
-  },
-);
+test("manifests get upstream's answers", { skip: !hasUpstream && needs.condaForge }, async (t) => {
+  const both = await startBoth();
+  t.after(() => both.close());
+  const compare = async (files: readonly string[]): Promise<void> => {
+    for (const project of readProjects(files)) {
+      const answers = await Promise.all([install(both.upstream, project), install(both.trivet, project)]);
+      assert.ok(
+        answers[0].some(({ table }) => table?.status === 200),
+        `nothing of ${project.name} was stored`,
+      );
+      assertAllMeant(differencesOf(project, ...answers));
+    }
+  };
+  await t.test("columns, spellings and custom resources", () => compare(ownFiles()));
+  await t.test("YAML with typing errors", async () => assertAllMeant(await compareYaml(both, 500)));
+  await t.test("public projects", { skip: sample.length === 0 && needs.golden }, () => compare(sample));
+});
 
 function assertAllMeant(differences: readonly ManifestDifference[]): void {
   const unknown = differences.filter(({ reason }) => reason === undefined);

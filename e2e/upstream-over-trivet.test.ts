@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
 import { keepToLoopback } from "../scripts/loopback.ts";
 import { hasUpstream, startUpstream } from "../scripts/upstream.ts";
@@ -15,7 +16,7 @@ import { serveApi } from "./serving.ts";
 
 if (hasUpstream) keepToLoopback();
 
-const skip = hasUpstream ? missingConversations : "upstream's programs are not here";
+const skip = hasUpstream ? missingConversations : needs.condaForge;
 
 test("upstream's API server keeps its objects in Trivet's datastore", { skip }, async () => {
   const directory = mkdtempSync("/tmp/trivet-e2e-upstream-");

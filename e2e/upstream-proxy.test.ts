@@ -4,10 +4,11 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { hasUpstream, startUpstreamProgram } from "../scripts/upstream.ts";
 import { must, root, skipUnlessRoot, waitFor } from "./harness.ts";
 
-const skip = hasUpstream ? skipUnlessRoot : "upstream's programs are not here";
+const skip = hasUpstream ? skipUnlessRoot : needs.condaForge;
 const host = "trivet-upstream-proxy";
 const inHost = ["ip", "netns", "exec", host] as const;
 /** A node's address may not be 127.0.0.1. */

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { parse } from "yaml";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { startBoth } from "./upstream/both.ts";
@@ -25,7 +26,7 @@ const pairs = { count: 3, seed: 1 };
 
 test(
   "upstream's API server and Trivet's answer alike",
-  { skip: !hasUpstream && "upstream's programs are not installed" },
+  { skip: !hasUpstream && needs.condaForge },
   async () => {
     const path = new URL("upstream/known-differences.yaml", import.meta.url);
     const known = (parse(readFileSync(path, "utf8")) as Known[]).map(({ asked }) => new RegExp(asked));

@@ -1,11 +1,12 @@
 /** A worker: no datastore and no API of its own, so it must find another control-plane node when its own dies. */
 import { after, before, describe, test } from "node:test";
 import assert from "node:assert/strict";
+import { needs } from "#base/needs.test-suite.ts";
 import { demoImage } from "#cli/demo.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const worker = "n4";
 
 function pod(name: string): unknown {

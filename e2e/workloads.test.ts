@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { needs } from "#base/needs.test-suite.ts";
 import { demoImage } from "#cli/demo.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
@@ -14,7 +15,7 @@ import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 import { sessionsWithPod } from "./sessions.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : "needs kubectl");
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
 
 /** Pods leave a lost node at once. */

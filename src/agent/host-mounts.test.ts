@@ -5,8 +5,9 @@ import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 
-const options = { skip: spawnSync("unshare", ["--mount", "true"]).status !== 0 && "needs root" };
+const options = { skip: spawnSync("unshare", ["--mount", "true"]).status !== 0 && needs.root };
 
 test("hidden mounts are left alone; stacked ones and those behind a link go", options, () => {
   const left = inNamespace(`

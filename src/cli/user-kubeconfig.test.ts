@@ -15,11 +15,12 @@ import {
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { formatKubeconfig } from "#client/kubeconfig-text.ts";
 import { invokingAccount } from "./home-files.ts";
 import { giveKubeconfig, removeKubeconfig } from "./user-kubeconfig.ts";
 
-const options = { skip: process.getuid?.() !== 0 && "needs root" };
+const options = { skip: process.getuid?.() !== 0 && needs.root };
 const nobody = { uid: 65534, gid: 65534 };
 
 test("the user behind sudo is looked up, unless it is root or unknown", () => {

@@ -2,12 +2,11 @@
 import type { ChildProcess } from "node:child_process";
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
+import { needs } from "#base/needs.test-suite.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
 
 export const skipWithoutEtcd =
-  spawnSync("etcd", ["--version"], { stdio: "ignore" }).status === 0
-    ? false
-    : "needs etcd (Debian's etcd-server)";
+  spawnSync("etcd", ["--version"], { stdio: "ignore" }).status === 0 ? false : needs.debianPackages;
 
 export class RealEtcd {
   readonly endpoint: string;

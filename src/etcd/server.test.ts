@@ -5,12 +5,13 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { fakeBackup, hasEtcdctl, serveApi } from "./etcd-api.fixture.ts";
 import { issueTls } from "./tls.test-suite.ts";
 import type { ServedApi } from "./etcd-api.fixture.ts";
 
-const skip = hasEtcdctl ? false : "needs etcdctl (Debian's etcd-client)";
+const skip = hasEtcdctl ? false : needs.debianPackages;
 const environment = { ...process.env, ETCDCTL_API: "3" };
 
 describe("the etcd API, by etcdctl", { skip }, () => {

@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { parseScenario, replay } from "./golden-replay.test-suite.ts";
 import ratchet from "./golden-ratchet.json" with { type: "json" };
 
 const golden = join(import.meta.dirname, "../../../shared/golden");
 const corpus = join(golden, "api/corpus");
-const skip = existsSync(corpus) ? false : `no recorded conversations at ${corpus}`;
+const skip = existsSync(corpus) ? false : needs.golden;
 
 test("writes are answered as recorded, at least as many as before", { skip }, () => {
   const passed: Record<string, number> = {};

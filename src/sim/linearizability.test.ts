@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { findNonLinearizablePart } from "./linearizability.ts";
 import type { Model, Operation } from "./linearizability.ts";
 
 const golden = join(import.meta.dirname, "../../../shared/golden/linearizability");
-const skip = existsSync(golden) ? false : "../shared/golden/linearizability is absent";
+const skip = existsSync(golden) ? false : needs.golden;
 
 interface RegisterInput {
   function: "read" | "write" | "cas";

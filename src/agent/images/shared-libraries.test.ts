@@ -5,12 +5,13 @@ import { cpSync, mkdtempDisposableSync, realpathSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { pauseProgram } from "./pause-program.ts";
 import { sharedLibraries } from "./shared-libraries.ts";
 
 test(
   "a dynamic program runs with its libraries, a static one has none",
-  { skip: process.getuid?.() !== 0 && "needs root" },
+  { skip: process.getuid?.() !== 0 && needs.root },
   async () => {
     using root = mkdtempDisposableSync(join(tmpdir(), "trivet-libraries-"));
     for (const path of ["/bin/ls", ...(await sharedLibraries("/bin/ls"))])

@@ -1,6 +1,7 @@
 /** Test support: schemas and scenarios of the recorded API server, where they are present beside the project. */
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 import type { Schema } from "#kinds/schema.ts";
 import type { JsonObject } from "#api/patch/json.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
@@ -8,7 +9,7 @@ import type { SchemaLookup } from "./schema-tree.ts";
 const golden = new URL("../../../../shared/golden/", import.meta.url).pathname;
 
 /** A reason to skip, or false. */
-export const goldenAbsent: string | false = existsSync(golden) ? false : "the golden data is not here";
+export const goldenAbsent: string | false = existsSync(golden) ? false : needs.golden;
 
 export interface GoldenStep {
   name: string;

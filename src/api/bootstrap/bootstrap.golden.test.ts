@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { allKinds } from "#kinds/all.ts";
 import { apiServices } from "./api-services.ts";
 import { flowSchemas, priorityLevels } from "./flow-control.ts";
 
 const path = new URL("../../../../shared/golden/facts/bootstrap-objects.json", import.meta.url).pathname;
-const skip = existsSync(path) ? false : "the golden data are not here";
+const skip = existsSync(path) ? false : needs.golden;
 const now = "<time>";
 
 test("API services, priority levels and flow schemas are upstream's", { skip }, () => {

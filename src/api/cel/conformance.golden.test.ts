@@ -2,6 +2,7 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
+import { needs } from "#base/needs.test-suite.ts";
 import { evaluate } from "./evaluate.test-suite.ts";
 import { equal } from "./language/comparison.ts";
 import { fullName } from "./language/types.ts";
@@ -27,7 +28,7 @@ const otherwise: Readonly<Record<string, RegExp>> = {
     /map_null_entry_no_such_key|map_present_key_invalid_field/,
 };
 
-test("conformance cases", { skip: existsSync(folder) ? false : "the golden data is not here" }, () => {
+test("conformance cases", { skip: existsSync(folder) ? false : needs.golden }, () => {
   const failed: string[] = [];
   let passed = 0;
   for (const file of readdirSync(folder))

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { compile } from "./compile.ts";
 import { declaredType } from "./declared-type.ts";
@@ -74,7 +75,7 @@ const recordings = new URL("../../../../shared/golden/1.36/api/corpus/crd/cel/",
 for (const name of ["two-variables", "semver", "lists", "addresses"])
   test(
     `${name}: the rules and objects that Kubernetes 1.36 accepts`,
-    { skip: !existsSync(recordings) && "the golden data is not here" },
+    { skip: !existsSync(recordings) && needs.golden },
     () => {
       const { steps } = JSON.parse(readFileSync(new URL(`${name}.json`, recordings), "utf8")) as {
         steps: Step[];

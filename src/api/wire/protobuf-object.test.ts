@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import assert from "node:assert/strict";
+import { needs } from "#base/needs.test-suite.ts";
 import { decode, normalizeObject } from "#kinds/decode.ts";
 import { schemaNameOfKind } from "#kinds/protobuf.ts";
 import { decodeProtobufBody } from "./protobuf.ts";
@@ -88,7 +89,7 @@ test("an event of a watch says how long it is", () => {
 
 test(
   "every recorded object survives the way through protobuf",
-  { skip: !existsSync(golden) && "the golden data are not here" },
+  { skip: !existsSync(golden) && needs.golden },
   () => {
     let count = 0;
     for (const file of readdirSync(golden, { recursive: true, encoding: "utf8" })) {

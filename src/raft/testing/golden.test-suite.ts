@@ -2,11 +2,12 @@
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { needs } from "#base/needs.test-suite.ts";
 
 const directory = join(import.meta.dirname, "../../../../shared/golden/raft");
 
 /** Undefined: the test is run. Else why it is skipped. */
-export const goldenSkip = existsSync(directory) ? false : "../shared/golden/raft is absent";
+export const goldenSkip = existsSync(directory) ? false : needs.golden;
 
 export function goldenFiles(folder: string): { name: string; text: string }[] {
   const path = join(directory, folder);

@@ -1,0 +1,7 @@
+/** Why a test is skipped, each with what would bring it. A run of tests ends with these sentences. */
+export const needs = {
+  root: "needs root: run the tests with sudo",
+  debianPackages: "needs packages of Debian: sudo npm test installs them",
+  condaForge: "needs programs of conda-forge: put micromamba on PATH (x86-64), and npm test brings them",
+  golden: "needs the recordings of real systems: put them beside the checkout, as ../shared/golden",
+} as const;
