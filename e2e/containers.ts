@@ -86,6 +86,7 @@ function networkOf(bridge: string, subnet: string, dataDir: string): object {
 
 function missing(): string | false {
   if (process.getuid?.() !== 0) return needs.root;
-  const tool = ["containerd", "ctr", "runc"].find((each) => findProgram(each) === undefined);
-  return tool !== undefined && `needs ${tool}`;
+  return (
+    ["containerd", "ctr", "runc"].some((each) => findProgram(each) === undefined) && needs.debianPackages
+  );
 }

@@ -5,15 +5,14 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { needs } from "#base/needs.test-suite.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { convertedDefinition, startConversionServer } from "#api/custom/conversion-server.test-suite.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import type { ApiOnly } from "../scripts/serve-api.ts";
-import { hasKubectl, patienceMs } from "./harness.ts";
+import { skipUnlessCurrentKubectl, patienceMs } from "./harness.ts";
 import { certificateDefinition, certificateSpecWith, group, largeDefinitions } from "./large-definitions.ts";
 
-const skip = hasKubectl ? false : needs.debianPackages;
+const skip = skipUnlessCurrentKubectl;
 const directory = mkdtempSync(join(tmpdir(), "trivet-definitions-"));
 let server: ApiOnly;
 

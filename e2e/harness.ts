@@ -117,7 +117,7 @@ export class Kubectl {
   }
 }
 
-/** The kubectl to test with. Debian's own (1.20) is too old for parts of the tests. */
+/** The kubectl to test with. */
 export function kubectlPath(): string {
   const found = (process.env["PATH"] ?? "")
     .split(":")
@@ -130,4 +130,9 @@ export function kubectlPath(): string {
 // Debian's packages are for Debian's Python, whatever else is on the path.
 export const python = "/usr/bin/python3";
 export const hasPythonClient = spawnSync(python, ["-c", "import kubernetes"]).status === 0;
-export const hasKubectl = spawnSync("kubectl", ["version", "--client"], { stdio: "ignore" }).status === 0;
+
+const kubectlVersion = spawnSync("kubectl", ["version", "--client"], { encoding: "utf8" });
+export const hasKubectl = kubectlVersion.status === 0;
+/** For tests of flags and messages that Debian 12's kubectl (1.20) does not have. */
+export const skipUnlessCurrentKubectl =
+  Number(/v1\.(\d+)/.exec(kubectlVersion.stdout)?.[1]) >= 32 ? false : needs.currentKubectl;

@@ -7,15 +7,14 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { needs } from "#base/needs.test-suite.ts";
 import { commands } from "./kubectl/commands.ts";
 import type { Row } from "./kubectl/commands.ts";
 import { writeFiles } from "./kubectl/files.ts";
-import { hasKubectl, must, run } from "./harness.ts";
+import { skipUnlessCurrentKubectl, must, run } from "./harness.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
 import { startHollowCluster } from "./hollow-cluster.ts";
 
-describe("kubectl", { skip: hasKubectl ? false : needs.debianPackages, concurrency: 3 }, () => {
+describe("kubectl", { skip: skipUnlessCurrentKubectl, concurrency: 3 }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-kubectl-"));
   let cluster: HollowCluster;
 

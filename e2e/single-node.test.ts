@@ -30,10 +30,11 @@ import {
   python,
   root,
 } from "./harness.ts";
-import { run, skipUnlessRoot, waitFor } from "./harness.ts";
+import { run, skipUnlessCurrentKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { intoPodFromJavaScript } from "./javascript-streams.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
+const current = { skip: skipUnlessCurrentKubectl };
 const dataDir = "/var/lib/trivet-e2e";
 const home = mkdtempSync("/tmp/trivet-e2e-home-");
 const environment = { TRIVET_DATA_DIR: dataDir, HOME: home, SUDO_USER: "root" };
@@ -84,7 +85,7 @@ describe("one node", { skip }, () => {
       assert.equal(statSync(join(dataDir, file)).mode & 0o777, 0o600, file);
   });
 
-  test("kubectl finds the cluster without flags", async () => {
+  test("kubectl finds the cluster without flags", current, async () => {
     const output = await must(kubectlPath(), ["get", "nodes", "-o", "wide"], { env: { HOME: home } });
     assert.match(output, /Ready .*v1\.32\.13\+trivet.*containerd:\/\//);
     assert.match(await kubectl.ok(["version"]), /Server Version: v1\.32\.13\+trivet/);
@@ -102,7 +103,7 @@ describe("one node", { skip }, () => {
     assert.equal(cannot.stdout.trim(), "no");
   });
 
-  test("a Deployment's whole life", async () => {
+  test("a Deployment's whole life", current, async () => {
     await kubectl.ok(["create", "deployment", "life", `--image=${demoImage}`, "--replicas=2", "--port=8080"]);
     await kubectl.ok(["rollout", "status", "deployment/life", "--timeout=180s"]);
     assert.match(await kubectl.ok(["get", "pods", "-A"]), /default +life-[a-z0-9]+-[a-z0-9]+ +1\/1 +Running/);
@@ -173,7 +174,7 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["delete", "cm", "applied"]);
   });
 
-  test("bad input is answered with upstream's errors", async () => {
+  test("bad input is answered with upstream's errors", current, async () => {
     const yaml = await kubectl.run(["apply", "-f", "-"], "a: [b\n");
     assert.notEqual(yaml.code, 0);
     const invalid = await kubectl.run(["create", "-f", "-"], JSON.stringify(pod("Bad_Name", {})));
@@ -326,49 +327,53 @@ describe("one node", { skip }, () => {
     await ended;
   });
 
-  test("more ways into a pod: logs by selector, debug containers, the node, other clients", async () => {
-    const serve = "mkdir /tmp/www; echo served > /tmp/www/index.html; exec httpd -f -p 8080 -h /tmp/www";
-    const command = ["sh", "-c", `for i in 1 2 3; do echo line $i; done; ${serve}`];
-    await kubectl.apply(pod("open", {}, { command }));
-    await kubectl.ok(["wait", "--for=condition=Ready", "pod/open", "--timeout=180s"]);
-    const selected = [
-      "logs",
-      "-l",
-      "test=open",
-      "--all-containers",
-      "--prefix",
-      "--timestamps",
-      "--since=1h",
-    ];
-    assert.match(await kubectl.ok(selected), /^\[pod\/open\/main\] \d{4}-\S+Z line 1\n/);
-    assert.equal(await kubectl.ok(["logs", "open", "--limit-bytes=6"]), "line 1");
-    const previous = await kubectl.run(["logs", "open", "--previous"]);
-    assert.match(previous.stderr, /previous terminated container "main" in pod "open" not found/);
-    assert.match(
-      await kubectl.ok(["get", "--raw", "/api/v1/namespaces/default/pods/open:8080/proxy/"]),
-      /^served/,
-    );
+  test(
+    "more ways into a pod: logs by selector, debug containers, the node, other clients",
+    current,
+    async () => {
+      const serve = "mkdir /tmp/www; echo served > /tmp/www/index.html; exec httpd -f -p 8080 -h /tmp/www";
+      const command = ["sh", "-c", `for i in 1 2 3; do echo line $i; done; ${serve}`];
+      await kubectl.apply(pod("open", {}, { command }));
+      await kubectl.ok(["wait", "--for=condition=Ready", "pod/open", "--timeout=180s"]);
+      const selected = [
+        "logs",
+        "-l",
+        "test=open",
+        "--all-containers",
+        "--prefix",
+        "--timestamps",
+        "--since=1h",
+      ];
+      assert.match(await kubectl.ok(selected), /^\[pod\/open\/main\] \d{4}-\S+Z line 1\n/);
+      assert.equal(await kubectl.ok(["logs", "open", "--limit-bytes=6"]), "line 1");
+      const previous = await kubectl.run(["logs", "open", "--previous"]);
+      assert.match(previous.stderr, /previous terminated container "main" in pod "open" not found/);
+      assert.match(
+        await kubectl.ok(["get", "--raw", "/api/v1/namespaces/default/pods/open:8080/proxy/"]),
+        /^served/,
+      );
 
-    const debug = ["debug", "--profile=general", `--image=${demoImage}`];
-    const look = ["--target=main", "-c", "look", "--", "sh", "-c", "ps | grep -c [h]ttpd; sleep 60"];
-    await kubectl.ok([...debug, "open", ...look]);
-    await waitFor("the debug container sees the processes of the other", async () =>
-      /^[1-9]/.test((await kubectl.run(["logs", "open", "-c", "look"])).stdout),
-    );
-    const node = (await kubectl.ok(["get", "nodes", "-o", "name"])).trim();
-    const { stdout, stderr } = await kubectl.run([...debug, node, "--", "cat", "/host/etc/debian_version"]);
-    const onNode = /pod (\S+) with/.exec(stdout + stderr)?.[1] ?? "";
-    await waitFor("the debug container reads the node's files", async () =>
-      /^\d+/.test((await kubectl.run(["logs", onNode])).stdout),
-    );
+      const debug = ["debug", "--profile=general", `--image=${demoImage}`];
+      const look = ["--target=main", "-c", "look", "--", "sh", "-c", "ps | grep -c [h]ttpd; sleep 60"];
+      await kubectl.ok([...debug, "open", ...look]);
+      await waitFor("the debug container sees the processes of the other", async () =>
+        /^[1-9]/.test((await kubectl.run(["logs", "open", "-c", "look"])).stdout),
+      );
+      const node = (await kubectl.ok(["get", "nodes", "-o", "name"])).trim();
+      const { stdout, stderr } = await kubectl.run([...debug, node, "--", "cat", "/host/etc/debian_version"]);
+      const onNode = /pod (\S+) with/.exec(stdout + stderr)?.[1] ?? "";
+      await waitFor("the debug container reads the node's files", async () =>
+        /^\d+/.test((await kubectl.run(["logs", onNode])).stdout),
+      );
 
-    await intoPodFromJavaScript(kubectl.kubeconfig, "open");
-    if (hasPythonClient) {
-      const program = [`${root}/e2e/python/into_pod.py`, "open", "8080"];
-      assert.match(await must(python, program, { env: { KUBECONFIG: kubectl.kubeconfig } }), /all right/);
-    }
-    await kubectl.ok(["delete", "pod", "--all", "--now"]);
-  });
+      await intoPodFromJavaScript(kubectl.kubeconfig, "open");
+      if (hasPythonClient) {
+        const program = [`${root}/e2e/python/into_pod.py`, "open", "8080"];
+        assert.match(await must(python, program, { env: { KUBECONFIG: kubectl.kubeconfig } }), /all right/);
+      }
+      await kubectl.ok(["delete", "pod", "--all", "--now"]);
+    },
+  );
 
   test("probes, restarts with back-off, graceful termination", async () => {
     await kubectl.apply(
@@ -488,7 +493,7 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["delete", "deployment/web", "service/web", "pod/client"]);
   });
 
-  test("deletion: finalizers, cascades, namespaces", async () => {
+  test("deletion: finalizers, cascades, namespaces", current, async () => {
     await kubectl.apply({
       apiVersion: "v1",
       kind: "ConfigMap",

@@ -8,6 +8,7 @@ import type { AddressInfo } from "node:net";
 import { networkInterfaces } from "node:os";
 import { text } from "node:stream/consumers";
 import { after, before, beforeEach, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import tls from "node:tls";
 import { until } from "#base/until.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
@@ -141,7 +142,7 @@ async function overRawHttp2(path: string, headers: [string, string][]): Promise<
   return undefined;
 }
 
-describe("relays", { skip: address === undefined && "this machine has loopback alone" }, () => {
+describe("relays", { skip: address === undefined && needs.address }, () => {
   before(() => start(address ?? ""));
   beforeEach(() => void requests());
   after(async () => {

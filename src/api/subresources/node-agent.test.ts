@@ -6,6 +6,7 @@ import { connect } from "node:net";
 import type { AddressInfo } from "node:net";
 import { networkInterfaces } from "node:os";
 import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { text } from "node:stream/consumers";
 import { createAuthority } from "#cluster/certificates.ts";
 import { jsonClient, testServer } from "../server.test-suite.ts";
@@ -60,7 +61,7 @@ const ownAddress = Object.values(networkInterfaces())
 
 test(
   "a page of a pod is reached through the proxy with every method, in clear and encrypted",
-  { skip: ownAddress === undefined && "this machine has no address but its own" },
+  { skip: ownAddress === undefined && needs.address },
   async (t) => {
     const page: http.RequestListener = (request, response) => {
       response.setHeader("content-type", "text/html; charset=utf-8");
