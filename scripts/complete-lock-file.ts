@@ -33,6 +33,8 @@ const systems = [
 let added = 0;
 
 for (const entry of Object.values(lock.packages)) {
+  // npm leaves out an optional package whose engines its own Node doesn't meet (Debian 12 has 18). All run on the pinned one.
+  if (entry.optional === true) delete entry["engines"];
   for (const [name, version] of Object.entries(entry.optionalDependencies ?? {})) {
     const key = `node_modules/${name}`;
     if (lock.packages[key] !== undefined) continue;
