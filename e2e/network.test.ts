@@ -269,6 +269,8 @@ test("a removed network leaves no device, rule or sysctl, but forwarding for a D
     assert.match(await lab.must("n3", ["nft", "list ruleset"]), /jump trivet-input/),
   );
   assert.match(await lab.must("n1", ["iptables-save"]), /CNI-HOSTPORT/);
+  // As a portmap leaves them that is cut off.
+  await lab.must("n1", ["sh", "-ec", "iptables -t nat -N CNI-SN-0a; ip6tables -t nat -N CNI-DN-0a"]);
   for (const { name } of lab.hosts) {
     await lab.stop(name);
     const left = await lab.must(name, ["sh", "-ec", "nft list ruleset; iptables-legacy-save; ip -br link"]);

@@ -28,7 +28,7 @@ export function withoutHostPorts(listing: string): string[] {
   const all = listing.split("\n").filter((line) => line.startsWith(`-A ${entryChain} `));
   if (all.length > own.length) return removal(listing, own);
   // With those that an interrupted plugin left without an entry.
-  return removal(listing, [...(listing.match(/(?<=^-N )CNI-DN-\S+/gm) ?? []), ...sharedChains]);
+  return removal(listing, [...(listing.match(/(?<=^-N )CNI-[DS]N-\S+/gm) ?? []), ...sharedChains]);
 }
 
 function ownEntries(listing: string): { sandboxId: string; chain: string }[] {

@@ -8,7 +8,7 @@ import { readAttachment, readLeases } from "./cni-state.ts";
 import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import { mappedSandboxes, withoutHostPorts, withoutOtherSandboxes } from "./host-port-rules.ts";
-import { readIptables } from "./iptables-tool.ts";
+import { readIptables, readTable } from "./iptables-tool.ts";
 
 export async function reconcileHostPorts(run: RunCommand, cniDataDir: string): Promise<void> {
   // Rules first: a pod has its address before its rules, so one that is just starting is never taken for gone.
@@ -23,6 +23,9 @@ export async function reconcileHostPorts(run: RunCommand, cniDataDir: string): P
 
 export async function removeHostPorts(run: RunCommand): Promise<void> {
   for (const table of await readIptables(run, "nat")) await table.change(withoutHostPorts(table.listing));
+  // To delete a chain the plugin first makes it, for IPv6 too. When it is cut off in between, the chain stays.
+  for (const table of await readTable(run, "ip6tables", "nat"))
+    await table.change(withoutHostPorts(table.listing));
 }
 
 async function mapAgain(run: RunCommand, sandboxId: string): Promise<void> {

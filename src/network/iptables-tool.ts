@@ -5,7 +5,7 @@ import { legacyTables } from "./kernel/legacy-tables.ts";
 import { listTables } from "./kernel/nftables.ts";
 
 export interface IptablesTable {
-  tool: "iptables-nft" | "iptables-legacy";
+  tool: "iptables-nft" | "iptables-legacy" | "ip6tables";
   /** What `iptables -S` prints. */
   listing: string;
   /** In one transaction. */
@@ -20,18 +20,26 @@ export async function readIptables(run: RunCommand, name: "filter" | "nat"): Pro
   if (listTables().some(({ table }) => table === `ip ${name}`)) tools.push("iptables-nft");
   if (legacyTables().includes(name)) tools.push("iptables-legacy");
   const tables: IptablesTable[] = [];
-  for (const tool of tools) {
-    const listing = await run(tool, [...awaitLock, "-t", name, "-S"]).catch((error: unknown) => {
-      // A table of that name which was written with nft.
-      if (isNotInstalled(error) || /incompatible|Parsing nftables rule failed/.test(String(error))) return "";
-      throw error;
-    });
-    if (!/^-P /m.test(listing)) continue;
-    const change = async (lines: readonly string[]) => {
-      if (lines.length > 0)
-        await run(`${tool}-restore`, [...awaitLock, "--noflush"], `*${name}\n${lines.join("\n")}\nCOMMIT\n`);
-    };
-    tables.push({ tool, listing, change });
-  }
+  for (const tool of tools) tables.push(...(await readTable(run, tool, name)));
   return tables;
+}
+
+/** Errors for a table of that name which was written with nft, and for one that the kernel lacks. */
+const notItsTable = /incompatible|Parsing nftables rule failed|can't initialize/;
+
+/** None where the tool or its table is not there. */
+export async function readTable(
+  run: RunCommand,
+  tool: IptablesTable["tool"],
+  name: "filter" | "nat",
+): Promise<IptablesTable[]> {
+  const listing = await run(tool, [...awaitLock, "-t", name, "-S"]).catch((error: unknown) => {
+    if (isNotInstalled(error) || notItsTable.test(String(error))) return "";
+    throw error;
+  });
+  const change = async (lines: readonly string[]) => {
+    if (lines.length > 0)
+      await run(`${tool}-restore`, [...awaitLock, "--noflush"], `*${name}\n${lines.join("\n")}\nCOMMIT\n`);
+  };
+  return /^-P /m.test(listing) ? [{ tool, listing, change }] : [];
 }
