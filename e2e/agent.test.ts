@@ -190,10 +190,13 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
       data: { password: Buffer.from("s3cret").toString("base64") },
     });
     const script = [
+      "mkfifo /shared/go",
       "echo color=$COLOR pw=$PW ip=$IP both=$BOTH cpu=$CPU",
       "cat /config/app.conf; echo; cat /secret/password; echo; cat /info/labels; echo; cat /tmp/token/token; echo",
       "cat /config/app.conf > /shared/copy; ls -l /config/app.conf | cut -d' ' -f1",
-      "grep -c files /etc/hosts; grep nameserver /etc/resolv.conf; echo bye >&2; sleep 1000",
+      "grep -c files /etc/hosts; grep nameserver /etc/resolv.conf",
+      // Output and errors are two pipes, which containerd reads in any order.
+      "cat /shared/go >&2; sleep 1000",
     ].join("; ");
     await run("files", {
       terminationGracePeriodSeconds: 1,
@@ -232,6 +235,10 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
       ],
     });
     await untilPod("files", "ready", isReady);
+    await eventually("the output is logged", async () =>
+      (await get("/containerLogs/default/files/main")).body.includes("nameserver"),
+    );
+    await exec("files", "main", ["sh", "-c", "echo bye > /shared/go"]);
     await eventually("all is logged", async () =>
       (await get("/containerLogs/default/files/main")).body.includes("bye"),
     );
