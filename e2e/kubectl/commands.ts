@@ -103,7 +103,12 @@ const reading: readonly Row[] = [
   ["__complete get deployments ''", /^web$/m],
   ["completion bash | bash -n", /^$/],
   ["options", /--kubeconfig/],
-  ["plugin list", /unable to find any kubectl plugins/, 1],
+  // With a PATH of its own: the machine may have plugins.
+  [
+    "version --client && PATH=$PWD $(command -v kubectl) plugin list",
+    /unable to find any kubectl plugins/,
+    1,
+  ],
 ];
 
 const applying: readonly Row[] = [
