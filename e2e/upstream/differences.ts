@@ -26,7 +26,7 @@ export function comparable({ status, warnings, body }: Answer, sent: string): Js
           .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
           .replace(/0xc[0-9a-f]+/g, "POINTER")
           // Named by the moment.
-          .replace(/\bselfType\d+/g, "self")
+          .replace(/\bselfType\d+/g, "selfType")
           // Go holds a quantity as it was written or computed, and its errors show that.
           .replace(/resource\.Quantity\{i:.*?\}, d:.*?\}, s:".*?", Format:".*?"/g, "resource.Quantity{")
           .replaceAll('{s: "0", Format: "DecimalSI"}', "{}")
