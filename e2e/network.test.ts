@@ -251,6 +251,53 @@ test("pods reach the world outside of the cluster with their node's address", as
   );
 });
 
+// The objects stay as they are: no control plane has a part in it.
+test("traffic, flows and names leave a machine that does not answer, and return to it", async () => {
+  const names = async () =>
+    (
+      await inPod("b1", [
+        "timeout",
+        "5",
+        "busybox",
+        "nslookup",
+        "all.default.svc.cluster.local",
+        "10.43.0.10",
+      ])
+    ).stdout;
+  await eventually(async () => assert.ok((await names()).includes(ip("c1"))));
+  await hold("b1", "10.43.0.100", 60);
+  await eventually(async () => assert.ok((await flowsOf("n2", "10.43.0.100")).has(ip("c1"))));
+
+  await lab.partition("n3", { from: ["n2"] });
+  await eventually(async () =>
+    assert.deepEqual(await flowsOf("n2", "10.43.0.100"), new Set([ip("a1"), ip("a2")])),
+  );
+  const log = await readFile(`${dir}/logs/n2-trivet.log`, "utf8");
+  assert.match(log.match(/avoids a node.*/g)!.at(-1)!, /"n3".*"indirect"/, "n1 has spoken for it");
+  for (let attempt = 0; attempt < 12; attempt++) {
+    assert.match(await ask("b1", "10.43.0.100", 80), /^a/);
+    assert.match(await askFromMachine(lab.host("n2").address, 30080), /^a/);
+  }
+  assert.deepEqual((await names()).match(/10\.42\.\S+/g), [ip("a1")]);
+
+  await lab.heal("n3");
+  await eventually(async () => assert.match(await ask("b1", "10.43.0.100", 80), /^c1 /));
+});
+
+test("a withdrawn endpoint keeps its connections, but not the attempts that it never answered", async () => {
+  await publish({ moving: ["a1", "a2"] });
+  await eventually(async () => assert.match(await ask("b1", "10.43.0.11", 80), /^a/));
+  await inPod("a2", ["ip", "route", "add", "blackhole", ip("b1")]);
+  await hold("b1", "10.43.0.11", 40);
+  const unanswered = () => flowsOf("n2", "10.43.0.11", false);
+  await eventually(async () => assert.deepEqual(await unanswered(), new Set([ip("a2")])));
+  await publish({ moving: ["c1"] });
+  await eventually(async () => assert.deepEqual(await unanswered(), new Set()));
+  assert.ok((await flowsOf("n2", "10.43.0.11")).has(ip("a1")));
+  await inPod("a2", ["ip", "route", "del", "blackhole", ip("b1")]);
+  await publish();
+});
+
 test("a node that comes back after a power cut has its network again", async () => {
   await lab.kill("n3");
   await rm(lab.pathOf("n3", "/var/lib/trivet/ready.json"));
@@ -336,6 +383,26 @@ async function startPod(name: string, host: string, hostPort?: number): Promise<
   await eventually(async () => assert.match(await askFromHost(host, ip(name), 8080), new RegExp(`^${name}`)));
 }
 
+async function hold(pod: string, address: string, count: number): Promise<void> {
+  const program = [node, `${source}/network/hold.ts`, address, "80", String(count)];
+  await lab.spawn(
+    pods.get(pod)!.host,
+    `hold-${address}`,
+    ["nsenter", `--net=/run/netns/${pod}`, ...program],
+    { once: true },
+  );
+}
+
+/** Where the host's connection tracking leads TCP to a Service's address. */
+async function flowsOf(host: string, address: string, isAnswered = true): Promise<Set<string>> {
+  const script = `const { deleteFlows } = await import("${source}/../src/network/kernel/flows.ts");
+    await deleteFlows({ protocol: "tcp" }, ({ destination, target, isAnswered }) => {
+      if (destination.ip === "${address}" && isAnswered === ${isAnswered}) console.log(target.ip);
+      return false;
+    });`;
+  return new Set((await lab.must(host, [node, "--eval", script])).match(/\S+/g));
+}
+
 function inPod(pod: string, argv: string[]) {
   const { host } = pods.get(pod)!;
   return lab.run(host, ["nsenter", `--net=/run/netns/${pod}`, ...argv]);
@@ -410,6 +477,7 @@ async function publish({ without = [], policies = [], moving }: Published = {}):
     "/api/v1/namespaces": [{ metadata: { name: "default" } }],
     "/api/v1/services": [
       service("web", "10.43.0.100", { type: "NodePort" }, 30080),
+      service("all", "None", {}),
       service("empty", "10.43.0.101", {}),
       service("self", "10.43.0.102", { type: "NodePort", externalTrafficPolicy: "Local" }, 30081),
       service("sticky", "10.43.0.103", { sessionAffinity: "ClientIP" }),
@@ -421,6 +489,7 @@ async function publish({ without = [], policies = [], moving }: Published = {}):
     "/apis/discovery.k8s.io/v1/endpointslices": [
       slice("web", ["a1", "a2", "c1"]),
       slice("moving", moving ?? []),
+      slice("all", ["a1", "c1"]),
       slice("self", ["b1"]),
       slice("sticky", ["a1", "a2", "b1", "c1"]),
     ],

@@ -8,6 +8,7 @@ import { createClient } from "#client/client.ts";
 import { createFakeApi } from "#client/fake-api.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { removeNetwork, startNetwork } from "#network/start.ts";
 import { startDns } from "#dns/start.ts";
 
@@ -40,6 +41,7 @@ load();
 setInterval(load, 20);
 
 const client = createClient({ transport: api.handler, userAgent: "e2e" });
+const machines = new KnownMachines(systemClock, logger);
 const network = await startNetwork({
   client,
   nodeName,
@@ -48,6 +50,7 @@ const network = await startNetwork({
   serviceCidr: "10.43.0.0/16",
   ownServiceIPs: ["10.43.0.10"],
   servedPorts: [10_250],
+  machines,
   cniConfDir: "/etc/cni/net.d",
   cniDataDir: "/var/lib/trivet/cni/data",
   clock: systemClock,
@@ -61,6 +64,7 @@ const dns = await startDns({
   clusterDomain: "cluster.local",
   dnsServiceIP: "10.43.0.10",
   upstreams: [],
+  avoids: (ip) => machines.avoidance.covers(ip),
   clock: systemClock,
   logger,
 });

@@ -25,6 +25,8 @@ export interface DnsOptions {
   dnsServiceIP: string;
   /** For names outside of the cluster. */
   upstreams: Upstreams;
+  /** Which addresses are on machines that do not answer. */
+  avoids: (ip: string) => boolean;
   clock: Clock;
   random?: Random;
   logger: Logger;
@@ -63,6 +65,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     namespaceExists: (namespace) => namespaces.get(namespace) !== undefined,
     servicesByAddress: (ip) => services.byIndex("address", ip),
     slicesByAddress: (ip) => slices.byIndex("address", ip),
+    avoids: options.avoids,
   };
   const { upstreams, bindAddresses: ownAddresses } = options;
   const handle = createResolver({

@@ -102,6 +102,20 @@ for (const [name, type, expected] of cases) {
   });
 }
 
+test("a headless name leaves out silent machines, but not its last address nor one that is published unready", () => {
+  const count = (name: string, more: Partial<ZoneView> = {}, type: RecordType = "A") => {
+    const question = { name: `${name}.shop.svc.cluster.local`, type };
+    const result = resolve(question, { ...view, avoids: (ip) => ip === "10.42.1.2", ...more }, options);
+    return result.kind === "records" ? result.answers.length : 0;
+  };
+  assert.equal(count("db"), 1);
+  assert.equal(count("_sql._tcp.db", {}, "SRV"), 1);
+  assert.equal(count("db-0.db"), 1);
+  assert.equal(count("db", { avoids: () => true }), 2);
+  const peers = service("db", { clusterIP: "None", publishNotReadyAddresses: true });
+  assert.equal(count("db", { service: () => peers }), 2);
+});
+
 function service(name: string, spec: object): Service {
   return { metadata: { name, namespace: "shop" }, spec } as Service;
 }

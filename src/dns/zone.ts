@@ -19,6 +19,8 @@ export interface ZoneView {
   namespaceExists(namespace: string): boolean;
   servicesByAddress(ip: string): readonly Service[];
   slicesByAddress(ip: string): readonly EndpointSlice[];
+  /** The address is on a machine that does not answer this node. */
+  avoids?: (ip: string) => boolean;
 }
 
 export interface ZoneOptions {
@@ -107,10 +109,11 @@ function resolveService(
     isHeadless(service) || endpoint !== undefined
       ? endpointTargets(service, view.slices(namespace, serviceName), endpoint, options)
       : serviceTargets(service, options);
-  const targets =
+  const named =
     port === undefined
       ? all
       : all.filter((target) => target.portName === port && target.protocol.toLowerCase() === protocol);
+  const targets = answering(named, service, view);
   if (targets.length === 0) return unknownName;
   if (question.type === "SRV") return portRecords(question, targets, options);
   return addresses(question, options, [...new Set(targets.map(({ ip }) => ip))]);
@@ -123,6 +126,13 @@ interface Target {
   portName: string;
   protocol: string;
   port: number | undefined;
+}
+
+/** Suspicion alone never takes a name's last address away, nor any from members that look for their peers. */
+function answering(targets: Target[], service: Service, { avoids }: ZoneView): Target[] {
+  if (avoids === undefined || service.spec?.publishNotReadyAddresses === true) return targets;
+  const rest = targets.filter(({ ip }) => !avoids(ip));
+  return rest.length > 0 ? rest : targets;
 }
 
 function serviceTargets(service: Service, options: ZoneOptions): Target[] {

@@ -19,6 +19,7 @@ import { createRecoveryRoute } from "#cluster/recovery.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
 import { allKinds } from "#kinds/all.ts";
+import { KnownMachines } from "#network/liveness/known-machines.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
@@ -61,6 +62,7 @@ export async function startControlPlane(
   const paths = nodePaths(dataDir);
   const present: PresentPki = { pki };
   const isOwn = identity.settings.datastore === undefined;
+  const machines = new KnownMachines(systemClock, logger);
   const running: Running[] = [{ close: () => replica.stop() }];
   try {
     const serving: ServingNode = {};
@@ -114,6 +116,7 @@ export async function startControlPlane(
         authorityCertificate: pki.authorities.cluster.certificate,
         labels: { "node-role.kubernetes.io/control-plane": "" },
         isSeenByPeers: isOwn,
+        machines,
         logger,
       });
       renewal.components = components;

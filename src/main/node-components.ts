@@ -10,6 +10,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { addressInBlock } from "#cluster/identity.ts";
 import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { startDns } from "#dns/start.ts";
+import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
@@ -29,6 +30,7 @@ export interface NodeComponentsOptions {
   labels: Record<string, string>;
   /** Peers notice sooner than by the node's lease that it has died: the lease need not be renewed often. */
   isSeenByPeers: boolean;
+  machines: KnownMachines;
   logger: Logger;
 }
 
@@ -90,6 +92,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     servedPorts: [identity.ports.agent, ...(identity.role === "worker" ? [] : [identity.ports.api])],
     onPodCIDR: ({ gatewayIP }) => dns.moveTo(gatewayIP),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
+    machines: options.machines,
     cniConfDir: paths.cniConf,
     cniDataDir: paths.cniData,
     clock,
@@ -131,6 +134,7 @@ function movableDns(
         clusterDomain: identity.settings.clusterDomain,
         dnsServiceIP,
         upstreams: hostNameServers,
+        avoids: (ip) => options.machines.avoidance.covers(ip),
         clock,
         random: systemRandom,
         logger,

@@ -11,6 +11,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { writeIdentity } from "#cluster/identity.ts";
 import type { WorkerPki } from "#cluster/pki.ts";
 import { readWorkerPki, writeWorkerPki } from "#cluster/pki.ts";
+import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { startNodeComponents } from "./node-components.ts";
 import { nodePaths } from "./paths.ts";
@@ -21,6 +22,7 @@ const renewalTimeoutMs = 30_000;
 
 export async function startWorker(dataDir: string, identity: NodeIdentity, logger: Logger): Promise<Running> {
   let pki = readWorkerPki(dataDir);
+  const machines = new KnownMachines(systemClock, logger);
   const transport = httpsTransport({
     endpoints: () => identity.endpoints,
     ca: pki.authorityCertificate,
@@ -38,6 +40,7 @@ export async function startWorker(dataDir: string, identity: NodeIdentity, logge
     authorityCertificate: pki.authorityCertificate,
     labels: {},
     isSeenByPeers: false,
+    machines,
     logger,
   });
   const certificates = keepCertificates({

@@ -7,7 +7,14 @@ import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { isIPv4 } from "#kinds/ip.ts";
 import type { Node } from "./objects.ts";
 
-export const overlay = { device: "trivet-vxlan", bridge: "trivet0", vni: 116, port: 8472 } as const;
+export const overlay = {
+  device: "trivet-vxlan",
+  bridge: "trivet0",
+  vni: 116,
+  port: 8472,
+  /** Inside of the tunnel: where nodes tell each other of silent machines. */
+  notesPort: 8473,
+} as const;
 
 /** The outer headers of VXLAN over IPv4: Ethernet 14, IP 20, UDP 8, VXLAN 8. */
 export const vxlanOverheadBytes = 50;

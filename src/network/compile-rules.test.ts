@@ -134,6 +134,21 @@ test("hints keep traffic in the zone, if every endpoint has one", () => {
   assert.match(rules(), /numgen random mod 2/);
 });
 
+test("endpoints on silent machines get no traffic, whatever the hints, unless they are the last", () => {
+  const hinted = structuredClone(webSlice);
+  hinted.endpoints.forEach((endpoint, at) => (endpoint.hints = { forZones: [{ name: `zone-${at}` }] }));
+  const rules = (avoids: (ip: string) => boolean) =>
+    renderRuleset(compileRules([web], [hinted], { ...node, zone: "zone-1", avoids }));
+  assert.match(
+    rules((ip) => ip === "10.42.2.2"),
+    /numgen random mod 1 map \{ 0 : 10\.42\.1\./,
+  );
+  assert.equal(
+    rules(() => true),
+    rules(() => false),
+  );
+});
+
 test("a label takes a Service away from the proxy, and its removal brings it back", () => {
   for (const label of ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]) {
     const labelled = { ...web, metadata: { ...web.metadata, labels: { [label]: "" } } };

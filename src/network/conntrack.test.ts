@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { isStale, udpTargets, unsettledTargets } from "./conntrack.ts";
+import { isAbandoned, isStale, targetsOf, unsettledTargets } from "./conntrack.ts";
 import type { ServicePort } from "./service-port.ts";
 
 const toA = ["10.43.0.5:53 a:5353", "192.0.2.7:53 a:5353", "node:30053 a:5353"];
@@ -23,18 +23,30 @@ test("a traffic policy that becomes Local ends the flows to other nodes", () => 
   assert.deepEqual(stale([port("a", "b")], [local]), [toB]);
 });
 
-test("TCP ends by itself, and one more endpoint disturbs nobody", () => {
+test("a port of another protocol, or one more endpoint, disturbs nobody", () => {
   assert.deepEqual(stale([{ ...port("a"), protocol: "tcp" }], []), []);
   assert.deepEqual(stale([port("a")], [port("a", "b")]), []);
 });
 
+test("a connection to a withdrawn endpoint goes on, unless it never stood or its machine is lost", () => {
+  const abandoned = (ip: string, isAnswered: boolean, endsConnections: boolean) =>
+    isAbandoned(
+      { destination: { ip: "10.43.0.5", port: 80 }, target: { ip, port: 80 }, isAnswered },
+      { covers: (each) => each === "lost", endsConnections },
+    );
+  assert.equal(abandoned("draining", true, true), false);
+  assert.equal(abandoned("draining", false, false), true);
+  assert.equal(abandoned("lost", true, true), true);
+  assert.equal(abandoned("lost", true, false), false);
+});
+
 function stale(before: ServicePort[], after: ServicePort[]): string[] {
-  const targets = unsettledTargets(udpTargets(before), udpTargets(after));
+  const targets = unsettledTargets(targetsOf(before, "udp"), targetsOf(after, "udp"));
   const address = (text = "") => ({ ip: text.split(":")[0]!, port: Number(text.split(":")[1]) });
   return flows.filter((flow) => {
     const [destination, target] = flow.split(" ");
     return isStale(
-      { destination: address(destination), target: address(target) },
+      { destination: address(destination), target: address(target), isAnswered: true },
       targets,
       new Set(["node"]),
     );

@@ -1,18 +1,20 @@
 /**
- * UDP has no connections that end: a client that keeps sending from one port stays with the endpoint that
- * connection tracking chose for it, even when that endpoint is gone, or with none if there was none. This
+ * A client that keeps sending from one port stays with the endpoint that connection tracking chose for it, even when
+ * that endpoint is gone, or with none if there was none. So does a later client that happens to get the same port. This
  * decides which flows are to be forgotten, so that their next packet meets the rules again. Pure.
  */
 import type { Address, Flow } from "./kernel/flows.ts";
+import type { Avoidance } from "./liveness/known-machines.ts";
+import type { Protocol } from "./objects.ts";
 import type { ServicePort } from "./service-port.ts";
 
-/** For each `ip:port` of a UDP Service, and `:port` of a node port, the endpoints that its flows may lead to. */
-export type UdpTargets = ReadonlyMap<string, ReadonlySet<string>>;
+/** For each `ip:port` of a Service, and `:port` of a node port, the endpoints that its flows may lead to. */
+export type Targets = ReadonlyMap<string, ReadonlySet<string>>;
 
-export function udpTargets(ports: readonly ServicePort[]): UdpTargets {
+export function targetsOf(ports: readonly ServicePort[], protocol: Protocol): Targets {
   const targets = new Map<string, Set<string>>();
   for (const each of ports) {
-    if (each.protocol !== "udp") continue;
+    if (each.protocol !== protocol) continue;
     const { port, endpoints, localEndpoints } = each;
     const inside = each.internalLocal ? localEndpoints : endpoints;
     targets.set(key({ ip: each.clusterIP, port }), new Set(inside.map(key)));
@@ -25,7 +27,7 @@ export function udpTargets(ports: readonly ServicePort[]): UdpTargets {
 }
 
 /** The addresses that can have stale flows after this change: they are new or gone, lost an endpoint or got their first. */
-export function unsettledTargets(before: UdpTargets, after: UdpTargets): UdpTargets {
+export function unsettledTargets(before: Targets, after: Targets): Targets {
   const unsettled = new Map<string, ReadonlySet<string>>();
   for (const address of before.keys()) if (!after.has(address)) unsettled.set(address, new Set());
   for (const [address, now] of after) {
@@ -39,13 +41,21 @@ export function unsettledTargets(before: UdpTargets, after: UdpTargets): UdpTarg
 /** `nodeIPs`: where node ports answer. The same port of another machine is not the proxy's business. */
 export function isStale(
   { destination, target }: Flow,
-  targets: UdpTargets,
+  targets: Targets,
   nodeIPs: ReadonlySet<string>,
 ): boolean {
   const allowed =
     targets.get(key(destination)) ??
     (nodeIPs.has(destination.ip) ? targets.get(`:${destination.port}`) : undefined);
   return allowed !== undefined && !allowed.has(key(target));
+}
+
+/**
+ * Whether a stale connection will never end by itself. One to a pod that terminates in order is left to finish; an
+ * attempt that nobody answered would keep its source port pointing nowhere for two minutes.
+ */
+export function isAbandoned({ isAnswered, target }: Flow, avoidance: Avoidance): boolean {
+  return !isAnswered || (avoidance.endsConnections && avoidance.covers(target.ip));
 }
 
 function key({ ip, port }: Address): string {

@@ -1,30 +1,28 @@
 /**
  * The service proxy's shell: follows Services and EndpointSlices, applies their rules, and then has the kernel forget the
- * UDP flows that the rules no longer mean.
+ * flows that the rules no longer mean.
  */
-import { networkInterfaces } from "node:os";
-
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { Client, Informer } from "#client/types.ts";
 import type { RunCommand } from "./command.ts";
 import { compileServicePorts } from "./compile-rules.ts";
 import type { ProxyNode } from "./compile-rules.ts";
-import { isStale, udpTargets, unsettledTargets } from "./conntrack.ts";
-import type { UdpTargets } from "./conntrack.ts";
 import { serveWhenFree } from "./health-server.ts";
-import { deleteUdpFlows } from "./kernel/flows.ts";
+import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
 import type { EndpointSlice, Node, Service } from "./objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
 import { Reconciler } from "./reconciler.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
 import { servicePorts } from "./service-port.ts";
+import { StaleFlows } from "./stale-flows.ts";
 
 export interface ProxyOptions {
   client: Client;
   node: Omit<ProxyNode, "zone">;
   nodes: Informer<Node>;
+  machines: KnownMachines;
   clock: Clock;
   logger: Logger;
   run: RunCommand;
@@ -42,7 +40,15 @@ export interface ServiceProxy {
 const healthAddress = { host: "0.0.0.0", port: 10_256 };
 const metricsAddress = { host: "127.0.0.1", port: 10_249 };
 
-export function startProxy({ client, node, nodes, clock, logger, run }: ProxyOptions): ServiceProxy {
+export function startProxy({
+  client,
+  node,
+  nodes,
+  machines,
+  clock,
+  logger,
+  run,
+}: ProxyOptions): ServiceProxy {
   const services = createInformer<Service>({ client, clock, logger, resource: resources.services });
   const slices = createInformer<EndpointSlice>({ client, clock, logger, resource: resources.endpointSlices });
   const informers = [nodes, services, slices];
@@ -53,7 +59,7 @@ export function startProxy({ client, node, nodes, clock, logger, run }: ProxyOpt
     serveWhenFree(healthAddress, (path) => health.answerHealthPort(path), clock, logger),
     serveWhenFree(metricsAddress, (path) => health.answerMetricsPort(path), clock, logger),
   ];
-  let settled: UdpTargets = new Map();
+  const staleFlows = [new StaleFlows("tcp"), new StaleFlows("udp"), new StaleFlows("sctp")];
 
   const reconciler = new Reconciler(
     { name: "service proxy", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -61,25 +67,24 @@ export function startProxy({ client, node, nodes, clock, logger, run }: ProxyOpt
       if (!informers.every((informer) => informer.synced)) return;
       health.beginUpdate();
       const zone = zoneOf(nodes.get(node.name));
-      const view = zone === undefined ? node : { ...node, zone };
+      const { avoidance } = machines;
+      const view = { ...node, avoids: avoidance.covers, ...(zone === undefined ? {} : { zone }) };
       const ports = servicePorts(services.list(), slices.list(), view);
       const outcome = await applier.apply(compileServicePorts(ports, view));
       health.endUpdate();
       ready.resolve();
-      const targets = udpTargets(ports.filter(({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP)));
-      // Flows that began while there were no rules, or other ones, can lead anywhere: all addresses count as new.
-      if (outcome === "replaced")
-        settled = new Map([...settled].filter(([address]) => !targets.has(address)));
+      const proxied = ports.filter(({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP));
+      if (outcome === "replaced") for (const each of staleFlows) each.doubtAll();
       try {
-        await forgetStaleFlows(unsettledTargets(settled, targets));
-        settled = targets;
+        for (const each of staleFlows) await each.forget(proxied, avoidance);
       } catch (error) {
         // No failure of the run, whose back-off would hold up the rules. The next one tries again.
-        logger.warn("stale UDP flows can't be deleted", { error: String(error) });
+        logger.warn("stale flows can't be deleted", { error: String(error) });
       }
     },
   );
   const trigger = () => reconciler.trigger();
+  const unsubscribe = machines.onAvoidance(trigger);
   services.onChange(trigger);
   slices.onChange(trigger);
   nodes.onChange((now, old) => {
@@ -93,18 +98,12 @@ export function startProxy({ client, node, nodes, clock, logger, run }: ProxyOpt
       if (applier.isLost()) trigger();
     },
     async close() {
+      unsubscribe();
       services.stop();
       slices.stop();
       await Promise.all([reconciler, ...servers].map((each) => each.close()));
     },
   };
-}
-
-async function forgetStaleFlows(targets: UdpTargets): Promise<void> {
-  if (targets.size === 0) return;
-  const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-  const nodeIPs = new Set(addresses.map(({ address }) => address));
-  await deleteUdpFlows((flow) => isStale(flow, targets, nodeIPs));
 }
 
 function zoneOf(node: Node | undefined): string | undefined {

@@ -38,6 +38,8 @@ export interface NodeView {
   name: string;
   /** Label topology.kubernetes.io/zone. */
   zone?: string;
+  /** The address is on a machine that does not answer this node. */
+  avoids?: (ip: string) => boolean;
 }
 
 interface Candidate extends ServiceEndpoint {
@@ -111,9 +113,15 @@ function servicePort(
       spec.sessionAffinity === "ClientIP"
         ? (spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 10_800)
         : undefined,
-    endpoints: inZone(usable(candidates), node.zone).map(bare),
+    endpoints: inZone(usableFrom(node, candidates), node.zone).map(bare),
     localEndpoints: usable(candidates.filter((candidate) => candidate.local)).map(bare),
   };
+}
+
+/** Suspicion alone never takes the last endpoint away. */
+function usableFrom({ avoids }: NodeView, candidates: Candidate[]): Candidate[] {
+  const answering = usable(candidates.filter(({ ip }) => !avoids?.(ip)));
+  return answering.length > 0 ? answering : usable(candidates);
 }
 
 /** Ready ones; if there are none, those that still serve while they terminate. */

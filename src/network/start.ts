@@ -1,7 +1,7 @@
 /**
  * Composes the node's networking: devices and overlay from the Nodes, Service rules from Services and
- * EndpointSlices, policies, openings in the host's firewalls, and, once devices and rules stand, the CNI
- * configuration. Holds no decisions of its own.
+ * EndpointSlices, policies, openings in the host's firewalls, the watch over other machines, and, once devices and
+ * rules stand, the CNI configuration. Holds no decisions of its own.
  */
 import { rm } from "node:fs/promises";
 
@@ -20,6 +20,9 @@ import { policyTable } from "./compile-policies.ts";
 import { reconcileFirewalls } from "./firewall/firewalls.ts";
 import { reconcileHostPorts, removeHostPorts } from "./host-ports.ts";
 import { podMtu, reconcileBridge, reconcileVxlan, removeLinks } from "./links.ts";
+import type { KnownMachines } from "./liveness/known-machines.ts";
+import { watchMachines } from "./liveness/machine-watch.ts";
+import type { MachineWatch } from "./liveness/machine-watch.ts";
 import { watchNetfilter } from "./netfilter-watch.ts";
 import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
@@ -44,6 +47,8 @@ export interface NetworkOptions {
   onPodCIDR?(network: NodeNetwork): void;
   /** These have addresses of an earlier pod CIDR, which nobody reaches any more. */
   stopSandboxes?(ids: string[]): Promise<void>;
+  /** Is told which machines answer. */
+  machines: KnownMachines;
   cniConfDir: string;
   /** Where host-local keeps the addresses in use. */
   cniDataDir: string;
@@ -77,7 +82,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
   const node = { name: nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs };
-  const proxy = startProxy({ client, clock, logger, run, node, nodes });
+  const proxy = startProxy({ client, clock, logger, run, node, nodes, machines: options.machines });
   const policies = startPolicies({ client, clock, logger, run, node });
   const reconciler = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
     new Reconciler({ name, clock, logger, gatherMs: 20, resyncMs }, reconcile);
@@ -88,6 +93,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   let rulesStand = false;
   let firewallTried = false;
   let bridgeSeen = false;
+  let machineWatch: MachineWatch | undefined;
   let current: NodeNetwork | undefined;
 
   const links = reconciler("overlay", 60_000, async () => {
@@ -100,6 +106,12 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     if (fresh && !bridgeSeen) await rm(options.cniDataDir, { recursive: true, force: true });
     bridgeSeen = true;
     await reconcileVxlan(run, overlay, mtu);
+    if (machineWatch?.tunnelIP !== overlay.tunnelIP) {
+      const earlier = machineWatch;
+      machineWatch = watchMachines(overlay.tunnelIP, options);
+      earlier?.close();
+    }
+    machineWatch.follow(overlay.peers);
     if (!rulesStand || !firewallTried) return; // each triggers again
     const network = { podCIDR: overlay.podCIDR, gatewayIP: overlay.gatewayIP, mtu };
     await writeCniConfig(options.cniConfDir, { ...network, dataDir: options.cniDataDir });
@@ -177,6 +189,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
       watch.close();
       nodes.stop();
       await Promise.all([proxy, policies, links, firewall, sandboxes].map((each) => each.close()));
+      machineWatch?.close();
     },
   };
 }

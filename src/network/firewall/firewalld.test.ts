@@ -10,6 +10,8 @@ const peerRule =
 const podRules = [
   'rule priority="32116" family="ipv4" source address="10.42.0.0/16" port port="53" protocol="udp" accept',
   'rule priority="32116" family="ipv4" source address="10.42.0.0/16" port port="53" protocol="tcp" accept',
+  'rule priority="32116" family="ipv4" source address="10.42.0.0/16" port port="8473" protocol="udp" accept',
+  'rule priority="32116" family="ipv4" source address="10.42.0.0/16" protocol value="icmp" accept',
   'rule priority="32117" family="ipv4" source address="10.42.0.0/16" reject',
 ];
 const opened = state(

@@ -6,7 +6,7 @@
  * administrator's runtime rules. So the pods' devices join the zone `trusted`, which forwards, and rich rules close the
  * node itself to pods but for what they need. What is sent to Services and host ports firewalld accepts by itself.
  */
-import { podDevices, portsForPeers, portsForPods } from "./openings.ts";
+import { notes, podDevices, portsForPeers, portsForPods } from "./openings.ts";
 import type { FirewallNeeds, Ports } from "./openings.ts";
 
 export interface FirewalldState {
@@ -71,7 +71,8 @@ function call(zone: string, option: string, values: string[]): string[][] {
 
 function podRules(needs: FirewallNeeds): string[] {
   return [
-    ...accept(needs.clusterCidr, portsForPods(needs)),
+    ...accept(needs.clusterCidr, [...portsForPods(needs), notes]),
+    `${accepting} ${from(needs.clusterCidr)} protocol value="icmp" accept`,
     `${rejecting} ${from(needs.clusterCidr)} reject`,
   ];
 }

@@ -23,6 +23,8 @@ export interface Opening {
   source?: string;
   destination?: string;
   to?: Ports;
+  /** An ICMP echo request. */
+  ping?: true;
   /** Of a connection that was let through before. */
   established?: true;
   /** Sent to a Service or a host port. */
@@ -40,6 +42,7 @@ export type Openings = Readonly<Record<Hook, readonly Opening[]>>;
 
 export const podDevices = [overlay.bridge, overlay.device];
 const tunnel: Ports = { protocol: "udp", ports: [overlay.port] };
+export const notes: Ports = { protocol: "udp", ports: [overlay.notesPort] };
 const dnsPort = 53;
 
 export function compileOpenings(needs: FirewallNeeds): Openings {
@@ -55,6 +58,8 @@ export function compileOpenings(needs: FirewallNeeds): Openings {
         { inDevice, rewritten: true },
         ...portsForPods(needs).map((to) => ({ inDevice, to })),
       ]),
+      { inDevice: overlay.device, ping: true },
+      { inDevice: overlay.device, to: notes },
       ...proxied,
       ...portsForPeers(needs).flatMap((to) => needs.peerIPs.map((source) => ({ source, to }))),
     ],

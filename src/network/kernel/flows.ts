@@ -1,5 +1,5 @@
 /**
- * Deletes UDP entries of the kernel's connection tracking; which ones is the caller's decision. The numbers are those of
+ * Deletes entries of the kernel's connection tracking; which ones is the caller's decision. The numbers are those of
  * linux/netfilter/nfnetlink_conntrack.h.
  */
 import { setImmediate } from "node:timers/promises";
@@ -18,44 +18,64 @@ export interface Flow {
   destination: Address;
   /** Where that arrives: the same, unless it is rewritten. */
   target: Address;
+  /** A packet has come back. */
+  isAnswered: boolean;
+}
+
+/** Spares the caller most of a large table. Older kernels send more than was asked for. */
+export interface FlowFilter {
+  protocol: keyof typeof protocols;
+  onlyUnanswered: boolean;
 }
 
 const messages = { get: 0x101, delete: 0x102 };
-const ofEntry = { original: 1, reply: 2, id: 12, zone: 18, filter: 25 };
+const ofEntry = { original: 1, reply: 2, status: 3, id: 12, zone: 18, filter: 25, statusMask: 26 };
 const ofTuple = { ip: 1, protocol: 2 };
 const ofProtocol = { number: 1 };
 const ofFilter = { originalFlags: 1 };
 const ends = { source: { ip: 1, port: 2 }, destination: { ip: 2, port: 3 } };
 const filterByProtocol = 1 << 3;
 const ipv4 = 2;
-const udp = 17;
+const protocols = { tcp: 6, udp: 17, sctp: 132 };
+/** IPS_SEEN_REPLY */
+const answered = 1 << 1;
 /** A busy host has some hundred thousand, and this thread serves the API too. */
 const entriesPerTurn = 500;
 
-export async function deleteUdpFlows(isStale: (flow: Flow) => boolean): Promise<void> {
+export async function deleteFlows(filter: FlowFilter, isStale: (flow: Flow) => boolean): Promise<void> {
   using listing = new KernelSocket("netfilter");
   using deleting = new KernelSocket("netfilter");
   let count = 0;
-  const request = { type: messages.get, family: ipv4, dump: true, attributes: onlyUdp() };
+  const request = { type: messages.get, family: ipv4, dump: true, attributes: encodeFilter(filter) };
   for (const { attributes: entry } of ask(listing, request)) {
-    const destination = udpAddress(entry.get(ofEntry.original)!, "destination");
-    const target = udpAddress(entry.get(ofEntry.reply)!, "source");
-    if (destination && target && isStale({ destination, target })) deleteEntry(deleting, entry);
+    const destination = addressOf(filter, entry.get(ofEntry.original)!, "destination");
+    const target = addressOf(filter, entry.get(ofEntry.reply)!, "source");
+    const isAnswered = (entry.get(ofEntry.status)!.readUInt32BE() & answered) !== 0;
+    if (destination && target && isStale({ destination, target, isAnswered })) deleteEntry(deleting, entry);
     if (++count % entriesPerTurn === 0) await setImmediate();
   }
 }
 
-/** Kernels before 5.8 overlook this and send all. */
-function onlyUdp(): Buffer[] {
-  const protocol = attribute(nested | ofTuple.protocol, attribute(ofProtocol.number, Buffer.of(udp)));
+/** Kernels know the protocol's part since 5.8, and that of the status since 5.15. */
+function encodeFilter(filter: FlowFilter): Buffer[] {
+  const number = attribute(ofProtocol.number, Buffer.of(protocols[filter.protocol]));
+  const protocol = attribute(nested | ofTuple.protocol, number);
   const flags = attribute(ofFilter.originalFlags, Buffer.of(filterByProtocol, 0, 0, 0));
-  return [attribute(nested | ofEntry.original, protocol), attribute(nested | ofEntry.filter, flags)];
+  const status = [
+    attribute(ofEntry.status, Buffer.alloc(4)),
+    attribute(ofEntry.statusMask, Buffer.of(0, 0, 0, answered)),
+  ];
+  return [
+    attribute(nested | ofEntry.original, protocol),
+    attribute(nested | ofEntry.filter, flags),
+    ...(filter.onlyUnanswered ? status : []),
+  ];
 }
 
-function udpAddress(tuple: Buffer, end: keyof typeof ends): Address | undefined {
+function addressOf(filter: FlowFilter, tuple: Buffer, end: keyof typeof ends): Address | undefined {
   const parts = attributesOf(tuple);
   const protocol = attributesOf(parts.get(ofTuple.protocol)!);
-  if (protocol.get(ofProtocol.number)![0] !== udp) return undefined;
+  if (protocol.get(ofProtocol.number)![0] !== protocols[filter.protocol]) return undefined;
   return {
     ip: attributesOf(parts.get(ofTuple.ip)!).get(ends[end].ip)!.join("."),
     port: protocol.get(ends[end].port)!.readUInt16BE(),

@@ -11,6 +11,9 @@ const { functions: libc } = dlopen(null, {
   socket: { arguments: ["int32", "int32", "int32"], return: "int32" },
   ioctl: { arguments: ["int32", "uint64", "buffer"], return: "int32" },
   getsockopt: { arguments: ["int32", "int32", "int32", "buffer", "buffer"], return: "int32" },
+  setsockopt: { arguments: ["int32", "int32", "int32", "buffer", "uint32"], return: "int32" },
+  sendto: { arguments: ["int32", "buffer", "uint64", "int32", "buffer", "uint32"], return: "int64" },
+  recv: { arguments: ["int32", "buffer", "uint64", "int32"], return: "int64" },
   __errno_location: { arguments: [], return: "pointer" },
 });
 const errnoAddress = libc.__errno_location();
@@ -20,8 +23,10 @@ const kinds = {
   netfilter: [16, 3, 12],
   /** AF_INET, SOCK_RAW, IPPROTO_RAW: receives nothing. */
   ip: [2, 3, 255],
+  /** AF_INET, SOCK_RAW, IPPROTO_ICMP */
+  icmp: [2, 3, 1],
 } as const;
-/** SOCK_CLOEXEC and SOCK_NONBLOCK: the kernel answers within the call that asks, so there is never a reason to wait. */
+/** SOCK_CLOEXEC and SOCK_NONBLOCK: no call may hold up the thread. */
 const socketFlags = 0x80000 | 0x800;
 
 export class KernelSocket implements Disposable {
@@ -41,6 +46,21 @@ export class KernelSocket implements Disposable {
     const length = Buffer.alloc(4);
     length.writeUInt32LE(value.length);
     checked("getsockopt", libc.getsockopt(this.descriptor, 0, option, value, length));
+  }
+
+  /** An option of the level SOL_SOCKET. */
+  setOption(option: number, value: Buffer): void {
+    checked("setsockopt", libc.setsockopt(this.descriptor, 1, option, value, value.length));
+  }
+
+  /** Sends a datagram. One that the kernel refuses, for want of a route or by a firewall's rule, is lost like any other. */
+  offer(datagram: Buffer, address: Buffer): void {
+    libc.sendto(this.descriptor, datagram, BigInt(datagram.length), 0, address, address.length);
+  }
+
+  /** Reads a datagram; false if none is there, which `readSync` would tell by a costly exception. */
+  take(into: Buffer): boolean {
+    return libc.recv(this.descriptor, into, BigInt(into.length), 0) > 0n;
   }
 
   [Symbol.dispose](): void {

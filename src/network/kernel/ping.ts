@@ -1,0 +1,90 @@
+/** ICMP echo (RFC 792) on a raw socket that nobody waits on: answers lie in the kernel until they are taken. */
+import { randomBytes } from "node:crypto";
+import { getRawPointer } from "node:ffi";
+
+import { KernelSocket } from "./socket.ts";
+
+const types = { reply: 0, request: 8 };
+/** Type, code and checksum; then identifier, sequence number and data, which come back unchanged. */
+const echo = { bytes: 16, checksumAt: 2, secretAt: 4 };
+/** Without options, as answers to these pings have it. */
+const ipHeader = { bytes: 20, sourceAt: 12 };
+/** SO_ATTACH_FILTER, SO_SNDBUFFORCE */
+const socketOptions = { filter: 26, sendBuffer: 32 };
+/** Pings to dead machines wait for ARP at this socket's expense, and must not crowd out those to the living. */
+const sendBufferBytes = 4 << 20;
+const answersPerTake = 1024;
+
+export class PingSocket {
+  readonly #socket = new KernelSocket("icmp");
+  readonly #request = echoRequest();
+  readonly #received = Buffer.from(new ArrayBuffer(ipHeader.bytes + echo.bytes));
+  /** struct sockaddr_in */
+  readonly #destination = Buffer.from(new ArrayBuffer(16));
+
+  constructor() {
+    this.#destination.writeUInt16LE(2);
+    acceptOnlyAnswers(this.#socket, this.#request);
+    try {
+      this.#socket.setOption(socketOptions.sendBuffer, Buffer.from(Int32Array.of(sendBufferBytes).buffer));
+    } catch (error) {
+      // In a user namespace the default has to do, which is enough for some twenty deaths at once.
+      if ((error as NodeJS.ErrnoException).code !== "EPERM") throw error;
+    }
+  }
+
+  ping(ip: string): void {
+    this.#destination.set(ip.split(".").map(Number), 4);
+    this.#socket.offer(this.#request, this.#destination);
+  }
+
+  /** The addresses that have answered since the last call. */
+  takeAnswers(): string[] {
+    const sources: string[] = [];
+    while (sources.length < answersPerTake && this.#socket.take(this.#received))
+      sources.push(this.#received.subarray(ipHeader.sourceAt, ipHeader.sourceAt + 4).join("."));
+    return sources;
+  }
+
+  close(): void {
+    this.#socket[Symbol.dispose]();
+  }
+}
+
+function echoRequest(): Buffer {
+  const request = randomBytes(echo.bytes).fill(0, 0, echo.secretAt);
+  request[0] = types.request;
+  let sum = 0;
+  for (let at = 0; at < echo.bytes; at += 2) sum += request.readUInt16BE(at);
+  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
+  request.writeUInt16BE(~sum & 0xffff, echo.checksumAt);
+  return request;
+}
+
+/**
+ * A raw socket gets all ICMP of the host. This filter (classic BPF) passes only what repeats the request's secret, so
+ * that a pod can neither answer for a dead machine nor fill the socket until true answers are dropped.
+ */
+function acceptOnlyAnswers(socket: KernelSocket, request: Buffer): void {
+  const [loadByte, loadWord, skipIfEqual, accept] = [0x30, 0x20, 0x15 | (1 << 16), 0x06];
+  const demand = (load: number, at: number, value: number): number[] =>
+    [
+      [load, ipHeader.bytes + at],
+      [skipIfEqual, value],
+      [accept, 0],
+    ].flat();
+  // The identifier is left out: NAT may change it.
+  const program = Uint32Array.from([
+    ...demand(loadByte, 0, types.reply),
+    ...demand(loadWord, 8, request.readUInt32BE(8)),
+    ...demand(loadWord, 12, request.readUInt32BE(12)),
+    accept,
+    ipHeader.bytes + echo.bytes,
+  ]);
+  // struct sock_fprog, with the program behind it in the same memory, which so lives as long as the pointer.
+  const argument = Buffer.from(new ArrayBuffer(16 + program.byteLength));
+  argument.set(new Uint8Array(program.buffer), 16);
+  argument.writeUInt16LE(program.length / 2);
+  argument.writeBigUInt64LE(getRawPointer(argument) + 16n, 8);
+  socket.setOption(socketOptions.filter, argument.subarray(0, 16));
+}
