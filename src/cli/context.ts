@@ -20,6 +20,8 @@ export interface ServeOptions {
   failureDomain?: string;
   /** Default 3. */
   voters?: number;
+  /** As it was typed. */
+  podFailover?: string;
 }
 
 /** Rooms that the command line may not import: `main` puts them in. */

@@ -13,6 +13,7 @@ interface GivenFlags {
   clusterCidr?: string;
   serviceCidr?: string;
   voters: string;
+  podFailover?: string;
 }
 
 const defaultVoters = "3";
@@ -50,6 +51,8 @@ export function notTaken(
   const voters = present.settings.voters ?? Number(defaultVoters);
   if (given.voters !== defaultVoters && settings.voters !== voters)
     lines.push(`--voters: the cluster exists; use "trivet voters ${settings.voters}"`);
+  if (given.podFailover !== undefined)
+    lines.push(`--pod-failover: the cluster exists; use "trivet pod-failover ${given.podFailover}"`);
   const { datastore } = settings;
   if (datastore !== undefined && !mayCorrect(present) && !isSame(datastore, present.settings.datastore))
     lines.push("--datastore: the cluster keeps the datastore that it was made with");

@@ -5,6 +5,7 @@ import { FatalError, exitCodes } from "#base/errors.ts";
 import { datastoreOptions } from "./datastore.ts";
 import type { CommandContext } from "./context.ts";
 import { defaultDataDir } from "./context.ts";
+import { podFailoverFlag } from "./pod-failover-time.ts";
 import { parseVoters } from "./voter-count.ts";
 
 export function createProgram(context: CommandContext): Command {
@@ -21,6 +22,7 @@ export function createProgram(context: CommandContext): Command {
     .option("--service-cidr <block>", "addresses of Services")
     .option(...etcdApiFlag)
     .option("--voters <count>", "how many nodes vote, once there are as many: 3, 5 or 7", "3")
+    .option(...podFailoverFlag)
     .action(async (flags) => (await import("./up.ts")).upCommand(context, flags));
   dataDir(program.command("start").description("start the node in the background and wait until it is Ready"))
     .option("--timeout <seconds>", "how long to wait", "120")
@@ -58,6 +60,7 @@ export function createProgram(context: CommandContext): Command {
     .option("--failure-domain <name>", "its failure domain, where the data directory holds none yet")
     .option(...etcdApiFlag)
     .option("--voters <count>", "how many nodes vote, where the data directory holds none yet", "3")
+    .option(...podFailoverFlag)
     .option("--no-create", "refuse a data directory that holds no node, instead of making a cluster there")
     .action((flags) =>
       context.hooks.serve({
@@ -69,6 +72,7 @@ export function createProgram(context: CommandContext): Command {
         ...(flags.failureDomain === undefined ? {} : { failureDomain: flags.failureDomain }),
         voters: parseVoters(flags.voters),
         ...(flags.etcdApi === undefined ? {} : { etcdApi: flags.etcdApi }),
+        podFailover: flags.podFailover,
         external: flags,
         ...(flags.port === undefined ? {} : { port: Number(flags.port) }),
         ...(flags.serviceCidr === undefined ? {} : { serviceCidr: flags.serviceCidr }),
@@ -111,6 +115,13 @@ export function createProgram(context: CommandContext): Command {
       .command("voters [count]")
       .description("show, or set to 3, 5 or 7, how many nodes vote in the datastore"),
   ).action(async (count, flags) => (await import("./voters.ts")).votersCommand(context, count, flags));
+  dataDir(
+    program
+      .command("pod-failover [duration]")
+      .description('show or set how soon pods of a dead node run elsewhere: 20s, 2m, or "off"'),
+  ).action(async (duration, flags) =>
+    (await import("./pod-failover.ts")).podFailoverCommand(context, duration, flags),
+  );
   dataDir(program.command("drill").description("prove the high availability of the running cluster"))
     .option("--outage <seconds>", "how long the leading replica is stopped", "5")
     .option("--graceful", "only hand leadership over")

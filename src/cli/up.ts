@@ -30,6 +30,7 @@ import { correctDatastore, datastoreSetting } from "./datastore.ts";
 import { notTaken } from "./not-taken.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import { etcdSetting, rememberEtcdApi } from "./etcd-api.ts";
+import { initialSettings } from "./pod-failover-time.ts";
 import { parseVoters } from "./voter-count.ts";
 import {
   defaultAddress,
@@ -60,6 +61,7 @@ export interface UpFlags extends NodeFlags, DatastoreFlags {
   clusterCidr?: string;
   serviceCidr?: string;
   voters: string;
+  podFailover?: string;
   etcdApi?: string | true;
 }
 
@@ -68,6 +70,7 @@ export async function upCommand(context: CommandContext, flags: UpFlags): Promis
   requireRoot("up");
   const node = describeNode(flags);
   const settings = clusterSettings(flags);
+  const initial = initialSettings(flags.podFailover);
   const found = readIdentity(flags.dataDir);
   if (found !== undefined)
     for (const line of notTaken(found, node, settings, flags)) context.progress.line(`  ${line}`);
@@ -88,7 +91,7 @@ export async function upCommand(context: CommandContext, flags: UpFlags): Promis
   if (identity === undefined) {
     await requireFreePorts(node.ports);
     await context.progress.step("keys and identity", async () => {
-      await createCluster(node, settings);
+      await createCluster(node, settings, initial);
       return `created in ${flags.dataDir}`;
     });
   } else if (!isStarted(flags.dataDir)) await requireFreePorts(identity.ports);

@@ -22,6 +22,12 @@ export interface ClusterSettings {
   voters?: number;
 }
 
+/** Settings that live in the cluster's API once it has one. */
+export interface InitialSettings {
+  /** Absent: upstream's behaviour. */
+  podFailoverSeconds?: number;
+}
+
 export interface DatastoreSettings {
   /** http(s)://HOST:PORT of the etcd's members. */
   endpoints: string[];
@@ -55,6 +61,8 @@ export interface NodeIdentity {
   endpoints: string[];
   /** "creating" until the first start of the node has succeeded: such a directory may be made anew. */
   state: "creating" | "ready";
+  /** What a new cluster begins with: only on the node that made it, and read only while `state` is "creating". */
+  initial?: InitialSettings;
   /** The leave to join that the replica starts with the first time; absent on the first node of a cluster. */
   grant?: JoinGrant;
 }

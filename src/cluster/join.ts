@@ -32,6 +32,7 @@ export interface NewNode {
 export async function createCluster(
   node: NewNode,
   settings: NodeIdentity["settings"],
+  initial?: NodeIdentity["initial"],
 ): Promise<NodeIdentity> {
   const identity: NodeIdentity = {
     format: 1,
@@ -44,6 +45,7 @@ export async function createCluster(
     settings,
     endpoints: [],
     state: "creating",
+    ...(initial === undefined ? {} : { initial }),
   };
   requireNoDatastore(node.dataDir);
   // The identity last: what was interrupted before it counts as no node and is made anew.

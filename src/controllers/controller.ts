@@ -67,8 +67,18 @@ export type Action =
   | { type: "checkPolicyTypes"; policy: KubeObject }
   /** All resources that the API serves now, custom ones too: answered with a `Discovery`. */
   | { type: "discover" }
+  /** Connects to TCP ports, all at once: answered with a `PortAnswer` for each. */
+  | { type: "probePorts"; targets: readonly PortTarget[] }
   | { type: "event"; object: KubeObject; eventType: "Normal" | "Warning"; reason: string; message: string }
   | { type: "requeueAfter"; delayMs: number };
+
+export interface PortTarget {
+  address: string;
+  port: number;
+}
+
+/** "accepted": by the kernel, but no process reacted. */
+export type PortAnswer = "answered" | "accepted" | "refused" | "unreachable";
 
 /** An entry of ValidatingAdmissionPolicy's `status.typeChecking.expressionWarnings`. */
 export interface ExpressionWarning {
@@ -115,6 +125,8 @@ export interface Controller {
   /** Where upstream's events of it come from. Default: its name. */
   eventSource?: string;
   triggers: readonly Trigger[];
+  /** For changes outside the API: `enqueue` has a key planned. Returns how to stop that. */
+  subscribe?(enqueue: (key: string) => void): () => void;
   /** Resources that `plan` reads besides those of its triggers. */
   reads?: readonly Resource[];
   /** Resources that `plan` writes. */
@@ -140,7 +152,8 @@ export interface Controller {
   restMs?: number;
   /** The pause after a plan that failed, doubled each time. Default: that of the work queue. */
   backoff?: { backoffFirstMs: number; backoffLimitMs: number };
-  plan(view: View, key: string, nowMs: number): Plan;
+  /** `nowMs` is wall time, for timestamps. `monotonicMs` does not jump, and means nothing to another process. */
+  plan(view: View, key: string, nowMs: number, monotonicMs: number): Plan;
 }
 
 /** Forgets a trigger's object type, so that a controller can list triggers of several kinds. */
@@ -252,6 +265,10 @@ export function* record(
 
 export function* digest(text: string, encoding: "hex" | "base64url", key?: string): Plan<string> {
   return (yield { type: "digest", text, encoding, ...(key === undefined ? {} : { key }) }) as string;
+}
+
+export function* probePorts(targets: readonly PortTarget[]): Plan<PortAnswer[]> {
+  return (yield { type: "probePorts", targets }) as PortAnswer[];
 }
 
 export function* requeueAfter(delayMs: number): Plan {

@@ -32,7 +32,7 @@ test("what its owner let go of stays, though the view doesn't know that yet", ()
   const seen = { metadata: { ...metadata, ownerReferences: [owner] } } as unknown as ControllerRevision;
   world.put(controllerRevisions, seen);
   world.put(statefulSets, { metadata: { name: "another", namespace: "default" } } as StatefulSet);
-  const plan = garbageCollector.plan(world, "default/db-1|apps/controllerrevisions", world.nowMs);
+  const plan = garbageCollector.plan(world, "default/db-1|apps/controllerrevisions", world.nowMs, 0);
   assert.deepEqual((plan.next().value as { type: string }).type, "get");
   assert.deepEqual(plan.next({ metadata }), { done: true, value: undefined });
 });

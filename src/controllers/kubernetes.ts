@@ -77,6 +77,12 @@ export const pods = resource<Pod>("", "v1", "pods", "Pod");
 export const nodes = resource<Node>("", "v1", "nodes", "Node", false);
 export const namespaces = resource<Namespace>("", "v1", "namespaces", "Namespace", false);
 export const services = resource<Service>("", "v1", "services", "Service");
+export const networkPolicies = resource<KubeObject & { spec: { podSelector?: LabelSelector } }>(
+  "networking.k8s.io",
+  "v1",
+  "networkpolicies",
+  "NetworkPolicy",
+);
 export const endpoints = resource<Endpoints>("", "v1", "endpoints", "Endpoints");
 export const endpointSlices = resource<EndpointSlice>(
   "discovery.k8s.io",

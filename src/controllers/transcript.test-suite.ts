@@ -15,6 +15,8 @@ import type { Resource } from "./kubernetes.ts";
 
 export class World implements View {
   nowMs = Date.parse("2026-01-01T00:00:00Z");
+  /** How far the wall clock that plans see is from `nowMs`, their monotonic time. */
+  wallClockErrorMs = 0;
   readonly transcript: string[] = [];
   /** Refuses an action, if it returns an error. */
   refuse: (action: Action) => StatusError | undefined = () => undefined;
@@ -91,7 +93,7 @@ export class World implements View {
 
   #runOnce(controller: Controller, key: string): void {
     try {
-      const plan = controller.plan(this, key, this.nowMs);
+      const plan = controller.plan(this, key, this.nowMs + this.wallClockErrorMs, this.nowMs);
       let step = plan.next();
       while (step.done !== true) {
         const { answer, refusal } = this.#perform(step.value);

@@ -1,6 +1,7 @@
 /** The words of `trivet lab`. The functions behind them are loaded on use. */
 import type { Command } from "commander";
 import type { CommandContext } from "#cli/context.ts";
+import { parsePodFailover, podFailoverFlag } from "#cli/pod-failover-time.ts";
 
 import type * as commands from "./commands.ts";
 
@@ -21,11 +22,14 @@ export function addLabCommands(program: Command, context: CommandContext): void 
     .option("--workers <count>", "nodes without control plane", "0")
     .option("--witnesses <count>", "nodes that only vote", "0")
     .option("--timeout <seconds>", "how long to wait for each node", "120")
+    .option(...podFailoverFlag)
     .option("--delay <ms>", "every frame between nodes takes this long; also makes `lab delay` possible (0)")
     .option("--disk-size <MiB>", "a disk of this size for each node; makes `lab disk-full` possible")
     .option("--movable-clocks", "makes `lab clock` possible")
     .option("--format <format>", "pretty or json", "pretty")
     .action(async (serveOptions, flags) => {
+      if (flags.podFailover !== undefined)
+        serveOptions.push("--pod-failover", String(parsePodFailover(flags.podFailover) ?? "off"));
       const { labUp, trivetProgram } = await use();
       const [{ prepareMachine }, { defaultLabDir }] = await Promise.all([
         import("#cli/up.ts"),

@@ -20,6 +20,7 @@ import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
 import { allKinds } from "#kinds/all.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
+import { probePort } from "#manager/probe-port.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
@@ -31,7 +32,7 @@ import type { NodeRenewalOptions, PresentPki } from "./renewal.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { managementOptions } from "./management-options.ts";
 import type { ServingNode } from "./management-options.ts";
-import { SilentPeers } from "./silent-peers.ts";
+import { settleNewCluster } from "./new-cluster.ts";
 import { forgetMoves } from "./forget-moves.ts";
 import { startRoleEvents } from "./role-events.ts";
 import type { Running } from "./serve.ts";
@@ -86,6 +87,7 @@ export async function startControlPlane(
     };
     renewal.writeKubeconfig(pki);
     await api.ready();
+    if (!options.apiOnly) await settleNewCluster(as(masters), identity);
     running.push(forgetMoves(dataDir, replica, systemClock));
     serving.client = as(masters);
     const etcdApi = await startNodeEtcdApi({ dataDir, identity, pki, replica, logger });
@@ -102,7 +104,9 @@ export async function startControlPlane(
     running.push(addons);
     if (!options.apiOnly) {
       const controllersClient = as(masters, "kube-controller-manager");
-      running.push(await startControllers(identity, pki, replica, api, controllersClient, logger));
+      running.push(
+        await startControllers(identity, pki, replica, api, controllersClient, { machines, logger }),
+      );
       const { startNodeComponents } = await import("./node-components.ts");
       const components = await startNodeComponents({
         identity,
@@ -214,11 +218,9 @@ async function startControllers(
   replica: ReplicaHandle,
   api: ApiServer,
   client: ApiClient,
-  logger: Logger,
+  { machines, logger }: { machines: KnownMachines; logger: Logger },
 ): Promise<Running> {
   const { startManager } = await import("#manager/manager.ts");
-  const peers = new SilentPeers(systemClock);
-  const unsubscribe = replica.onStatus((status) => peers.note(status));
   const roleEvents = startRoleEvents({
     onStatus: (callback) => replica.onStatus(callback),
     client,
@@ -236,7 +238,11 @@ async function startControllers(
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortsOf(identity),
     rootCa: pki.authorities.cluster.certificate,
-    isPeerAlive: (name) => peers.isAlive(name),
+    ...(identity.settings.datastore === undefined
+      ? { onPeers: (callback) => replica.onStatus(callback) }
+      : {}),
+    machines,
+    probePort,
     checkPolicyTypes: (policy) => policyTypeWarnings(api.registry, policy),
     certificates: {
       read: readRequest,
@@ -245,7 +251,6 @@ async function startControllers(
   });
   return {
     async close() {
-      unsubscribe();
       roleEvents.close();
       await manager.close();
     },

@@ -4,6 +4,7 @@ import { FatalError } from "#base/errors.ts";
 import type { ServeOptions } from "#cli/context.ts";
 import { datastoreSetting } from "#cli/datastore.ts";
 import { etcdSetting, rememberEtcdApi } from "#cli/etcd-api.ts";
+import { initialSettings } from "#cli/pod-failover-time.ts";
 import { findNode, removePidFile, renewalSignal, writePidFile } from "#cli/process-control.ts";
 import { defaultAddress, machineAddresses } from "#cli/system.ts";
 import { createCluster } from "#cluster/join.ts";
@@ -23,6 +24,8 @@ export async function serve(options: ServeOptions): Promise<void> {
   const components = options.components.join(",");
   if (components !== "all" && components !== "api")
     throw new Error(`--components takes "all" or "api", not "${components}"`);
+  if (components === "api" && options.podFailover !== undefined)
+    throw new Error("--pod-failover needs the controllers, which --components api does not run");
   const known = readIdentity(options.dataDir);
   if (known === undefined && options.create === false)
     throw new FatalError(
@@ -119,6 +122,7 @@ async function newCluster(options: ServeOptions, components: string): Promise<No
       ...datastoreSetting(options.external ?? {}),
       ...(options.serviceCidr === undefined ? {} : { serviceCidr: options.serviceCidr }),
     },
+    apiOnly ? undefined : initialSettings(options.podFailover),
   );
 }
 

@@ -26,6 +26,7 @@ const turnLimitMs = 5;
 export class ControlLoop {
   readonly #options: ControlLoopOptions;
   readonly #queue: WorkQueue;
+  readonly #unsubscribe: (() => void) | undefined;
   #isStopped = false;
 
   constructor(options: ControlLoopOptions) {
@@ -33,6 +34,7 @@ export class ControlLoop {
     const { restMs = 0, backoff } = options.controller;
     this.#queue = new WorkQueue({ clock: options.clock, restMs, ...backoff });
     this.#subscribe();
+    this.#unsubscribe = options.controller.subscribe?.((key) => this.add(key));
   }
 
   /** Starts the workers. Everything that the view knows already has been queued by then. */
@@ -48,6 +50,7 @@ export class ControlLoop {
   /** Plans that are under way end with the step that is being carried out: their view is gone. */
   stop(): void {
     this.#isStopped = true;
+    this.#unsubscribe?.();
     this.#queue.close();
   }
 
@@ -99,7 +102,7 @@ export class ControlLoop {
   async #run(key: string): Promise<void> {
     if (this.#isStopped) return;
     const { controller, view, executor, clock } = this.#options;
-    const plan = controller.plan(view, key, clock.nowMs());
+    const plan = controller.plan(view, key, clock.nowMs(), clock.monotonicMs());
     const requeue = (delayMs: number): void => this.#queue.addAfter(key, delayMs);
     let turnMs = clock.monotonicMs();
     let step = plan.next();

@@ -23,6 +23,7 @@ import { leaderLeaseController } from "#controllers/leader-lease.ts";
 import { namespaceController } from "#controllers/namespace.ts";
 import { nodeIpamController } from "#controllers/nodes/node-ipam.ts";
 import { nodeLifecycleController } from "#controllers/nodes/node-lifecycle.ts";
+import type { NodeSigns } from "#controllers/nodes/node-signs.ts";
 import { nodeTtlController } from "#controllers/nodes/node-ttl.ts";
 import { podGarbageCollector } from "#controllers/nodes/pod-gc.ts";
 import { replicaSetController } from "#controllers/workloads/replica-set.ts";
@@ -45,7 +46,7 @@ import {
 } from "#controllers/volumes/volume-protection.ts";
 import type { ManagerOptions } from "./options.ts";
 
-export function controllersFor(options: ManagerOptions, term: number): Controller[] {
+export function controllersFor(options: ManagerOptions, term: number, signs?: NodeSigns): Controller[] {
   return [
     deploymentController,
     replicaSetController,
@@ -74,7 +75,7 @@ export function controllersFor(options: ManagerOptions, term: number): Controlle
     ephemeralVolumeController,
     attachDetachController(),
     volumeExpanderController,
-    nodeLifecycleController(options),
+    nodeLifecycleController(signs),
     nodeIpamController(options.clusterCidr),
     nodeTtlController(),
     taintEvictionController(),

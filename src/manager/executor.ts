@@ -10,7 +10,7 @@ import type { ApiClient } from "#client/types.ts";
 import type { Action, Controller, Discovery, ExpressionWarning } from "#controllers/controller.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { CertificateSigner } from "./options.ts";
+import type { CertificateSigner, ManagerOptions } from "./options.ts";
 import type { SharedView } from "./shared-view.ts";
 
 export interface ExecutorOptions {
@@ -21,6 +21,7 @@ export interface ExecutorOptions {
   fenceTerm: number;
   certificates?: CertificateSigner | undefined;
   checkPolicyTypes?: ((policy: KubeObject) => readonly ExpressionWarning[]) | undefined;
+  probePort?: ManagerOptions["probePort"];
   discover(): Promise<Discovery>;
 }
 
@@ -112,6 +113,12 @@ export class Executor {
         return this.#options.checkPolicyTypes?.(action.policy) ?? [];
       case "discover":
         return await this.#options.discover();
+      case "probePorts":
+        return await Promise.all(
+          action.targets.map(
+            async ({ address, port }) => (await this.#options.probePort?.(address, port)) ?? "unreachable",
+          ),
+        );
       case "event": {
         const { object, eventType, reason, message } = action;
         this.#recorder(eventSource).event(targetOf(object), eventType, reason, message);

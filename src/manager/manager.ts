@@ -3,6 +3,7 @@
  * A leadership is one term; everything of it (copies, queues, workers) is made when the term begins and
  * dropped when it ends, and every write carries the term as a fence.
  */
+import { NodeObserver } from "./node-observer.ts";
 import type { ManagerOptions } from "./options.ts";
 import { Reign } from "./reign.ts";
 
@@ -15,11 +16,13 @@ export interface Manager {
 }
 
 export function startManager(options: ManagerOptions): Manager {
+  const observer =
+    (options.machines ?? options.onPeers) === undefined ? undefined : new NodeObserver(options);
   let reign: Reign | undefined;
   const unsubscribe = options.onLeadership(({ leading, term }) => {
     if (leading && reign?.term === term) return;
     reign?.end();
-    reign = leading ? new Reign(options, term) : undefined;
+    reign = leading ? new Reign(options, term, observer) : undefined;
   });
   return {
     get leading() {
@@ -27,6 +30,7 @@ export function startManager(options: ManagerOptions): Manager {
     },
     close() {
       unsubscribe();
+      observer?.close();
       reign?.end();
       reign = undefined;
       return Promise.resolve();

@@ -1,7 +1,8 @@
 /** What the manager is told. */
 import type { Leadership } from "#base/backend.ts";
+import type { Machines } from "#base/machines.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
-import type { CertificateSubject, ExpressionWarning } from "#controllers/controller.ts";
+import type { CertificateSubject, ExpressionWarning, PortAnswer } from "#controllers/controller.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiClient } from "#client/types.ts";
 
@@ -21,15 +22,23 @@ export interface ManagerOptions {
   nodePorts?: { first: number; last: number };
   /** PEM of the cluster's certificate authority, published in every namespace. */
   rootCa: string;
-  /**
-   * What the replica knows of a node: false when its replica does not answer. Undefined for nodes
-   * without replica. Makes dead control-plane nodes NotReady sooner than their lease does.
-   */
-  isPeerAlive?: (nodeName: string) => boolean | undefined;
+  /** Tells of dead machines sooner than their Leases do. */
+  machines?: Machines;
+  /** `ReplicaHandle.onStatus`: tells of dead control-plane processes, and of times without a leader. */
+  onPeers?: (callback: (status: PeerStatus) => void) => () => void;
+  /** Tells whether pods outlive their kubelet. Absent: they are taken not to. */
+  probePort?: (address: string, port: number) => Promise<PortAnswer>;
   /** What is wrong with the types of a policy's expressions, as far as the API knows them. Absent: not checked. */
   checkPolicyTypes?: (policy: KubeObject) => readonly ExpressionWarning[];
   /** The authority behind the built-in signers of certificate requests. Absent: nothing is signed. */
   certificates?: CertificateSigner;
+}
+
+export interface PeerStatus {
+  /** Somebody leads, and so knows who is there. */
+  ready: boolean;
+  term: number;
+  members: readonly { name: string; online: boolean; isLeader: boolean }[];
 }
 
 export interface CertificateSigner {

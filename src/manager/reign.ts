@@ -3,6 +3,7 @@ import type { Timer } from "#base/ports.ts";
 import type { Discovery } from "#controllers/controller.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Resource } from "#controllers/kubernetes.ts";
+import type { NodeSigns } from "#controllers/nodes/node-signs.ts";
 import { ControlLoop } from "./control-loop.ts";
 import { controllersFor } from "./control-loops.ts";
 import { discover } from "./discovery.ts";
@@ -43,7 +44,7 @@ export class Reign {
   #timer: Timer | undefined;
   #ended = false;
 
-  constructor(options: ManagerOptions, term: number) {
+  constructor(options: ManagerOptions, term: number, signs: NodeSigns | undefined) {
     this.term = term;
     this.#options = options;
     const { client, clock, random, logger } = options;
@@ -56,9 +57,10 @@ export class Reign {
       fenceTerm: term,
       certificates: options.certificates,
       checkPolicyTypes: options.checkPolicyTypes,
+      probePort: options.probePort,
       discover: () => this.#discover(),
     });
-    this.#loops = controllersFor(options, term).map(
+    this.#loops = controllersFor(options, term, signs).map(
       (controller) => new ControlLoop({ controller, view: this.#view, executor, clock, logger }),
     );
     this.#scheduler = new SchedulerLoop({

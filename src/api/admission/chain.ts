@@ -15,7 +15,8 @@ import { podSecurity } from "../pod-security/pod-security.ts";
 import { resourceQuota } from "./resource-quota.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
 import { nodeRestriction } from "./node-restriction.ts";
-import { defaultTolerations, priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
+import { defaultTolerations } from "./default-tolerations.ts";
+import { priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
 import { serviceAccount } from "./service-account.ts";
 import { mutatingWebhooks, validatingWebhooks } from "../webhooks/admission-webhooks.ts";
 import type { WebhookClient } from "../webhooks/webhook-client.ts";
@@ -45,7 +46,7 @@ export function admissionPlugins(options: {
     taintNewNodes,
     podSecurity(registry),
     priority(registry),
-    defaultTolerations,
+    defaultTolerations(registry),
     defaultStorageClassPlugin(registry),
     storageObjectInUseProtection,
     claimResize(registry),

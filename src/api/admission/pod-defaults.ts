@@ -1,7 +1,6 @@
 /**
- * What admission adds to pods: their priority (Priority) and tolerations of nodes that are not ready or
- * unreachable for a while (DefaultTolerationSeconds), and to nodes: the taint of one that is not ready
- * yet (TaintNodesByCondition).
+ * What admission adds to pods: their priority (Priority) and what their RuntimeClass asks for, and to nodes: the
+ * taint of one that is not ready yet (TaintNodesByCondition).
  */
 import { isGivenEmpty } from "#kinds/decode.ts";
 import { deepEqual } from "#kinds/equality.ts";
@@ -11,7 +10,7 @@ import type { ResourceRegistry } from "../registry.ts";
 import { forbiddenError } from "../status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
-interface Toleration {
+export interface Toleration {
   key?: string;
   operator?: string;
   effect?: string;
@@ -35,7 +34,7 @@ export function isNewPod(request: AdmissionRequest): boolean {
   return isPod(request) && request.operation === "CREATE";
 }
 
-function isChangedPod(request: AdmissionRequest): boolean {
+export function isChangedPod(request: AdmissionRequest): boolean {
   return isPod(request) && request.operation === "UPDATE";
 }
 
@@ -114,32 +113,6 @@ function keepPriority(object: KubeObject, old: KubeObject | undefined): void {
   if (before.priority !== undefined) spec.priority ??= before.priority;
   if (before.preemptionPolicy !== undefined) spec.preemptionPolicy ??= before.preemptionPolicy;
 }
-
-const defaultTolerationSeconds = 300;
-
-export const defaultTolerations: AdmissionPlugin = {
-  name: "DefaultTolerationSeconds",
-  admit(request) {
-    if (!(isNewPod(request) || isChangedPod(request)) || request.object === undefined) return;
-    const spec = (request.object["spec"] ??= {}) as PodSpec;
-    for (const key of ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"]) {
-      const tolerations = (spec.tolerations ??= []);
-      const isTolerated = tolerations.some(
-        (each) =>
-          (each.key === key || (each.key ?? "") === "") &&
-          (each.effect === "NoExecute" || (each.effect ?? "") === ""),
-      );
-      if (isTolerated) continue;
-      tolerations.push({
-        key,
-        operator: "Exists",
-        effect: "NoExecute",
-        tolerationSeconds: defaultTolerationSeconds,
-      });
-    }
-    if (spec.tolerations?.length === 0) delete spec.tolerations;
-  },
-};
 
 export const taintNewNodes: AdmissionPlugin = {
   name: "TaintNodesByCondition",

@@ -1,100 +1,173 @@
 /**
- * The health of nodes: a node whose agent falls silent becomes NotReady, and taints follow the node's
- * conditions. Contact is judged by this process's own clock since it last saw the lease or the heartbeat
- * change, so that nodes with wrong clocks are not punished; the lease's own duration says how long
- * silence may last. A node whose replica is known to be dead need not wait for its lease.
+ * The health of nodes. A node whose kubelet falls silent becomes NotReady, and taints follow the node's conditions.
+ * Its pods lose their traffic only when they are gone too, and are evicted early only when the node failed on its own:
+ * in every other case they get upstream's five minutes, however short their tolerations are.
  */
-import { on, patch, record, requeueAfter, self, update } from "../controller.ts";
+import { upstreamTolerationSeconds } from "#base/pod-failover.ts";
+import { on, patch, record, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
-import { findCondition } from "../conditions.ts";
-import type { Condition } from "../conditions.ts";
-import { equal } from "../equality.ts";
-import { leases, nodes, pods } from "../kubernetes.ts";
-import type { Node, Taint } from "../kubernetes.ts";
-import { disruptionOf, isEverythingLost, zoneOf } from "./node-zones.ts";
-import { podCondition, timestamp } from "../pod.ts";
+import { leases, networkPolicies, nodes, pods, services } from "../kubernetes.ts";
+import type { Lease, Node, Pod } from "../kubernetes.ts";
+import { loseContact, markNotReady, readiness } from "./node-conditions.ts";
+import { hasPodFailed, nothingFound, probeNode } from "./node-probe.ts";
+import type { NodeSigns } from "./node-signs.ts";
+import { mayEvict, unreachableTaint, writeTaints } from "./node-taints.ts";
+import type { GivenUp } from "./node-taints.ts";
+import { overdueAtMs, verdictOn } from "./node-verdict.ts";
+import type { Contact, Verdict } from "./node-verdict.ts";
+import { toleranceMs } from "./taint-eviction.ts";
 
 const leaseNamespace = "kube-node-lease";
 const defaultLeaseSeconds = 40;
 /** How long a new node's agent may take to say anything: upstream's --node-startup-grace-period. */
 const startupMs = 60_000;
-/** How long the agent of a node whose replica is gone must have been silent, too. */
-const peerSilenceMs = 8000;
-/** How often a node is looked at whose replica could tell more than its lease. */
-const peerCheckMs = 1000;
-const reported = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
+const patienceMs = upstreamTolerationSeconds * 1000;
+const probePauseMs = 2000;
+/** Probes begin this long before a node is overdue, so that their verdict is there when it is. */
+const probeLeadMs = 2 * probePauseMs;
 
-interface Contact {
-  uid: string;
-  heartbeat: string;
-  seenAtMs: number;
+interface Memory {
+  /** Forgotten with the leadership: silence counts anew. */
+  contacts: Map<string, Contact>;
+  givenUp: GivenUp;
+  /** The uids of the nodes that were there when this leadership began. */
+  inherited?: ReadonlySet<string | undefined>;
+  signs: NodeSigns | undefined;
 }
 
-export interface NodeLifecycleSettings {
-  isPeerAlive?: (nodeName: string) => boolean | undefined;
-}
-
-export function nodeLifecycleController(settings: NodeLifecycleSettings): Controller {
-  /** When each node's agent was last seen to do something. Forgotten with the leadership: silence counts anew. */
-  const contacts = new Map<string, Contact>();
-  /** When the last node of each zone was given up. */
-  const evictedAtMs = new Map<string, number>();
+/** Without `signs`, Leases alone decide. */
+export function nodeLifecycleController(signs?: NodeSigns): Controller {
+  const memory: Memory = { contacts: new Map(), givenUp: new Map(), signs };
   return {
     name: "node-controller",
     triggers: [
       on(nodes, self),
       // Who may be evicted depends on how many others are lost.
       on(nodes, lostNodes, (node, old) => readiness(node) !== readiness(old)),
+      // A pod that comes to a lost node may have a shorter toleration than those that were there.
+      on(pods, lostNodeOfPod, (pod, old) => pod?.spec.nodeName !== old?.spec.nodeName),
       on(
         leases,
         (lease) => [lease.metadata.name ?? ""],
         (lease, old) => (lease ?? old)?.metadata.namespace === leaseNamespace,
       ),
     ],
-    reads: [pods],
+    ...(signs === undefined ? {} : { subscribe: (enqueue) => signs.onChange(enqueue) }),
+    reads: [services, networkPolicies],
     writes: [nodes, pods],
-    plan: (view, key, nowMs) => planNode(view, key, nowMs, { contacts, evictedAtMs }, settings),
+    // A probe may wait for its timeout.
+    concurrency: 8,
+    plan: (view, key, nowMs, monotonicMs) => planNode(view, key, nowMs, monotonicMs, memory),
   };
 }
 
-function* planNode(
-  view: View,
-  key: string,
-  nowMs: number,
-  { contacts, evictedAtMs }: { contacts: Map<string, Contact>; evictedAtMs: Map<string, number> },
-  { isPeerAlive }: NodeLifecycleSettings,
-): Plan {
+function* planNode(view: View, key: string, nowMs: number, monotonicMs: number, memory: Memory): Plan {
   let node = view.get(nodes, undefined, key);
-  if (node === undefined) {
-    const known = contacts.get(key);
-    contacts.delete(key);
-    if (known !== undefined)
-      yield* tellOf(key, known.uid, "RemovingNode", `Removing Node ${key} from Controller`);
-    return;
-  }
+  if (node === undefined) return yield* forgetNode(key, memory);
   const lease = view.get(leases, leaseNamespace, key);
-  const conditions = (node.status.conditions ?? []) as (Condition & { lastHeartbeatTime?: string })[];
-  const ready = findCondition(conditions, "Ready");
-  const heartbeat = `${lease?.spec.renewTime} ${ready?.lastHeartbeatTime}`;
-  let contact = contacts.get(key);
-  const { uid = "" } = node.metadata;
-  if (contact?.uid !== uid) yield* tellOf(key, uid, "RegisteredNode", `Registered Node ${key} in Controller`);
-  if (contact?.heartbeat !== heartbeat || contact.uid !== uid)
-    contacts.set(key, (contact = { uid, heartbeat, seenAtMs: nowMs }));
-  const limitMs =
-    ready === undefined ? startupMs : (lease?.spec.leaseDurationSeconds ?? defaultLeaseSeconds) * 1000;
-  const leftMs = contact.seenAtMs + limitMs - nowMs;
-  const isDead = isPeerAlive?.(key) === false && nowMs - contact.seenAtMs > peerSilenceMs;
-  const wasReady = ready?.status === "True";
-  if (leftMs <= 0 || isDead) node = yield* loseContact(node, nowMs);
-  else yield* requeueAfter(isPeerAlive?.(key) === undefined ? leftMs : Math.min(leftMs, peerCheckMs));
-  const isReady = readiness(node) === "True";
-  if (wasReady && !isReady) {
+  memory.inherited ??= new Set(view.list(nodes).map(({ metadata }) => metadata.uid));
+  const contact = yield* noteContact(node, lease, monotonicMs, memory);
+  const signs = memory.signs?.of(key);
+  const before = readiness(node);
+  const leaseMs =
+    before === undefined ? startupMs : (lease?.spec.leaseDurationSeconds ?? defaultLeaseSeconds) * 1000;
+  const leftMs = overdueAtMs(contact, signs, leaseMs) - monotonicMs;
+  if (leftMs <= 0) node = yield* loseContact(node, nowMs);
+  else yield* requeueAfter(leftMs);
+  const isLost = readiness(node) === "Unknown";
+  if (before === "True" && isLost)
     yield* record(node, "Normal", "NodeNotReady", `Node ${key} status is now: NodeNotReady`);
-  }
   node = yield* copyLabels(node);
-  yield* writeTaints(view, node, evictedAtMs, nowMs);
-  if (readiness(node) === "Unknown") yield* markPodsNotReady(view, key, nowMs);
+
+  contact.lostAtMs = isLost ? (contact.lostAtMs ?? monotonicMs) : undefined;
+  const patienceLeftMs = (contact.lostAtMs ?? Infinity) + patienceMs - monotonicMs;
+  const verdict = patienceLeftMs > 0 ? verdictOn(contact, signs, monotonicMs) : "dead";
+  const isSpared =
+    isLost &&
+    deservesPatience(view, node, verdict, memory.signs) &&
+    (yield* spare(view, key, patienceLeftMs));
+  yield* writeTaints(node, !isSpared && (yield* mayEvict(view, node, memory.givenUp, monotonicMs)), nowMs);
+  if (isLost) {
+    const isGone = (pod: Pod): boolean => verdict === "dead" || hasPodFailed(contact.findings, pod);
+    yield* markNotReady(view.byIndex(pods, "node", key).filter(isGone), nowMs);
+    if (verdict !== "dead") yield* requeueAfter(verdict === "alive" ? patienceLeftMs : probePauseMs / 2);
+  }
+
+  const untilProbesMs = isLost ? 0 : leftMs - probeLeadMs;
+  const canProbe = signs?.reach === "direct" && patienceLeftMs > 0;
+  if (canProbe && untilProbesMs <= 0) return yield* probe(view, node, contact, monotonicMs);
+  contact.findings = nothingFound;
+  if (canProbe) yield* requeueAfter(untilProbesMs);
+}
+
+function* noteContact(
+  node: Node,
+  lease: Lease | undefined,
+  monotonicMs: number,
+  memory: Memory,
+): Plan<Contact> {
+  const { name = "", uid = "" } = node.metadata;
+  const ready = node.status.conditions?.find(({ type }) => type === "Ready");
+  const heartbeat = `${lease?.spec.renewTime} ${ready?.lastHeartbeatTime}`;
+  const known = memory.contacts.get(name);
+  const isKnown = known?.uid === uid;
+  if (isKnown && known.heartbeat === heartbeat) return known;
+  if (!isKnown) yield* tellOf(name, uid, "RegisteredNode", `Registered Node ${name} in Controller`);
+  const wasHeard = isKnown || memory.inherited?.has(uid) === false;
+  if (wasHeard) memory.signs?.noteHeartbeat(name);
+  const contact = {
+    uid,
+    heartbeat,
+    seenAtMs: monotonicMs,
+    wasHeard,
+    lostAtMs: isKnown ? known.lostAtMs : undefined,
+    findings: nothingFound,
+    probedAtMs: -Infinity,
+  };
+  memory.contacts.set(name, contact);
+  return contact;
+}
+
+function* forgetNode(name: string, { contacts, signs }: Memory): Plan {
+  const known = contacts.get(name);
+  if (known === undefined) return;
+  contacts.delete(name);
+  signs?.forget(name);
+  yield* tellOf(name, known.uid, "RemovingNode", `Removing Node ${name} from Controller`);
+}
+
+function deservesPatience(view: View, node: Node, verdict: Verdict, signs: NodeSigns | undefined): boolean {
+  const { name = "" } = node.metadata;
+  if (verdict === "alive" || signs?.isAwaited(name, view.list(nodes).length) === true) return true;
+  // A node whose replica is back is starting, unless a new leader only presumes so.
+  const isInDoubt = verdict === "unclear" || signs?.of(name).replica?.online === true;
+  const { key, effect } = unreachableTaint;
+  return isInDoubt && !node.spec.taints?.some((each) => each.key === key && each.effect === effect);
+}
+
+/** Whether the NoExecute taint is still held back: it comes when no pod's toleration ends before our patience does. */
+function* spare(view: View, nodeName: string, patienceLeftMs: number): Plan<boolean> {
+  const tolerances = stayingOn(view, nodeName).map((pod) => toleranceMs(pod, unreachableTaint));
+  const leftMs = patienceLeftMs - Math.min(...tolerances);
+  if (leftMs > 0) yield* requeueAfter(leftMs);
+  return leftMs > 0;
+}
+
+/** The last step of a plan, since the view moves on while it waits. The next plan acts on the findings. */
+function* probe(view: View, node: Node, contact: Contact, monotonicMs: number): Plan {
+  const leftMs = contact.probedAtMs + probePauseMs - monotonicMs;
+  if (leftMs <= 0) {
+    contact.probedAtMs = monotonicMs;
+    const bound = view.byIndex(pods, "node", node.metadata.name ?? "");
+    contact.findings = yield* probeNode(view, node, bound, contact.findings);
+  }
+  yield* requeueAfter(leftMs);
+}
+
+function stayingOn(view: View, nodeName: string): Pod[] {
+  return view
+    .byIndex(pods, "node", nodeName)
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined);
 }
 
 function* tellOf(name: string, uid: string, reason: string, message: string): Plan {
@@ -118,123 +191,6 @@ function* lostNodes(_changed: Node, view: View): Iterable<string> {
   for (const node of view.list(nodes)) if (readiness(node) !== "True") yield node.metadata.name ?? "";
 }
 
-function readiness(node: Node | undefined): string | undefined {
-  return findCondition(node?.status.conditions as Condition[] | undefined, "Ready")?.status;
-}
-
-/** Nobody knows how the node is: all that its agent reports becomes Unknown. */
-function* loseContact(node: Node, nowMs: number): Plan<Node> {
-  const conditions = [...((node.status.conditions ?? []) as Condition[])];
-  let changed = false;
-  for (const type of reported) {
-    const index = conditions.findIndex((each) => each.type === type);
-    const old = conditions[index];
-    if (old?.status === "Unknown") continue;
-    changed = true;
-    const never = old === undefined;
-    const next = {
-      ...old,
-      type,
-      status: "Unknown",
-      reason: never ? "NodeStatusNeverUpdated" : "NodeStatusUnknown",
-      message: never ? "Kubelet never posted node status." : "Kubelet stopped posting node status.",
-      lastTransitionTime: timestamp(nowMs),
-      ...(never ? { lastHeartbeatTime: node.metadata.creationTimestamp ?? timestamp(nowMs) } : {}),
-    };
-    if (never) conditions.push(next);
-    else conditions[index] = next;
-  }
-  if (!changed) return node;
-  return yield* patch<Node>(
-    nodes,
-    node,
-    "merge",
-    { metadata: { resourceVersion: node.metadata.resourceVersion }, status: { conditions } },
-    "status",
-  );
-}
-
-function* writeTaints(view: View, node: Node, evictedAtMs: Map<string, number>, nowMs: number): Plan {
-  let wanted = taintsFor(node);
-  if (wanted.some(isEviction) && !(yield* mayEvict(view, node, evictedAtMs, nowMs)))
-    wanted = wanted.filter((each) => !isEviction(each));
-  const managed = new Set([...conditionTaints.map((each) => each.key), "node.kubernetes.io/unschedulable"]);
-  const isOurs = ({ key, effect }: Taint): boolean =>
-    managed.has(key) && (effect === "NoSchedule" || (effect === "NoExecute" && executeKeys.has(key)));
-  const current = node.spec.taints ?? [];
-  const taints = current.filter(
-    (each) => !isOurs(each) || wanted.some((other) => other.key === each.key && other.effect === each.effect),
-  );
-  for (const each of wanted) {
-    if (taints.some((other) => other.key === each.key && other.effect === each.effect)) continue;
-    const timeAdded = timestamp(nowMs) as unknown as NonNullable<Taint["timeAdded"]>;
-    taints.push({ ...each, timeAdded });
-  }
-  if (equal(taints, current)) return;
-  yield* update(nodes, { ...node, spec: { ...node.spec, taints } });
-}
-
-/** Whether the node's pods may be evicted now. A node that was given up stays so, unless all are lost. */
-function* mayEvict(view: View, node: Node, evictedAtMs: Map<string, number>, nowMs: number): Plan<boolean> {
-  const all = view.list(nodes).map((each) => (each.metadata.name === node.metadata.name ? node : each));
-  if (isEverythingLost(all)) return false;
-  if ((node.spec.taints ?? []).some(isEviction)) return true;
-  const zone = zoneOf(node);
-  const { pauseMs } = disruptionOf(zone, all);
-  // Too many are lost: a change of any of them is looked at again.
-  if (pauseMs === Infinity) return false;
-  const leftMs = (evictedAtMs.get(zone) ?? -Infinity) + pauseMs - nowMs;
-  if (leftMs > 0) {
-    yield* requeueAfter(leftMs);
-    return false;
-  }
-  evictedAtMs.set(zone, nowMs);
-  return true;
-}
-
-function isEviction({ key, effect }: Taint): boolean {
-  return effect === "NoExecute" && executeKeys.has(key);
-}
-
-const conditionTaints = [
-  { type: "Ready", status: "False", key: "node.kubernetes.io/not-ready" },
-  { type: "Ready", status: "Unknown", key: "node.kubernetes.io/unreachable" },
-  { type: "MemoryPressure", status: "True", key: "node.kubernetes.io/memory-pressure" },
-  { type: "DiskPressure", status: "True", key: "node.kubernetes.io/disk-pressure" },
-  { type: "PIDPressure", status: "True", key: "node.kubernetes.io/pid-pressure" },
-  { type: "NetworkUnavailable", status: "True", key: "node.kubernetes.io/network-unavailable" },
-];
-
-const executeKeys = new Set(["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"]);
-
-function taintsFor(node: Node): Taint[] {
-  const taints: Taint[] = [];
-  const conditions = node.status.conditions as Condition[] | undefined;
-  for (const { type, status, key } of conditionTaints) {
-    if (findCondition(conditions, type)?.status !== status) continue;
-    taints.push({ key, effect: "NoSchedule" });
-    if (executeKeys.has(key)) taints.push({ key, effect: "NoExecute" });
-  }
-  if (node.spec.unschedulable === true) {
-    taints.push({ key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" });
-  }
-  return taints;
-}
-
-/** So that services stop sending traffic there, long before the pods are evicted. */
-function* markPodsNotReady(view: View, nodeName: string, nowMs: number): Plan {
-  for (const pod of view.byIndex(pods, "node", nodeName)) {
-    if (podCondition(pod, "Ready")?.status !== "True") continue;
-    yield* patch(
-      pods,
-      pod,
-      "strategic",
-      {
-        metadata: { uid: pod.metadata.uid },
-        status: { conditions: [{ type: "Ready", status: "False", lastTransitionTime: timestamp(nowMs) }] },
-      },
-      "status",
-    );
-    yield* record(pod, "Warning", "NodeNotReady", "Node is not ready");
-  }
+function* lostNodeOfPod({ spec: { nodeName = "" } }: Pod, view: View): Iterable<string> {
+  if (readiness(view.get(nodes, undefined, nodeName)) === "Unknown") yield nodeName;
 }

@@ -41,6 +41,6 @@ export function disruptionOf(zone: string, nodes: readonly Node[]): Disruption {
   return { type: "none", pauseMs };
 }
 
-function isReady(node: Node): boolean {
+export function isReady(node: Node): boolean {
   return findCondition(node.status.conditions as Condition[] | undefined, "Ready")?.status === "True";
 }

@@ -1,4 +1,8 @@
-/** Eviction by NoExecute taints: pods that do not tolerate them go, those that do for a while go later. */
+/**
+ * Eviction by NoExecute taints: pods that do not tolerate them go, those that do for a while go later. As upstream, a
+ * toleration counts from when this leader saw pod and taint together. A taint's `timeAdded` is another machine's wall
+ * time, and may be from before an outage.
+ */
 import { StatusError } from "#base/errors.ts";
 import { on, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
@@ -7,8 +11,15 @@ import { nodes, pods } from "../kubernetes.ts";
 import type { Pod, Taint, Toleration } from "../kubernetes.ts";
 import { timestamp } from "../pod.ts";
 
-/** By uid, when the pods have to go that tolerate their node's taints for a while. */
-type Waiting = ReadonlyMap<string, number>;
+/** A pod that tolerates its node's taints for a while. Times are monotonic. */
+interface Wait {
+  dueMs: number;
+  /** By the taint's key. */
+  sinceMs: ReadonlyMap<string, number>;
+}
+
+/** By uid. */
+type Waiting = ReadonlyMap<string, Wait>;
 
 const nobody: Waiting = new Map();
 
@@ -26,8 +37,8 @@ export function taintEvictionController(): Controller {
       }),
     ],
     writes: [pods],
-    *plan(view, key, nowMs) {
-      const waiting = yield* planEvictions(view, key, nowMs, waitingOn.get(key) ?? nobody);
+    *plan(view, key, nowMs, monotonicMs) {
+      const waiting = yield* planEvictions(view, key, nowMs, monotonicMs, waitingOn.get(key) ?? nobody);
       if (waiting.size === 0) waitingOn.delete(key);
       else waitingOn.set(key, waiting);
     },
@@ -39,37 +50,45 @@ export function taintEvictionController(): Controller {
  * is not ready and then unreachable loses its pods as soon as one that was unreachable from the start. Completed
  * pods go as well. Both as upstream has it.
  */
-function* planEvictions(view: View, key: string, nowMs: number, before: Waiting): Plan<Waiting> {
+function* planEvictions(
+  view: View,
+  key: string,
+  nowMs: number,
+  monotonicMs: number,
+  before: Waiting,
+): Plan<Waiting> {
   const taints = evictingTaints(view, key);
   if (taints.length === 0 && before.size === 0) return nobody;
-  const waiting = new Map<string, number>();
+  const waiting = new Map<string, Wait>();
   for (const pod of view.byIndex(pods, "node", key)) {
     const { uid = "", namespace, name, deletionTimestamp } = pod.metadata;
     if (deletionTimestamp !== undefined) continue;
-    const endMs = endOfTolerance(pod, taints, nowMs);
-    const dueMs = endMs === Infinity ? Infinity : Math.min(endMs, before.get(uid) ?? Infinity);
-    if (dueMs <= nowMs) yield* evict(pod, nowMs);
-    else if (dueMs < Infinity) waiting.set(uid, dueMs);
+    const wait = waitOf(pod, taints, before.get(uid), monotonicMs);
+    if (wait.dueMs <= monotonicMs) yield* evict(pod, nowMs);
+    else if (wait.dueMs < Infinity) waiting.set(uid, wait);
     else if (before.has(uid))
       yield* record(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
   }
-  if (waiting.size > 0) yield* requeueAfter(Math.min(...waiting.values()) - nowMs);
+  if (waiting.size > 0)
+    yield* requeueAfter(Math.min(...[...waiting.values()].map(({ dueMs }) => dueMs)) - monotonicMs);
   return waiting;
 }
 
-/** Infinity when the pod may stay for ever. The first toleration that fits a taint counts. */
-function endOfTolerance(pod: Pod, taints: readonly Taint[], nowMs: number): number {
-  const createdMs = Date.parse(String(pod.metadata.creationTimestamp));
+function waitOf(pod: Pod, taints: readonly Taint[], before: Wait | undefined, monotonicMs: number): Wait {
+  const sinceMs = new Map<string, number>();
   let endMs = Infinity;
   for (const taint of taints) {
-    const toleration = pod.spec.tolerations?.find((each) => tolerates(each, taint));
-    if (toleration === undefined) return nowMs;
-    const { tolerationSeconds: seconds } = toleration;
-    if (seconds === undefined || seconds === null) continue;
-    const addedMs = taint.timeAdded === undefined ? nowMs : Date.parse(String(taint.timeAdded));
-    endMs = Math.min(endMs, Math.max(addedMs, createdMs) + Math.max(0, seconds) * 1000);
+    const startMs = before?.sinceMs.get(taint.key) ?? monotonicMs;
+    sinceMs.set(taint.key, startMs);
+    endMs = Math.min(endMs, startMs + toleranceMs(pod, taint));
   }
-  return endMs;
+  return { dueMs: endMs === Infinity ? Infinity : Math.min(endMs, before?.dueMs ?? Infinity), sinceMs };
+}
+
+/** Infinity when the pod may stay for ever. The first toleration that fits the taint counts. */
+export function toleranceMs(pod: Pod, taint: Taint): number {
+  const toleration = pod.spec.tolerations?.find((each) => tolerates(each, taint));
+  return toleration === undefined ? 0 : Math.max(0, toleration.tolerationSeconds ?? Infinity) * 1000;
 }
 
 function tolerates({ key, operator, value, effect }: Toleration, taint: Taint): boolean {

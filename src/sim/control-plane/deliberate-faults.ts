@@ -101,14 +101,14 @@ function misread(controller: Controller, kind: string, change: (spec: Fields) =>
     change(copy["spec"] as Fields);
     return copy;
   };
-  controller.plan = (view, key, nowMs) => {
+  controller.plan = (view, key, ...times) => {
     const wrongView: View = {
       get: (resource, namespace, name) => wrong(view.get(resource, namespace, name)),
       list: (resource, namespace) => view.list(resource, namespace),
       resources: () => view.resources(),
       byIndex: (resource, index, value) => view.byIndex(resource, index, value),
     };
-    return plan(wrongView, key, nowMs);
+    return plan(wrongView, key, ...times);
   };
   return () => {
     controller.plan = plan;
@@ -130,8 +130,8 @@ function countFromView(): () => void {
 /** Each action of the controller is carried out by `instead`. */
 function misact(controller: Controller, instead: (action: Action, view: View) => Plan<unknown>): () => void {
   const plan = controller.plan.bind(controller);
-  controller.plan = function* (view, key, nowMs) {
-    const right = plan(view, key, nowMs);
+  controller.plan = function* (view, key, ...times) {
+    const right = plan(view, key, ...times);
     let step = right.next();
     while (step.done !== true) {
       let answer: unknown;

@@ -1,0 +1,34 @@
+/** Reads and writes the cluster-wide settings, ConfigMap kube-system/trivet-settings. */
+import { StatusError } from "#base/errors.ts";
+import { podFailoverIn, podFailoverKey, settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Client, ResourceName } from "./types.ts";
+
+const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
+
+interface Settings extends KubeObject {
+  data?: Record<string, string>;
+}
+
+/** Seconds. Undefined: upstream's behaviour. */
+export async function readPodFailover(client: Client): Promise<number | undefined> {
+  try {
+    return podFailoverIn((await client.get<Settings>(configMaps, settingsNamespace, settingsName)).data);
+  } catch (error) {
+    if (error instanceof StatusError && error.reason === "NotFound") return undefined;
+    throw error;
+  }
+}
+
+/** Undefined goes back to upstream's behaviour. Other settings stay as they are. */
+export async function writePodFailover(client: Client, seconds: number | undefined): Promise<void> {
+  const data = seconds === undefined ? {} : { [podFailoverKey]: String(seconds) };
+  const metadata = { namespace: settingsNamespace, name: settingsName };
+  try {
+    await client.create<Settings>(configMaps, { apiVersion: "v1", kind: "ConfigMap", metadata, data });
+  } catch (error) {
+    if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
+    const patch = { data: { [podFailoverKey]: null, ...data } };
+    await client.patch(configMaps, settingsNamespace, settingsName, "merge", patch);
+  }
+}

@@ -1,0 +1,64 @@
+/** The conditions that the control plane writes in the place of a kubelet that is silent. */
+import { patch, record } from "../controller.ts";
+import type { Plan } from "../controller.ts";
+import { findCondition } from "../conditions.ts";
+import type { Condition } from "../conditions.ts";
+import { nodes, pods } from "../kubernetes.ts";
+import type { Node, Pod } from "../kubernetes.ts";
+import { podCondition, timestamp } from "../pod.ts";
+
+const reported = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
+
+export function readiness(node: Node | undefined): string | undefined {
+  return findCondition(node?.status.conditions as Condition[] | undefined, "Ready")?.status;
+}
+
+/** Nobody knows how the node is: all that its agent reports becomes Unknown. */
+export function* loseContact(node: Node, nowMs: number): Plan<Node> {
+  const conditions = [...((node.status.conditions ?? []) as Condition[])];
+  let changed = false;
+  for (const type of reported) {
+    const index = conditions.findIndex((each) => each.type === type);
+    const old = conditions[index];
+    if (old?.status === "Unknown") continue;
+    changed = true;
+    const never = old === undefined;
+    const next = {
+      ...old,
+      type,
+      status: "Unknown",
+      reason: never ? "NodeStatusNeverUpdated" : "NodeStatusUnknown",
+      message: never ? "Kubelet never posted node status." : "Kubelet stopped posting node status.",
+      lastTransitionTime: timestamp(nowMs),
+      ...(never ? { lastHeartbeatTime: node.metadata.creationTimestamp ?? timestamp(nowMs) } : {}),
+    };
+    if (never) conditions.push(next);
+    else conditions[index] = next;
+  }
+  if (!changed) return node;
+  return yield* patch<Node>(
+    nodes,
+    node,
+    "merge",
+    { metadata: { resourceVersion: node.metadata.resourceVersion }, status: { conditions } },
+    "status",
+  );
+}
+
+/** So that services stop sending traffic there, before the pods are evicted. */
+export function* markNotReady(gone: readonly Pod[], nowMs: number): Plan {
+  for (const pod of gone) {
+    if (podCondition(pod, "Ready")?.status !== "True") continue;
+    yield* patch(
+      pods,
+      pod,
+      "strategic",
+      {
+        metadata: { uid: pod.metadata.uid },
+        status: { conditions: [{ type: "Ready", status: "False", lastTransitionTime: timestamp(nowMs) }] },
+      },
+      "status",
+    );
+    yield* record(pod, "Warning", "NodeNotReady", "Node is not ready");
+  }
+}

@@ -1,0 +1,79 @@
+/** From what a cluster was made with to the tolerations of its pods, through a whole API server. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { configMaps, enabledIn } from "#addons/state.ts";
+import { testServer } from "#api/server.test-suite.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { createClient } from "#client/client.ts";
+import { readPodFailover, writePodFailover } from "#client/cluster-settings.ts";
+import type { Client } from "#client/types.ts";
+import { nodes, pods, serviceAccounts } from "#controllers/kubernetes.ts";
+import type { Pod, Toleration } from "#controllers/kubernetes.ts";
+import { settleNewCluster } from "./new-cluster.ts";
+
+const initial = { podFailoverSeconds: 20 };
+
+async function start(t: TestContext): Promise<Client> {
+  const backend = new MemoryBackend();
+  const server = testServer({ backend });
+  t.after(async () => {
+    await server.close();
+    await backend.close();
+  });
+  await server.ready();
+  const user = { name: "admin", groups: ["system:masters"] };
+  const client = createClient({
+    transport: (request) => server.handler({ ...request, user }),
+    userAgent: "test",
+  });
+  await client.create(serviceAccounts, { metadata: { name: "default", namespace: "default" } });
+  return client;
+}
+
+/** Seconds for not-ready and unreachable, behind the pod's own. */
+async function tolerated(client: Client, ...tolerations: Toleration[]): Promise<unknown> {
+  const pod = await client.create<Pod>(pods, {
+    metadata: { generateName: "web-", namespace: "default" },
+    spec: { tolerations, containers: [{ name: "web", image: "web" }] },
+    status: {},
+  });
+  return pod.spec.tolerations?.map((each) => each.tolerationSeconds);
+}
+
+test("a new cluster gets the quick defaults, also when its first start is repeated", async (t) => {
+  const client = await start(t);
+  for (let starts = 0; starts < 2; starts++) await settleNewCluster(client, { state: "creating", initial });
+  assert.deepEqual(await tolerated(client), [300, 7]);
+  assert.deepEqual(
+    [...enabledIn(await client.get(configMaps, "kube-system", "trivet-addons"))],
+    ["image-sharing", "rebalance"],
+  );
+  const own = { key: "node.kubernetes.io/unreachable", operator: "Exists", effect: "NoExecute" };
+  assert.deepEqual(await tolerated(client, { ...own, tolerationSeconds: 90 }), [90, 300]);
+  assert.deepEqual(await tolerated(client, { operator: "Exists" }), [undefined]);
+});
+
+test("a restart, a join and an external datastore that is in use keep upstream's defaults", async (t) => {
+  const client = await start(t);
+  await settleNewCluster(client, { state: "ready", initial });
+  await settleNewCluster(client, { state: "creating" });
+  await client.create(nodes, { metadata: { name: "older" } });
+  await settleNewCluster(client, { state: "creating", initial });
+  assert.equal(await readPodFailover(client), undefined);
+  assert.deepEqual(await tolerated(client), [300, 300]);
+});
+
+test("new pods follow the setting, and an invalid one counts as none", async (t) => {
+  const client = await start(t);
+  for (const [seconds, expected] of [
+    [60, [300, 47]],
+    [undefined, [300, 300]],
+    [10, [300, 1]],
+    [-5, [300, 300]],
+    [3600, [3587, 3587]],
+  ] as const) {
+    await writePodFailover(client, seconds);
+    assert.deepEqual(await tolerated(client), expected);
+  }
+});

@@ -1,0 +1,22 @@
+/** The defaults that only new clusters get. Updated and restored ones go on behaving as they did. */
+import { changeEnabled } from "#addons/state.ts";
+import { writePodFailover } from "#client/cluster-settings.ts";
+import type { Client } from "#client/types.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+
+const enabledAddons = ["image-sharing", "rebalance"];
+
+/**
+ * Call it before the kubelet starts. A start that crashes earlier is repeated in full, and a datastore that has a Node
+ * is either past this step or an external one with an older cluster in it.
+ */
+export async function settleNewCluster(
+  client: Client,
+  { state, initial }: Pick<NodeIdentity, "state" | "initial">,
+): Promise<void> {
+  if (state !== "creating" || initial === undefined) return;
+  const nodes = await client.list({ group: "", version: "v1", plural: "nodes" });
+  if (nodes.items.length > 0) return;
+  await writePodFailover(client, initial.podFailoverSeconds);
+  await changeEnabled(client, (enabled) => new Set([...enabled, ...enabledAddons]));
+}

@@ -1,0 +1,208 @@
+/**
+ * A site as node n1 sees it, in simulated time: the real observer, node lifecycle and taint eviction over objects in
+ * memory. Keys are planned only when a controller has asked for it, so a missing trigger or timer shows.
+ */
+import type { Reach } from "#base/machines.ts";
+import { podFailoverSeconds, unreachableTolerationSeconds } from "#base/pod-failover.ts";
+import type { Controller, PortAnswer } from "#controllers/controller.ts";
+import { leases, nodes, pods, services } from "#controllers/kubernetes.ts";
+import type { Resource } from "#controllers/kubernetes.ts";
+import { readiness } from "#controllers/nodes/node-conditions.ts";
+import { nodeLifecycleController } from "#controllers/nodes/node-lifecycle.ts";
+import { unreachableTaint } from "#controllers/nodes/node-taints.ts";
+import { taintEvictionController } from "#controllers/nodes/taint-eviction.ts";
+import { isPodReady } from "#controllers/pod.ts";
+import { World } from "#controllers/transcript.test-suite.ts";
+import { NodeObserver } from "./node-observer.ts";
+import type { PeerStatus } from "./options.ts";
+
+export interface Host {
+  reach: Reach | undefined;
+  /** Its replica and its kubelet reach the leader. */
+  isHeard: boolean;
+  kubelet: PortAnswer;
+  pod: PortAnswer;
+}
+
+export const healthy: Host = { reach: "direct", isHeard: true, kubelet: "answered", pod: "answered" };
+const stepMs = 500;
+const ready = [{ type: "Ready", status: "True" }];
+
+/** Nodes named n… have a replica, those named w… are workers. Each has one pod of its own name behind a Service. */
+export class Site {
+  readonly world = new World();
+  /** Ports that were probed. */
+  probes = 0;
+  readonly #hosts = new Map<string, Host & { heardAtMs: number }>();
+  readonly #observer: NodeObserver;
+  #loops: { controller: Controller; dueMs: Map<string, number> }[] = [];
+  #timer: { dueMs: number; callback(): void } | undefined;
+  #leader: string | undefined;
+  #term = 0;
+  #termBeganMs = 0;
+  #onMachine: ((name: string) => void) | undefined;
+  #onPeers: ((status: PeerStatus) => void) | undefined;
+
+  constructor(hosts: Record<string, Host>, leader = "n1") {
+    const { world } = this;
+    this.#observer = new NodeObserver({
+      clock: {
+        nowMs: () => world.nowMs + world.wallClockErrorMs,
+        monotonicMs: () => world.nowMs,
+        setTimer: (delayMs, callback) => {
+          this.#timer = { dueMs: world.nowMs + delayMs, callback };
+          return { cancel: () => (this.#timer = undefined) };
+        },
+      },
+      machines: {
+        reachOf: (name) => this.#hosts.get(name)?.reach,
+        onChange: (callback) => {
+          this.#onMachine = callback;
+          return () => (this.#onMachine = undefined);
+        },
+      },
+      onPeers: (callback) => {
+        this.#onPeers = callback;
+        return () => (this.#onPeers = undefined);
+      },
+    });
+    world.answer = (action) =>
+      (action.type === "probePorts" ? action.targets : []).map(({ address, port }) => {
+        this.probes++;
+        return this.#hosts.get(address)?.[port === 10_250 ? "kubelet" : "pod"];
+      });
+    this.put(services, "web", { spec: { selector: { app: "web" }, ports: [{ port: 80 }] } });
+    for (const [name, host] of Object.entries({ n1: { ...healthy, reach: undefined }, ...hosts })) {
+      this.#report(name);
+      this.addPod(name, name);
+      this.set(name, host);
+    }
+    this.elect(leader);
+  }
+
+  put(resource: Resource, name: string, body: object): void {
+    this.world.put(resource, { metadata: { name, namespace: "default", labels: { app: "web" } }, ...body });
+  }
+
+  addPod(
+    name: string,
+    nodeName: string,
+    tolerationSeconds = unreachableTolerationSeconds(podFailoverSeconds.ofNewClusters),
+  ): void {
+    this.put(pods, name, {
+      spec: {
+        nodeName,
+        containers: [],
+        tolerations: [{ ...unreachableTaint, operator: "Exists", tolerationSeconds }],
+      },
+      status: { phase: "Running", podIP: nodeName, conditions: ready },
+    });
+  }
+
+  set(name: string, host: Host): void {
+    const before = this.#hosts.get(name);
+    this.#hosts.set(name, { ...host, heardAtMs: before?.heardAtMs ?? -Infinity });
+    if (before?.reach !== host.reach) this.#onMachine?.(name);
+  }
+
+  /** Undefined: nobody leads. */
+  elect(leader: string | undefined): void {
+    this.#leader = leader;
+    this.#term++;
+    this.#termBeganMs = this.world.nowMs;
+    this.#tellPeers();
+    const controllers =
+      leader === "n1" ? [nodeLifecycleController(this.#observer), taintEvictionController()] : [];
+    this.#loops = controllers.map((controller) => {
+      const dueMs = new Map([...this.#hosts.keys()].map((name) => [name, 0]));
+      controller.subscribe?.((name) => dueMs.set(name, 0));
+      return { controller, dueMs };
+    });
+  }
+
+  pass(seconds: number): void {
+    for (let step = 0; step < (seconds * 1000) / stepMs; step++) {
+      this.#planDue();
+      this.world.nowMs += stepMs;
+      if (this.#timer !== undefined && this.#timer.dueMs <= this.world.nowMs) this.#timer.callback();
+      for (const [name, host] of this.#hosts) {
+        if (!host.isHeard || this.#leader === undefined) continue;
+        const wasAway = this.world.nowMs - host.heardAtMs > stepMs;
+        if (wasAway || this.world.nowMs % (isWorker(name) ? 4000 : 20_000) === 0) this.#report(name);
+        host.heardAtMs = this.world.nowMs;
+      }
+      this.#tellPeers();
+      this.#planDue();
+    }
+  }
+
+  pod(name: string): "ready" | "not ready" | "evicted" {
+    const pod = this.world.get(pods, "default", name);
+    if (pod === undefined) return "evicted";
+    return isPodReady(pod) ? "ready" : "not ready";
+  }
+
+  node(name: string): string | undefined {
+    return readiness(this.world.get(nodes, undefined, name));
+  }
+
+  /** Infinity: not within ten minutes. */
+  secondsUntil(name: string, state: "not ready" | "evicted"): number {
+    for (let seconds = 0; seconds < 600; seconds++) {
+      if (this.pod(name) === state) return seconds;
+      this.pass(1);
+    }
+    return Infinity;
+  }
+
+  #report(name: string): void {
+    const status = {
+      conditions: ready,
+      addresses: [{ type: "InternalIP", address: name }],
+      daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } },
+    };
+    if (this.node(name) !== "True")
+      this.world.put(nodes, { metadata: { name }, ...this.world.get(nodes, undefined, name), status });
+    this.put(leases, name, {
+      metadata: { name, namespace: "kube-node-lease" },
+      spec: {
+        renewTime: new Date(this.world.nowMs).toISOString(),
+        leaseDurationSeconds: isWorker(name) ? 12 : 40,
+      },
+    });
+    this.#changed(name);
+  }
+
+  #tellPeers(): void {
+    const members = [...this.#hosts]
+      .filter(([name]) => !isWorker(name))
+      .map(([name, { heardAtMs }]) => ({
+        name,
+        online: this.world.nowMs - Math.max(heardAtMs, this.#termBeganMs) < 3000,
+        isLeader: name === this.#leader,
+      }));
+    this.#onPeers?.({ ready: this.#leader !== undefined, term: this.#term, members });
+  }
+
+  #changed(name: string): void {
+    for (const { dueMs } of this.#loops) dueMs.set(name, 0);
+  }
+
+  #planDue(): void {
+    const { world } = this;
+    for (const { controller, dueMs } of this.#loops)
+      for (const [name, atMs] of dueMs) {
+        if (atMs > world.nowMs) continue;
+        const before = world.get(nodes, undefined, name);
+        const delays = world
+          .runOnce(controller, name)
+          .map((line) => Number(/^requeue after (\d+)/.exec(line)?.[1] ?? Infinity));
+        dueMs.set(name, world.nowMs + Math.min(...delays));
+        if (world.get(nodes, undefined, name) !== before) this.#changed(name);
+      }
+  }
+}
+
+function isWorker(name: string): boolean {
+  return name.startsWith("w");
+}

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
+import { createServer } from "node:net";
+import type { AddressInfo, Server } from "node:net";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { createServer as createTlsServer } from "node:tls";
+import { probePort } from "./probe-port.ts";
+
+async function listen(t: TestContext, server: Server): Promise<number> {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  server.on("connection", (socket) => t.after(() => socket.destroy()));
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+for (const [protocol, server] of Object.entries({ HTTP: createHttpServer(), TLS: createTlsServer() }))
+  test(`a server of ${protocol} answers, and its port refuses once it has ended`, async (t) => {
+    const port = await listen(t, server);
+    assert.equal(await probePort("127.0.0.1", port), "answered");
+    server.close();
+    assert.equal(await probePort("127.0.0.1", port), "refused");
+  });
+
+test("a connection that nobody reacts to was only accepted", async (t) => {
+  const server = createServer({ allowHalfOpen: true }, (socket) =>
+    socket.resume().on("end", () => t.mock.timers.runAll()),
+  );
+  assert.equal(await probePort("127.0.0.1", await listen(t, server)), "accepted");
+});
+
+test("names are not resolved, and a status without a port is no error", async (t) => {
+  assert.equal(await probePort("localhost", await listen(t, createServer())), "unreachable");
+  assert.equal(await probePort("127.0.0.1", 0), "unreachable");
+});
