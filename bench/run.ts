@@ -1,12 +1,13 @@
 /**
  * `npm run bench`: runs every benchmark in turn, or those named (`npm run bench -- store api`). Each prints its own
  * table. `--quick`, `--seconds N` and `--rounds N` go to all of them, `--lab` to the API's; `npm run bench -- datastore`
- * is all of the datastore.
+ * is all of the datastore. `survival` and `busy` take 20 and 30 minutes, and run only when they are named.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { cpus, release } from "node:os";
 import { parseArgs } from "node:util";
+import { interrupted, runOnTestHost } from "../scripts/test-host.ts";
 
 /** As the launcher starts a node. The compile cache holds after the first run. */
 const flags = [
@@ -15,12 +16,9 @@ const flags = [
   "--expose-gc",
   "--heap-growing-percent=50",
 ];
-const env = {
-  ...process.env,
-  MALLOC_ARENA_MAX: "2",
-  NODE_COMPILE_CACHE: new URL("../node_modules/.cache/trivet", import.meta.url).pathname,
-};
-/** All beside an etcd, but `memory`, `replace` and `idle-disk`. */
+process.env["MALLOC_ARENA_MAX"] = "2";
+process.env["NODE_COMPILE_CACHE"] = new URL("../node_modules/.cache/trivet", import.meta.url).pathname;
+/** All beside an etcd, but `memory`, `replace` and `idle`. */
 const datastore = [
   "store",
   "reads",
@@ -31,11 +29,18 @@ const datastore = [
   "replace",
   "growth",
   "disk",
-  "idle-disk",
+  "idle",
   "memory",
   "footprint",
 ];
-const all = ["node", "api", "api-scale", ...datastore, "scheduling", "takeover"];
+const usual = ["node", "api", "api-scale", ...datastore, "scheduling", "takeover"];
+const all = [...usual, "survival", "busy"];
+const aliases = new Map([
+  ["datastore", datastore],
+  ["idle-disk", ["idle"]],
+]);
+/** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
+const onOwnHost = ["idle", "survival", "busy"];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -44,24 +49,38 @@ const { values, positionals } = parseArgs({
     seconds: { type: "string" },
     rounds: { type: "string" },
     bytes: { type: "string" },
+    worker: { type: "boolean" },
+    beside: { type: "string" },
   },
 });
 const passed = Object.entries(values).map(([name, value]) =>
   value === true ? `--${name}` : `--${name}=${String(value)}`,
 );
-const wanted = positionals.flatMap((name) => (name === "datastore" ? datastore : [name]));
+const wanted = positionals.flatMap((name) => aliases.get(name) ?? [name]);
 const unknown = wanted.filter((each) => !all.includes(each));
-if (unknown.length > 0) {
-  console.error(`no benchmark named ${unknown.join(", ")}: there are ${all.join(", ")}`);
-  process.exit(1);
-}
+if (unknown.length > 0) refuse(`no benchmark named ${unknown.join(", ")}: there are ${all.join(", ")}`);
+for (const name of ["seconds", "rounds", "bytes"] as const)
+  if (!(Number(values[name] ?? 1) > 0)) refuse(`--${name} takes a number above 0, not "${values[name]}"`);
 
 console.log(
   `${new Date().toISOString().slice(0, 10)}, ${cpus().length} x ${cpus()[0]?.model ?? "?"}, Linux ${release()}, Node ${process.version}`,
 );
-for (const name of wanted.length > 0 ? wanted : all) {
+for (const name of wanted.length > 0 ? wanted : usual) {
   const file = new URL(`./${name}.ts`, import.meta.url).pathname;
   if (!existsSync(file)) throw new Error(`${file} is missing`);
-  const { status } = spawnSync(process.execPath, [...flags, file, ...passed], { stdio: "inherit", env });
+  const status = await run(name, [...flags, file, ...passed]);
   if (status !== 0) process.exitCode = 1;
+  if (status === interrupted) break;
+}
+
+async function run(name: string, args: string[]): Promise<number | null> {
+  if (!onOwnHost.includes(name)) return spawnSync(process.execPath, args, { stdio: "inherit" }).status;
+  if (process.getuid?.() === 0) return runOnTestHost([process.execPath, ...args]);
+  console.error(`${name} needs root`);
+  return 1;
+}
+
+function refuse(message: string): never {
+  console.error(message);
+  process.exit(1);
 }

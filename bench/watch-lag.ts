@@ -4,12 +4,12 @@
  *
  *     npm run bench -- watch-lag [--quick] [--seconds 5] [--rounds 3]
  */
+import { monotonicMs } from "#lab/processes.ts";
 import { whileBoth } from "./datastore/cluster.ts";
 import { benchOptions, note } from "./datastore/options.ts";
 import { Scratch } from "./datastore/scratch.ts";
 import { lagOf } from "./datastore/watch-lag.ts";
 import type { WatchLag } from "./datastore/watch-lag.ts";
-import { monotonicMs } from "./datastore/percentile.ts";
 import { median, printTable } from "./table.ts";
 
 const { seconds, rounds } = benchOptions({ seconds: 5, rounds: 3 });

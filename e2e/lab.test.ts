@@ -76,6 +76,23 @@ test("a paused host is silent and then goes on", async () => {
   assert.ok(await waitUntil(() => machineHears(lab.host("n3").address), patienceMs));
 });
 
+test("the kernel of a paused host answers, that of a paused machine only once it is resumed or restarted", async () => {
+  const ping = ["busybox", "ping", "-c", "1", "-W", "1", lab.host("n3").address];
+  const answers = async () => (await lab.run("n1", ping)).code === 0;
+  await lab.pause("n3");
+  assert.ok(await waitUntil(answers, patienceMs));
+  await lab.pause("n3", { machine: true });
+  await lab.heal("n3");
+  assert.ok(!(await answers()));
+  await lab.resume("n3");
+  assert.ok(await waitUntil(() => hears("n1", "n3"), patienceMs));
+
+  await lab.pause("n3", { machine: true });
+  await lab.kill("n3");
+  await lab.start("n3");
+  assert.ok(await waitUntil(() => hears("n1", "n3"), patienceMs));
+});
+
 test("a kill ends everything on the host; start brings its services back with its disk", async () => {
   await lab.spawn("n2", "stray", ["sh", "-c", "setsid sleep 1000 & sleep 1000"], { once: true });
   const { pid } = lab.status()[1]!;

@@ -17,6 +17,7 @@ const colours = {
   prompt: "#6cc08b",
   typed: "#ffffff",
   remark: "#8a93a2",
+  outage: "#e5786d",
 };
 
 const title = process.argv[2] ?? "trivet";
@@ -53,7 +54,9 @@ function row(line: string): string {
   if (line.startsWith("$ "))
     return `<tspan fill="${colours.prompt}">$ </tspan><tspan fill="${colours.typed}">${escape(line.slice(2))}</tspan>`;
   if (line.startsWith("# ")) return `<tspan fill="${colours.remark}">${escape(line)}</tspan>`;
-  return escape(line);
+  return escape(line)
+    .replaceAll(/■+/g, `<tspan fill="${colours.outage}">$&</tspan>`)
+    .replaceAll(/·+/g, `<tspan fill="${colours.prompt}">$&</tspan>`);
 }
 
 function escape(text: string): string {

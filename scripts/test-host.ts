@@ -32,24 +32,34 @@ cd "$1"
 shift
 exec "$@"`;
 
+/** The exit code of a program whose host a signal has ended. */
+export const interrupted = 130;
+const signals = ["SIGINT", "SIGTERM", "SIGHUP"];
+
 /** Runs a program in the present directory, with the caller's terminal. Resolves with its exit code. Needs root. */
 export async function runOnTestHost(argv: readonly string[]): Promise<number> {
   // Not /tmp, which may be in memory.
   const lab = layOut(await mkdtemp("/var/tmp/trivet-tests-"), { nodes: 1, subnet: "192.0.2.0/24" });
   const host = lab.hosts[0]!;
   host.name = "tests";
+  let isInterrupted = false;
   const interrupt = (): void => {
+    isInterrupted = true;
     if (host.init !== undefined) signal(host.init, "SIGKILL");
   };
-  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(name, interrupt);
+  for (const name of signals) process.on(name, interrupt);
   try {
     await makeMountPoints(lab);
     host.init = await boot(lab, host);
-    return await attachOn(lab, host, ["sh", "-ec", setUp, "sh", process.cwd(), ...argv]);
+    const code = isInterrupted
+      ? 0
+      : await attachOn(lab, host, ["sh", "-ec", setUp, "sh", process.cwd(), ...argv]);
+    return isInterrupted ? interrupted : code;
   } finally {
     await powerOff(lab, host);
     await removeCgroups(lab.id);
     await rm(lab.dir, { recursive: true, force: true });
     for (const path of lab.madePaths) await rmdir(path);
+    for (const name of signals) process.off(name, interrupt);
   }
 }

@@ -1,4 +1,4 @@
-/** What every benchmark of the datastore can be told: `--quick`, `--seconds`, `--rounds`, and `growth` also `--bytes`. */
+/** What benchmarks can be told: all `--quick`, `--seconds` and `--rounds`, and single ones more. */
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
@@ -9,6 +9,10 @@ export interface BenchOptions {
   rounds: number;
   /** Of a value. */
   valueBytes: number;
+  /** A worker dies, not the leader. */
+  worker: boolean;
+  /** Another checkout to compare with. */
+  beside: string | undefined;
 }
 
 /** The arguments of this process, or else these. */
@@ -19,11 +23,15 @@ export function benchOptions(defaults: { seconds: number; rounds: number }): Ben
       seconds: { type: "string" },
       rounds: { type: "string" },
       bytes: { type: "string", default: "1024" },
+      worker: { type: "boolean", default: false },
+      beside: { type: "string" },
     },
   });
-  const { quick } = values;
+  const { quick, worker, beside } = values;
   return {
     quick,
+    worker,
+    beside,
     seconds: Number(values.seconds ?? (quick ? 1 : defaults.seconds)),
     rounds: Number(values.rounds ?? (quick ? 1 : defaults.rounds)),
     valueBytes: Number(values.bytes),

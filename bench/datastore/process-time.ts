@@ -1,5 +1,5 @@
 /** How much processor time a process has used: what an operation costs stays nearly the same on a busy machine. */
-import { readFileSync } from "node:fs";
+import { readFileSync, readdirSync } from "node:fs";
 import type { Cluster } from "./cluster.ts";
 
 /** As Linux tells it: hundredths of a second. */
@@ -11,6 +11,13 @@ export function processorMsOf(pid: number, thread?: number): number {
   // The name before them may have spaces. The 14th and 15th: in the program, and in the kernel for it.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * tickMs;
+}
+
+/** Of the process's living threads, as the scheduler counts it: to the nanosecond, which an idle process needs. */
+export function scheduledMsOf(pid: number): number {
+  return readdirSync(`/proc/${pid}/task`)
+    .map((thread) => Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8")))
+    .reduce((sumMs, ns) => sumMs + ns / 1e6, 0);
 }
 
 /** Of all members together, since their start. */

@@ -1,7 +1,7 @@
 /** Writers that go on through any failure, and the pause that a fault makes in what they get acknowledged. */
 import { setTimeout as delay } from "node:timers/promises";
+import { monotonicMs } from "#lab/processes.ts";
 import type { Client } from "./client.ts";
-import { monotonicMs } from "./percentile.ts";
 
 export interface SteadyWrites {
   writers: number;

@@ -3,8 +3,9 @@
  * came on another. Their moments are of the machine's monotonic clock, so that they can be compared.
  */
 import { setTimeout as delay } from "node:timers/promises";
+import { monotonicMs } from "#lab/processes.ts";
 import type { Client } from "./client.ts";
-import { monotonicMs, percentile } from "./percentile.ts";
+import { percentile } from "./percentile.ts";
 
 export interface WatchLoad {
   /** Of this run alone: all keys are below it. */

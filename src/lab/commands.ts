@@ -5,7 +5,7 @@
 import { access, readFile } from "node:fs/promises";
 
 import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
-import type { HostStatus, KillOptions, Lab, PartitionOptions } from "./lab.ts";
+import type { HostStatus, KillOptions, Lab, PartitionOptions, PauseOptions } from "./lab.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
 import { waitUntil } from "./processes.ts";
 import type { HostState } from "./state.ts";
@@ -155,8 +155,8 @@ export async function labStop(node: string, options: Where = {}): Promise<void> 
   await (await openLab(options.dir)).stop(node);
 }
 
-export async function labPause(node: string, options: Where = {}): Promise<void> {
-  await (await openLab(options.dir)).pause(node);
+export async function labPause(node: string, options: Where & PauseOptions = {}): Promise<void> {
+  await (await openLab(options.dir)).pause(node, options);
 }
 
 export async function labResume(node: string, options: Where = {}): Promise<void> {

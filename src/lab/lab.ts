@@ -26,7 +26,7 @@ import { childrenOf, identify, isAlive, programName, signal, waitForExit } from 
 import type { CommandResult } from "./processes.ts";
 import { changeFaults, loadState, saveHost, saveRelay, saveState } from "./state.ts";
 import type { FaultState, HostState, LabState, ServiceState } from "./state.ts";
-import { applyFaults, createSwitch, machinePort, plugIn, removeSwitch, unplug } from "./switch.ts";
+import { applyFaults, createSwitch, machinePort, plugIn, removeSwitch, setSilent, unplug } from "./switch.ts";
 
 export interface PartitionOptions {
   /** The node is not heard any more, but still hears. */
@@ -42,6 +42,11 @@ export interface KillOptions {
   power?: boolean;
   /** Kill what runs beside the containers, but leave those and their shims running. */
   keepPods?: boolean;
+}
+
+export interface PauseOptions {
+  /** Its kernel neither hears nor answers, as that of a paused virtual machine. */
+  machine?: boolean;
 }
 
 export interface SpawnOptions {
@@ -200,11 +205,12 @@ export class Lab {
   }
 
   /** Stops every process of the host where it stands; connections stay open and silent. */
-  async pause(name: string): Promise<void> {
+  async pause(name: string, options: PauseOptions = {}): Promise<void> {
     const host = this.#host(name);
     this.#mustBeOn(host);
     host.paused = true;
     await saveHost(this.#state, host);
+    if (options.machine) await setSilent(this.#state, host, true);
     // Until a look finds nobody new: what forks while it is being stopped leaves a running child.
     const stopped = new Set<number>();
     for (;;) {
@@ -222,6 +228,7 @@ export class Lab {
 
   async resume(name: string): Promise<void> {
     const host = this.#host(name);
+    if (isAlive(host.init)) await setSilent(this.#state, host, false);
     this.#signalAll(host, "SIGCONT");
     host.paused = false;
     await saveHost(this.#state, host);

@@ -90,6 +90,11 @@ export async function waitUntil(
   }
 }
 
+/** Milliseconds of a clock that all processes of the machine share and that nobody sets. */
+export function monotonicMs(): number {
+  return Number(process.hrtime.bigint()) / 1e6;
+}
+
 export function childrenOf(parent: number): ProcessId[] {
   const children: ProcessId[] = [];
   for (const entry of readdirSync("/proc")) {

@@ -1,4 +1,5 @@
 /** The words of `trivet lab`. The functions behind them are loaded on use. */
+import { Option } from "commander";
 import type { Command } from "commander";
 import type { CommandContext } from "#cli/context.ts";
 import { parsePodFailover, podFailoverFlag } from "#cli/pod-failover-time.ts";
@@ -58,6 +59,7 @@ export function addLabCommands(program: Command, context: CommandContext): void 
             `  export KUBECONFIG=${summary.kubeconfig}`,
             "  kubectl get nodes",
             `  ${context.launcher} lab exec n1 -- ${context.launcher} status`,
+            `  ${context.launcher} lab drill --samples    shows what applications see when a node loses power`,
             `  ${context.launcher} lab kill n1     and see that the cluster goes on; lab start n1 brings it back`,
             `  ${context.launcher} lab down        removes everything`,
           ].join("\n"),
@@ -91,7 +93,8 @@ export function addLabCommands(program: Command, context: CommandContext): void 
   lab
     .command("pause <node>")
     .description("stop the node's processes from running (SIGSTOP)")
-    .action(async (node) => (await use()).labPause(node));
+    .option("--machine", "its kernel is silent too, as that of a paused VM")
+    .action(async (node, flags) => (await use()).labPause(node, { machine: flags.machine === true }));
   lab
     .command("resume <node>")
     .description("let a paused node go on")
@@ -147,6 +150,27 @@ export function addLabCommands(program: Command, context: CommandContext): void 
       // Behind a positional argument the separator is passed through as well.
       const argv = command[0] === "--" ? command.slice(1) : command;
       process.exitCode = await (await use()).labExec(node, argv);
+    });
+  lab
+    .command("drill [node]")
+    .description("cut a node's power (default: the leader's) and show how long each Service did not answer")
+    .option("--samples", "deploy three sample applications first, their single pods on that node")
+    .option("--timeout <seconds>", "how long to wait for a Service to come back", "60")
+    .option("--watch <seconds>", "leave the node off at least this long, to see late failures", "15")
+    .addOption(
+      new Option("--format <format>", "how to print it").choices(["pretty", "json"]).default("pretty"),
+    )
+    .action(async (node, flags) => {
+      const options = {
+        node,
+        samples: flags.samples === true,
+        timeoutMs: count(flags.timeout, "--timeout", 1, 3600) * 1000,
+        watchMs: count(flags.watch, "--watch", 1, 3600) * 1000,
+        format: flags.format,
+      };
+      await use();
+      const { labDrill } = await import("./drill/command.ts");
+      process.exitCode = await labDrill(options, context);
     });
   lab
     .command("hollow")

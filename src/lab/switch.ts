@@ -85,12 +85,11 @@ export async function removeSwitch(lab: LabState): Promise<void> {
 export async function plugIn(lab: LabState, host: HostState): Promise<void> {
   const namespace = switchNamespace(lab);
   const port = portOf(host);
-  const bridge = lab.userSwitch === true ? bridgeOf(host) : "br0";
   await unplug(lab, host);
   const pid = String(host.init!.pid);
   const veth = ["link", "add", "name", port, "type", "veth", "peer", "name", "eth0"];
   await must("ip", ["-n", namespace, ...veth, "address", macOf(host.address), "netns", pid]);
-  await must("ip", ["-n", namespace, "link", "set", "dev", port, "master", bridge, "up"]);
+  await must("ip", ["-n", namespace, "link", "set", "dev", port, "master", bridgeFor(lab, host), "up"]);
   const prefix = lab.subnet.split("/")[1];
   const lines = [
     "link set dev lo up",
@@ -104,6 +103,12 @@ export async function plugIn(lab: LabState, host: HostState): Promise<void> {
 /** As if the cable were pulled: peers get silence, not refusals. */
 export async function unplug(lab: LabState, host: HostState): Promise<void> {
   await execute("ip", ["-n", switchNamespace(lab), "link", "del", "dev", portOf(host)]);
+}
+
+/** No frame passes a silent host's port, while its link stays up. Plugging it in anew ends that too. */
+export async function setSilent(lab: LabState, host: HostState, isSilent: boolean): Promise<void> {
+  const master = isSilent ? ["nomaster"] : ["master", bridgeFor(lab, host)];
+  await must("ip", ["-n", switchNamespace(lab), "link", "set", "dev", portOf(host), ...master]);
 }
 
 export async function applyFaults(lab: LabState): Promise<void> {
@@ -126,6 +131,10 @@ export function compileFaults(hosts: readonly HostState[], faults: FaultState): 
     lines.push(`    iifname "${port(from)}" numgen random mod 100 < ${percent} drop`);
   lines.push("  }", "}", "");
   return lines.join("\n");
+}
+
+function bridgeFor(lab: LabState, host: HostState): string {
+  return lab.userSwitch === true ? bridgeOf(host) : "br0";
 }
 
 function macOf(address: string): string {

@@ -1,0 +1,33 @@
+/** A lab of three for a benchmark. `run.ts` puts these on a host of their own, which goes with them however they end. */
+import { labUp, trivetProgram } from "#lab/commands.ts";
+import { conditionOf, readSnapshot, withApi } from "#lab/drill/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import type { LabOptions } from "#lab/layout.ts";
+import { waitUntil } from "#lab/processes.ts";
+
+export const launcher = new URL("../../trivet", import.meta.url).pathname;
+
+/** `trivet`: the launcher of the checkout that its nodes run. */
+export async function startLab(options: Partial<LabOptions> = {}, trivet = launcher): Promise<Lab> {
+  await labUp({ nodes: 3, ...options, program: trivetProgram([trivet]) });
+  return openLab(options.dir);
+}
+
+export async function enableFencing(lab: Lab): Promise<void> {
+  await lab.must("n1", [launcher, "enable", "fencing"]);
+  await untilFenceable(lab);
+}
+
+/** Until every node is free of taints and has promised to fence itself. */
+export async function untilFenceable(lab: Lab): Promise<void> {
+  const isFenceable = await withApi(lab, (api) =>
+    waitUntil(async () => {
+      const { nodes } = await readSnapshot(api);
+      return nodes.every(
+        (node) => conditionOf(node, "FencingReady")?.status === "True" && !node.spec?.taints?.length,
+      );
+    }, 180_000),
+  );
+  if (!isFenceable) throw new Error("not all nodes became FencingReady and free of taints");
+}

@@ -1,0 +1,125 @@
+/** The lab's sample applications during a fault: a client keeps connecting, and the StatefulSet's process is watched. */
+import assert from "node:assert/strict";
+import type { TestContext } from "node:test";
+import { DrillClient } from "#lab/drill/client.ts";
+import { conditionOf, isReady, readClusterStatus, readSnapshot, withApi } from "#lab/drill/cluster.ts";
+import type { Node, Snapshot } from "#lab/drill/cluster.ts";
+import { steadyTargets } from "#lab/drill/drill.ts";
+import { countFailed, isWell, outageOf } from "#lab/drill/outages.ts";
+import { formatOutage } from "#lab/drill/report.ts";
+import { deploySamples } from "#lab/drill/samples.ts";
+import { chooseTargets } from "#lab/drill/targets.ts";
+import type { Target } from "#lab/drill/targets.ts";
+import { openLab } from "#lab/lab.ts";
+import { monotonicMs } from "#lab/processes.ts";
+import { waitFor } from "../harness.ts";
+import { UniquenessWatch } from "./uniqueness.ts";
+
+/** The lab is opened anew each time, since a watchdog may have restarted a node. */
+export async function snapshot(): Promise<Snapshot> {
+  return waitFor("an answer of the API", async () => withApi(await openLab(), readSnapshot));
+}
+
+export async function leader(): Promise<string> {
+  return waitFor(
+    "a leader",
+    async () => (await withApi(await openLab(), readClusterStatus)).highAvailability.leader || false,
+  );
+}
+
+export function isFenceable(node: Node): boolean {
+  return isReady(node) && !node.spec?.taints?.length && conditionOf(node, "FencingReady")?.status === "True";
+}
+
+export async function untilWhole(): Promise<void> {
+  await waitFor("all nodes are Ready and can be fenced", async () =>
+    (await snapshot()).nodes.every(isFenceable),
+  );
+}
+
+/** Puts the single pods on `home` and a client on `clientNode`, plays the story, and says what the client saw. */
+export async function play(
+  t: TestContext,
+  home: string,
+  clientNode: string,
+  story: (scene: Scene) => Promise<void>,
+): Promise<void> {
+  const lab = await openLab();
+  await withApi(lab, (api) => deploySamples(api, home));
+  const before = await snapshot();
+  const { targets } = chooseTargets(before);
+  const client = new DrillClient(lab.host(clientNode), targets);
+  const uniqueness = new UniquenessWatch();
+  try {
+    assert.equal((await steadyTargets(client, targets)).length, 4, "all Services answer before the fault");
+    const scene = new Scene(client, targets, before);
+    await story(scene).finally(() => {
+      t.diagnostic(`client on ${clientNode}; db-0 ran on ${[...uniqueness.seen].join(", ")}`);
+      for (const line of scene.summary()) t.diagnostic(line);
+    });
+    assert.ok(uniqueness.seen.has(home), "the StatefulSet's process was seen");
+    assert.deepEqual(uniqueness.overlaps, [], "the StatefulSet's process ran twice");
+  } finally {
+    uniqueness.stop();
+    client.stop();
+  }
+}
+
+class Scene {
+  readonly #client: DrillClient;
+  readonly #targets: readonly Target[];
+  readonly #before: Snapshot;
+  readonly #fromMs = monotonicMs();
+
+  constructor(client: DrillClient, targets: readonly Target[], before: Snapshot) {
+    this.#client = client;
+    this.#targets = targets;
+    this.#before = before;
+  }
+
+  /** Lets things stay as they are while the client goes on for so long. */
+  async lasts(seconds: number): Promise<void> {
+    const untilMs = monotonicMs() + seconds * 1000;
+    await this.#client.until(() => this.#client.knownUntilMs >= untilMs);
+  }
+
+  /** Until these Services, or all, answer without fail. */
+  async untilAnswering(...names: string[]): Promise<void> {
+    const fromMs = monotonicMs();
+    for (const target of this.#targets)
+      if (names.length === 0 || names.includes(target.service.metadata.name!))
+        await waitFor(`${target.name} answers`, () => isWell(this.#client.attempts(target, fromMs)));
+  }
+
+  assertPodsAlwaysAnswered(): void {
+    for (const target of this.#targets.filter(({ service }) => service.spec?.selector !== undefined))
+      assert.equal(
+        countFailed(this.#client.attempts(target, this.#fromMs)),
+        0,
+        `failed connections to ${target.name}`,
+      );
+  }
+
+  async assertNothingMoved(): Promise<void> {
+    assert.deepEqual(containersOf(await snapshot()), containersOf(this.#before));
+  }
+
+  summary(): string[] {
+    return this.#targets.map((target) => {
+      const outage = outageOf(this.#client.attempts(target, this.#fromMs));
+      const later = outage.later
+        .map(({ fromMs, toMs, failed }) => `; ${failed} from ${fromMs} to ${toMs} ms`)
+        .join("");
+      return `${target.name}: outage ${formatOutage(outage)}, ${outage.failed} of ${outage.connections} failed${later}`;
+    });
+  }
+}
+
+function containersOf({ pods }: Snapshot): string[] {
+  return pods
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+    .map(
+      ({ metadata, spec, status }) =>
+        `${metadata.name} on ${spec?.nodeName}: ${status?.containerStatuses?.[0]?.containerID}`,
+    );
+}

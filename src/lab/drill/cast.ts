@@ -1,0 +1,45 @@
+/** Which node loses power in a drill and which has the client, or why there can be no drill. Pure. */
+import type { HostStatus } from "../lab.ts";
+
+export interface Cast {
+  victim: string;
+  wasLeader: boolean;
+  client: string;
+}
+
+interface Datastore {
+  leader: string;
+  failuresToQuorumLoss: number;
+  members: readonly { name: string; role: string; online: boolean }[];
+}
+
+type Host = Pick<HostStatus, "name" | "role" | "state" | "cutOffFrom">;
+
+/** `wanted`: one of the hosts; default the leader. Throws the refusal, with what to do. */
+export function castOf(hosts: readonly Host[], datastore: Datastore, wanted?: string): Cast {
+  const { leader, members, failuresToQuorumLoss } = datastore;
+  const victim = wanted ?? leader;
+  const { state = "running" } = hosts.find(({ name }) => name === victim) ?? {};
+  if (state !== "running")
+    throw new Error(
+      `${victim} is ${state}: \`lab ${state === "paused" ? "resume" : "start"} ${victim}\` first`,
+    );
+  if (leader === "") throw new Error("the cluster has no leader: `lab status` shows what to start or heal");
+
+  const voters = members.filter(({ role }) => role === "voter");
+  if (failuresToQuorumLoss < 1 && voters.some(({ name }) => name === victim)) {
+    const offline = voters.filter(({ online }) => !online).map(({ name }) => name);
+    const remedy =
+      offline.length > 0
+        ? `bring ${offline.join(", ")} back first`
+        : `it needs three voters (\`lab up --nodes 3\`) and has ${voters.length}`;
+    throw new Error(`without ${victim} the datastore would have no majority: ${remedy}`);
+  }
+
+  const [client] = hosts
+    .filter((host) => host.name !== victim && host.role !== "witness" && host.state === "running")
+    .toSorted((a, b) => a.cutOffFrom.length - b.cutOffFrom.length);
+  if (client === undefined)
+    throw new Error(`the client needs a running node beside ${victim} that is no witness`);
+  return { victim, wasLeader: victim === leader, client: client.name };
+}

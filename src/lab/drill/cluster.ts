@@ -1,0 +1,75 @@
+/** The cluster in a lab, asked from the machine as its administrator. */
+import type { NodeStatus } from "#cli/status.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { ApiClient, ResourceName } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type * as core from "kubernetes-types/core/v1.d.ts";
+import type * as discovery from "kubernetes-types/discovery/v1.d.ts";
+import type * as networking from "kubernetes-types/networking/v1.d.ts";
+import { defaultDataDir } from "#cli/context.ts";
+import { kubeconfigPath } from "#cli/management-client.ts";
+import type { Lab } from "../lab.ts";
+
+export type Node = KubeObject & core.Node;
+export type Pod = KubeObject & core.Pod;
+export type Service = KubeObject & core.Service;
+export type EndpointSlice = KubeObject & discovery.EndpointSlice;
+export type NetworkPolicy = KubeObject & networking.NetworkPolicy;
+
+export const resources = {
+  namespaces: { group: "", version: "v1", plural: "namespaces" },
+  nodes: { group: "", version: "v1", plural: "nodes" },
+  pods: { group: "", version: "v1", plural: "pods" },
+  services: { group: "", version: "v1", plural: "services" },
+  slices: { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" },
+  policies: { group: "networking.k8s.io", version: "v1", plural: "networkpolicies" },
+} as const satisfies Record<string, ResourceName>;
+
+export interface Snapshot {
+  nodes: Node[];
+  pods: Pod[];
+  services: Service[];
+  slices: EndpointSlice[];
+  policies: NetworkPolicy[];
+}
+
+/** Lends a client of a control-plane node that runs now, and if possible is not cut off. */
+export async function withApi<T>(lab: Lab, work: (api: ApiClient) => Promise<T>): Promise<T> {
+  const [host] = lab
+    .status()
+    .filter(({ role, state }) => role === "control-plane" && state === "running")
+    .toSorted((a, b) => a.cutOffFrom.length - b.cutOffFrom.length);
+  if (host === undefined) throw new Error("no control-plane node of the lab is running: see `lab status`");
+  const kubeconfig = readKubeconfig(lab.pathOf(host.name, kubeconfigPath(defaultDataDir)));
+  const transport = httpsTransport(kubeconfig.transport);
+  try {
+    return await work(createClient({ transport: transport.handler, userAgent: "trivet-lab" }));
+  } finally {
+    await transport.close();
+  }
+}
+
+export async function readClusterStatus(api: ApiClient): Promise<NodeStatus> {
+  return (await api.getPath("/trivet/v1/status")) as NodeStatus;
+}
+
+export async function readSnapshot(api: ApiClient): Promise<Snapshot> {
+  return {
+    nodes: (await api.list<Node>(resources.nodes)).items,
+    pods: (await api.list<Pod>(resources.pods)).items,
+    services: (await api.list<Service>(resources.services)).items,
+    slices: (await api.list<EndpointSlice>(resources.slices)).items,
+    policies: (await api.list<NetworkPolicy>(resources.policies)).items,
+  };
+}
+
+export function conditionOf(object: Node | Pod | undefined, type: string): core.PodCondition | undefined {
+  return object?.status?.conditions?.find((condition) => condition.type === type);
+}
+
+/** Ready, and not on its way out. */
+export function isReady(object: Node | Pod): boolean {
+  return object.metadata.deletionTimestamp === undefined && conditionOf(object, "Ready")?.status === "True";
+}

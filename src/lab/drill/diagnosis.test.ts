@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Service, Snapshot } from "./cluster.ts";
+import { diagnose } from "./diagnosis.ts";
+
+const metadata = { name: "a", namespace: "shop", labels: { app: "a" } };
+const service: Service = { apiVersion: "v1", kind: "Service", metadata, spec: { selector: metadata.labels } };
+
+function stranded(kind?: string, toleration: object = {}): object {
+  const ownerReferences = kind === undefined ? [] : [{ kind, controller: true }];
+  return { metadata: { ...metadata, ownerReferences }, spec: { nodeName: "n1", tolerations: [toleration] } };
+}
+const replaced = (status: object) => [stranded("ReplicaSet"), { metadata, spec: {}, status }];
+const unfenceable = {
+  metadata: { name: "n1" },
+  status: { conditions: [{ type: "FencingReady", status: "False", message: "no watchdog" }] },
+};
+const policy = { metadata, spec: { podSelector: {}, policyTypes: ["Ingress"] } };
+
+const cases: [string, object, RegExp][] = [
+  ["a bare pod", { pods: [stranded()] }, /no controller.*Deployment/],
+  [
+    "a long toleration",
+    { pods: [stranded("ReplicaSet", { tolerationSeconds: 300 })] },
+    /for 300 s.*pod-failover/,
+  ],
+  ["an endless toleration", { pods: [stranded("ReplicaSet")] }, /without a limit/],
+  ["a StatefulSet without fencing", { pods: [stranded("StatefulSet")] }, /enable fencing/],
+  ["a node that can't be fenced", { pods: [stranded("StatefulSet")], nodes: [unfenceable] }, /no watchdog/],
+  [
+    "no room",
+    {
+      pods: replaced({
+        conditions: [{ type: "PodScheduled", status: "False", message: "Insufficient cpu" }],
+      }),
+    },
+    /fits no other node \(Insufficient cpu\)/,
+  ],
+  [
+    "a missing image",
+    { pods: replaced({ containerStatuses: [{ state: { waiting: { reason: "ErrImagePull" } } }] }) },
+    /ErrImagePull/,
+  ],
+  [
+    "a policy",
+    { pods: replaced({ conditions: [{ type: "Ready", status: "True" }] }), policies: [policy] },
+    /NetworkPolicy a guards/,
+  ],
+];
+for (const [title, cluster, expected] of cases)
+  test(`the diagnosis names ${title}`, () => {
+    const empty: Snapshot = { nodes: [], pods: [], services: [], slices: [], policies: [] };
+    const { cause, remedy } = diagnose({ ...empty, ...cluster }, service, "n1");
+    assert.match(`${cause} ${remedy}`, expected);
+  });

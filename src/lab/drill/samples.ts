@@ -1,0 +1,123 @@
+/**
+ * Sample applications for a lab, one for each way to survive a node: `web` has a pod on each node, `app` is a
+ * Deployment of one pod and `db` a StatefulSet of one pod. All run the demo's image, which every node has.
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { demoImage } from "#cli/demo.ts";
+import type { ApiClient, ResourceName } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
+import { isReady, readSnapshot, resources } from "./cluster.ts";
+import type { Node, Pod, Snapshot } from "./cluster.ts";
+import { chooseTargets } from "./targets.ts";
+
+export const samplesNamespace = "samples";
+/** On the node that the single pods prefer. A preference leaves them free to run elsewhere. */
+const homeLabel = "lab.trivet.dev/samples";
+const timeoutMs = 180_000;
+const pollMs = 500;
+
+const samples = [
+  { name: "web", kind: "DaemonSet", spec: {} },
+  { name: "app", kind: "Deployment", spec: { replicas: 1 } },
+  { name: "db", kind: "StatefulSet", spec: { replicas: 1, serviceName: "db" } },
+];
+
+/** Makes what is missing, moves the single pods to the node `home`, and waits until all are ready endpoints. */
+export async function deploySamples(api: ApiClient, home: string, signal?: AbortSignal): Promise<void> {
+  const { items: nodes } = await api.list<Node>(resources.nodes);
+  if (!nodes.some(({ metadata, spec }) => metadata.name === home && spec?.unschedulable !== true))
+    throw new Error(`the samples can't run on ${home}, which is cordoned or a witness: name another node`);
+  for (const { metadata } of nodes) {
+    const labels = { [homeLabel]: metadata.name === home ? "true" : null };
+    await api.patch(resources.nodes, undefined, metadata.name!, "merge", { metadata: { labels } });
+  }
+  for (const [resource, object] of manifests()) {
+    const { namespace, name = "" } = object.metadata;
+    await api.patch(resource, namespace, name, "apply", object, { fieldManager: "trivet-lab", force: true });
+  }
+  const deadlineMs = performance.now() + timeoutMs;
+  for (;;) {
+    signal?.throwIfAborted();
+    const cluster = await readSnapshot(api);
+    const missing = notInPlace(cluster, home);
+    if (missing.length === 0) return;
+    if (performance.now() > deadlineMs)
+      throw new Error(
+        `${missing.join(", ")} did not get ready on ${home}: see \`kubectl describe pods -n ${samplesNamespace}\``,
+      );
+    for (const { metadata } of strays(cluster, home))
+      await api.delete(resources.pods, samplesNamespace, metadata.name!);
+    await delay(pollMs);
+  }
+}
+
+function notInPlace(cluster: Snapshot, home: string): string[] {
+  const { targets } = chooseTargets(cluster);
+  return samples
+    .filter(({ name, kind }) => {
+      const endpoints =
+        targets.find((target) => target.name === `${samplesNamespace}/${name}`)?.endpoints ?? [];
+      const wanted = kind === "DaemonSet" ? [home, ...openNodes(cluster)] : [home];
+      return !wanted.every((node) => endpoints.includes(node));
+    })
+    .map(({ name }) => name);
+}
+
+/** Single pods that run elsewhere, once `home` would take them. */
+function strays(cluster: Snapshot, home: string): Pod[] {
+  if (!openNodes(cluster).includes(home)) return [];
+  return cluster.pods.filter(
+    (pod) =>
+      pod.metadata.namespace === samplesNamespace &&
+      samples.some(({ name, kind }) => kind !== "DaemonSet" && pod.metadata.labels?.["sample"] === name) &&
+      pod.spec?.nodeName !== home &&
+      isReady(pod),
+  );
+}
+
+function openNodes({ nodes }: Snapshot): string[] {
+  return nodes
+    .filter((node) => isReady(node) && (node.spec?.taints ?? []).length === 0)
+    .map(({ metadata }) => metadata.name!);
+}
+
+function* manifests(): Generator<[ResourceName, KubeObject]> {
+  yield [resources.namespaces, { apiVersion: "v1", kind: "Namespace", metadata: { name: samplesNamespace } }];
+  for (const { name, kind, spec } of samples) {
+    const labels = { sample: name };
+    const metadata = { name, namespace: samplesNamespace };
+    const template = { metadata: { labels }, spec: podSpec(name) };
+    yield [
+      { group: "apps", version: "v1", plural: `${kind.toLowerCase()}s` },
+      {
+        apiVersion: "apps/v1",
+        kind,
+        metadata,
+        spec: { ...spec, selector: { matchLabels: labels }, template },
+      },
+    ];
+    const ports = [{ port: 80, targetPort: 8080 }];
+    yield [
+      resources.services,
+      { apiVersion: "v1", kind: "Service", metadata, spec: { selector: labels, ports } },
+    ];
+  }
+}
+
+function podSpec(name: string): PodSpec {
+  const preference = { matchExpressions: [{ key: homeLabel, operator: "Exists" }] };
+  return {
+    affinity: {
+      nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] },
+    },
+    containers: [
+      {
+        name,
+        image: demoImage,
+        readinessProbe: { tcpSocket: { port: 8080 }, periodSeconds: 1 },
+        resources: { requests: { cpu: "100m", memory: "8Mi" } },
+      },
+    ],
+  };
+}
