@@ -179,6 +179,11 @@ test("someone else's flush of all rules, or of the table, is repaired", async ()
     await eventually(async () => assert.match(await ask(pod, "10.43.0.100", 80), /^(a1|a2|c1) /));
 });
 
+test("devices that are as they should be cost no program, and a lost route is still repaired", async () => {
+  const output = await lab.must("n1", ["unshare", "--net", node, `${source}/network/keep-links.ts`]);
+  assert.deepEqual(JSON.parse(output), { programsWhenSettled: 0, routesAfterLosses: [1, 1] });
+});
+
 // These firewalls stay for the tests that follow.
 test("firewalls that refuse everything let the cluster pass, also after a reload, and nothing else", async () => {
   for (const { name } of lab.hosts)

@@ -19,7 +19,8 @@ import { serviceTable } from "./compile-rules.ts";
 import { policyTable } from "./compile-policies.ts";
 import { reconcileFirewalls } from "./firewall/firewalls.ts";
 import { reconcileHostPorts, removeHostPorts } from "./host-ports.ts";
-import { podMtu, reconcileBridge, reconcileVxlan, removeLinks } from "./links.ts";
+import { LinkKeeper } from "./link-keeper.ts";
+import { removeLinks } from "./links.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
 import { watchMachines } from "./liveness/machine-watch.ts";
 import type { MachineWatch } from "./liveness/machine-watch.ts";
@@ -92,20 +93,21 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   ready.promise.catch(() => {});
   let rulesStand = false;
   let firewallTried = false;
-  let bridgeSeen = false;
   let machineWatch: MachineWatch | undefined;
   let current: NodeNetwork | undefined;
 
+  const linkKeeper = new LinkKeeper({
+    run,
+    clock,
+    services: node,
+    // The addresses that the files call taken are free.
+    onFirstBridge: () => rm(options.cniDataDir, { recursive: true, force: true }),
+  });
   const links = reconciler("overlay", 60_000, async () => {
     const overlay = nodes.synced ? compileOverlay(nodes.list(), node) : undefined;
     if (overlay === undefined) return;
     setSysctls();
-    const mtu = await podMtu(run, nodeIP);
-    const fresh = await reconcileBridge(run, overlay, mtu, node);
-    // Without a bridge no pod had a network: after a reboot the addresses that the files call taken are free.
-    if (fresh && !bridgeSeen) await rm(options.cniDataDir, { recursive: true, force: true });
-    bridgeSeen = true;
-    await reconcileVxlan(run, overlay, mtu);
+    const mtu = await linkKeeper.reconcile(overlay);
     if (machineWatch?.tunnelIP !== overlay.tunnelIP) {
       const earlier = machineWatch;
       machineWatch = watchMachines(overlay.tunnelIP, options);

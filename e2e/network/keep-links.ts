@@ -1,0 +1,41 @@
+/** In an empty network namespace: has devices made and damaged, and prints what keeping them took. */
+import { systemClock } from "#client/system-clock.ts";
+import { runCommand } from "#network/command.ts";
+import { compileOverlay } from "#network/compile-overlay.ts";
+import { LinkKeeper } from "#network/link-keeper.ts";
+import type { Node } from "#network/objects.ts";
+
+const ip = (line: string) => runCommand("ip", line.split(" "));
+await ip("link add eth0 type bridge");
+await ip("addr add 192.0.2.1/24 dev eth0");
+const nodes = [1, 2].map((index) => ({
+  metadata: { name: `n${index}` },
+  spec: { podCIDR: `10.42.${index}.0/24` },
+  status: { addresses: [{ type: "InternalIP", address: `192.0.2.${index}` }] },
+}));
+const overlay = compileOverlay(nodes as Node[], { name: "n1", nodeIP: "192.0.2.1" })!;
+let programs = 0;
+const keeper = new LinkKeeper({
+  run(...call) {
+    programs++;
+    return runCommand(...call);
+  },
+  clock: systemClock,
+  services: { serviceCidr: "10.43.0.0/16", ownServiceIPs: [] },
+  onFirstBridge: () => Promise.resolve(),
+});
+
+// The kernel takes a moment to call a new device running.
+for (let round = 0; round < 100; round++) {
+  programs = 0;
+  await keeper.reconcile(overlay);
+  if (programs === 0) break;
+}
+const programsWhenSettled = programs;
+const routesAfterLosses = [];
+for (let loss = 0; loss < 2; loss++) {
+  await ip("route del 10.42.2.0/24");
+  await keeper.reconcile(overlay);
+  routesAfterLosses.push((JSON.parse(await ip("-json route show 10.42.2.0/24")) as unknown[]).length);
+}
+console.log(JSON.stringify({ programsWhenSettled, routesAfterLosses }));
