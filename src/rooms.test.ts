@@ -90,7 +90,7 @@ test("the linter finds a deliberate violation of each house rule", () => {
 });
 
 test("pure rooms have no promises, clocks or randomness", () => {
-  for (const room of ["base", "kinds", "raft", "controllers", "scheduler", "agent/plan"]) {
+  for (const room of ["base", "kinds", "raft", "controllers", "scheduler", "resilience", "agent/plan"]) {
     for (const file of readdirSync(join(root, "src", room), { recursive: true, encoding: "utf8" })) {
       if (!file.endsWith(".ts") || /\.test(-suite)?\.ts$/.test(file)) continue;
       // Ports and the memory backend speak of promises because their callers wait; they start none of their own.

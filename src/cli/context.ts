@@ -1,4 +1,5 @@
 /** What every command is given: where it writes, which Trivet it belongs to, and what `main` lends it. */
+import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import type { Progress } from "./progress.ts";
@@ -37,6 +38,8 @@ export interface Hooks {
   };
   /** Asks the state in this file, which may be in use. */
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
+  /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
+  checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport>;
   /** Ends the pods of a stopped node, and its containerd. */
   stopPods(dataDir: string, graceSecondsMax: number, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */

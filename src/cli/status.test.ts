@@ -39,9 +39,11 @@ test("who has waited until a node was Ready has succeeded, also where it no long
   };
   writeFileSync(join(dataDir, "kubeconfig"), JSON.stringify(config));
   const options = { dataDir, timeout: "10", format: "json" } as const;
+  context.hooks = { ...context.hooks, checkResilience: () => Promise.reject(new Error("no answer")) };
   await statusCommand(context, { ...options, waitReady: true });
   assert.deepEqual(answers, []);
   assert.match(printed[0] ?? "", /waiting: busy/);
+  assert.match(printed[1] ?? "", /"notChecked": "no answer"/);
   assert.equal(process.exitCode, undefined);
   await statusCommand(context, options);
   assert.equal(process.exitCode, 1, "who only asks is told by the exit code too");

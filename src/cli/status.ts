@@ -4,8 +4,10 @@ import { stringify } from "yaml";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
-import { callManagement, NotRunningError } from "./management-client.ts";
+import { callManagement, kubeconfigPath, NotRunningError } from "./management-client.ts";
 import { findNode, managerOf } from "./process-control.ts";
+import { resilienceLines } from "./resilience-status.ts";
+import type { Resilience } from "./resilience-status.ts";
 import type { RestartsSeen } from "./restarts.ts";
 import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
@@ -51,6 +53,8 @@ export interface NodeStatus {
   warnings?: string[];
   /** The node has ended by itself, and was started again or will be. */
   restarts?: RestartsSeen;
+  /** Added by the command: the status route tells nothing of workloads. */
+  resilience?: Resilience;
 }
 
 export type StatusFormat = "pretty" | "json" | "yaml" | "short";
@@ -115,6 +119,7 @@ export async function statusCommand(
   let status: NodeStatus;
   try {
     status = await readStatus(options.dataDir);
+    if (options.format !== "short") status.resilience = await resilienceOf(context, options.dataDir, status);
   } catch (error) {
     if (!(error instanceof NotRunningError)) throw error;
     status = stoppedStatus(identity.name, context.version, options.dataDir);
@@ -122,6 +127,24 @@ export async function statusCommand(
   context.print(format(withRestarts(status, options.dataDir), options.format));
   // Who has waited was told the truth, also where a busy node has fallen silent since.
   if (!status.ready && options.waitReady !== true) process.exitCode = 1;
+}
+
+/** Never rejects: the rest of the status is needed most when this part can't be had. */
+async function resilienceOf(
+  context: CommandContext,
+  dataDir: string,
+  status: NodeStatus,
+): Promise<Resilience> {
+  if (status.highAvailability.failuresToQuorumLoss < 0)
+    return { notChecked: "the datastore has no majority" };
+  try {
+    return await context.hooks.checkResilience(
+      kubeconfigPath(dataDir),
+      status.addons.enabled.includes("fencing"),
+    );
+  } catch (error) {
+    return { notChecked: (error as Error).message };
+  }
 }
 
 async function witnessStatus(
@@ -228,6 +251,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
         ...ha.decisions.slice(-5).map((each) => `  ${each.time}  ${each.text}`),
       );
   }
+  if (status.resilience !== undefined) lines.push("", ...resilienceLines(status.resilience));
   return lines.join("\n");
 }
 

@@ -2,6 +2,7 @@
 import { dashboardAddon } from "#addons/dashboard.ts";
 import { AddonHost } from "#addons/host.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
+import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
 import type { ApiServer } from "#api/server.ts";
 import type { Logger } from "#base/ports.ts";
@@ -11,6 +12,7 @@ import type { ApiClient } from "#client/types.ts";
 const catalogue = [
   dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
   metricsAddon,
+  rebalanceAddon,
 ];
 
 /** `apiUrl` is where users reach this API. The server must be ready. */

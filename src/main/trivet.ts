@@ -22,6 +22,8 @@ const context: CommandContext = {
       remove: async (dataDir, names) => (await import("./images.ts")).removeImages(dataDir, names),
     },
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
+    checkResilience: async (kubeconfig, isFencing) =>
+      (await import("./resilience.ts")).checkResilience(kubeconfig, isFencing),
     stopPods: async (dataDir, graceSecondsMax, report) =>
       (await import("./stop-pods.ts")).stopPods(dataDir, graceSecondsMax, report),
     cleanUp: async (dataDir, report) => (await import("./clean-up.ts")).cleanUp(dataDir, report),

@@ -19,6 +19,7 @@ await Promise.all([
   import("./stop-pods.ts"),
   import("./images.ts"),
   import("./query.ts"),
+  import("./resilience.ts"),
   import("#cli/program.ts"),
   import("#cli/progress.ts"),
   import("#lab/program.ts"),

@@ -44,7 +44,9 @@ import {
   claimProtectionController,
   volumeProtectionController,
 } from "#controllers/volumes/volume-protection.ts";
+import { rebalanceController } from "#resilience/rebalancer.ts";
 import type { ManagerOptions } from "./options.ts";
+import { schedulerReads, snapshotOf } from "./scheduler-cache.ts";
 
 export function controllersFor(options: ManagerOptions, term: number, signs?: NodeSigns): Controller[] {
   return [
@@ -57,6 +59,7 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
     cronJobController,
     ttlAfterFinishedController,
     disruptionController,
+    rebalanceController({ reads: schedulerReads, snapshotOf }),
     horizontalAutoscalerController(),
     endpointsController(),
     endpointSliceController(),

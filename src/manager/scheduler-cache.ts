@@ -4,6 +4,7 @@
  */
 import { storageClassOf } from "#kinds/default-class.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import type { View } from "#controllers/controller.ts";
 import {
   csiDrivers,
   namespaces,
@@ -26,7 +27,6 @@ import { selects, selectsMap } from "#controllers/selector.ts";
 import { assignedTo, isAlike, keepAsked, makeNodeInfo, renewPod, withPods } from "#scheduler/node-info.ts";
 import { priorityOf } from "#scheduler/types.ts";
 import type { CsiNode, CsiStorageCapacity, Node, NodeInfo, Pod, Snapshot } from "#scheduler/types.ts";
-import type { SharedView } from "./shared-view.ts";
 
 export const csiNodes: Resource<CsiNode> = {
   group: "storage.k8s.io",
@@ -62,8 +62,13 @@ export const schedulerReads: readonly Resource[] = [
   podDisruptionBudgets,
 ] as unknown as Resource[];
 
+/** The cluster as it is now, for one who asks rarely and keeps no cache. */
+export function snapshotOf(view: View): Snapshot {
+  return new SchedulerCache(view).snapshot();
+}
+
 export class SchedulerCache {
-  readonly #view: SharedView;
+  readonly #view: View;
   /** Without those that have changed since they were asked for. */
   readonly #infos = new Map<string, NodeInfo>();
   /** In the order in which nodes are looked at; undefined when a node came or went. */
@@ -81,7 +86,7 @@ export class SchedulerCache {
   /** Pods without node that a place is held for, by uid. */
   readonly #nominated = new Map<string, Pod>();
 
-  constructor(view: SharedView) {
+  constructor(view: View) {
     this.#view = view;
   }
 
@@ -137,11 +142,11 @@ export class SchedulerCache {
     return this.#assumed.has(uid);
   }
 
-  snapshot(pod: Pod): Snapshot {
+  snapshot(pod?: Pod): Snapshot {
     const view = this.#view;
     const claims = persistentVolumeClaims;
     const all = this.#allNodes();
-    const guests = this.#guestsBeside(pod);
+    const guests = pod === undefined ? [] : this.#guestsBeside(pod);
     return {
       nodes: guests.length === 0 ? all : withGuests(all, guests),
       repels: this.#repelling > 0 || guests.length > 0,

@@ -66,6 +66,20 @@ export function schedule(
 }
 
 /**
+ * Where `schedule` would put the pod without preemption: on one of `winners`. `enough`: the search ends when so
+ * many nodes fit.
+ */
+export function forecast(
+  pod: Pod,
+  snapshot: Snapshot,
+  begin: number,
+  enough?: number,
+): { winners: NodeInfo[]; rejections: Map<NodeInfo, Objection>; examined: number } {
+  const found = feasibleNodes(pod, snapshot, begin, enough);
+  return { winners: best(pod, found, snapshot), rejections: found.rejections, examined: found.examined };
+}
+
+/**
  * How many nodes that fit are enough. All of fewer than 100; else a share that shrinks from half of the
  * nodes by one percent per 125 of them down to 5 %, but never fewer than 100: upstream's percentageOfNodesToScore.
  */
@@ -93,7 +107,8 @@ function decide(
     };
   }
   if (found.feasible.length > 0) {
-    const info = best(pod, found, snapshot, choose);
+    const winners = best(pod, found, snapshot);
+    const info = winners[found.feasible.length === 1 ? 0 : choose(winners.length)]!;
     return { type: "bind", nodeName: info.name, volumes: bindingsFor(pod, info, snapshot) };
   }
   const { preemption, message, keepsPlace } = preempt(pod, snapshot, found.rejections, (changed, node) =>
@@ -119,7 +134,12 @@ interface Feasibility {
   examined: number;
 }
 
-function feasibleNodes(pod: Pod, snapshot: Snapshot, begin: number): Feasibility {
+function feasibleNodes(
+  pod: Pod,
+  snapshot: Snapshot,
+  begin: number,
+  enough = enoughNodes(snapshot.nodes.length),
+): Feasibility {
   const { nodes } = snapshot;
   const prepared = prepare(pod, snapshot);
   const rejections = new Map<NodeInfo, Objection>();
@@ -133,7 +153,6 @@ function feasibleNodes(pod: Pod, snapshot: Snapshot, begin: number): Feasibility
     return { feasible: [held.info], merits: [held.merits], rejections, everywhere: undefined, examined: 0 };
   const feasible: NodeInfo[] = [];
   const merits: Merits[] = [];
-  const enough = enoughNodes(nodes.length);
   let examined = 0;
   while (examined < nodes.length && feasible.length < enough) {
     const place = (begin + examined++) % nodes.length;
@@ -206,13 +225,9 @@ const notNamed: Objection = {
   resolvable: false,
 };
 
-function best(
-  pod: Pod,
-  { feasible, merits }: Feasibility,
-  snapshot: Snapshot,
-  choose: (count: number) => number,
-): NodeInfo {
-  if (feasible.length === 1) return feasible[0]!;
+/** Those with the highest score. */
+function best(pod: Pod, { feasible, merits }: Feasibility, snapshot: Snapshot): NodeInfo[] {
+  if (feasible.length <= 1) return feasible;
   const totals = ownScores(merits);
   for (const plugin of scores) {
     const given = plugin.score(pod, feasible, snapshot);
@@ -220,6 +235,5 @@ function best(
     for (let at = 0; at < given.length; at++) totals[at]! += given[at]! * plugin.weight;
   }
   const most = Math.max(...totals);
-  const winners = feasible.filter((_, index) => totals[index] === most);
-  return winners[choose(winners.length)]!;
+  return feasible.filter((_, index) => totals[index] === most);
 }

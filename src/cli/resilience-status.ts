@@ -1,0 +1,67 @@
+/** The lines of `trivet status` on what a node's failure would do to applications: few, however large the cluster. */
+import { someOf } from "#base/resilience-report.ts";
+import type { ResilienceReport, Risk } from "#base/resilience-report.ts";
+
+export type Resilience = ResilienceReport | { notChecked: string };
+
+const risksShownMax = 8;
+const reasonsShownMax = 3;
+const seeAll = `see "trivet status --format json"`;
+
+export function resilienceLines(report: Resilience): string[] {
+  if ("notChecked" in report) return [`if a node fails: not checked (${report.notChecked})`];
+  // Messages quote what nodes and users wrote, which must not steer an administrator's terminal.
+  return [failoverLine(report), ...fencingLines(report), ...riskLines(report)].map((line) =>
+    line.replaceAll(/\p{Cc}/gu, " "),
+  );
+}
+
+function failoverLine({ podFailoverSeconds: seconds }: ResilienceReport): string {
+  return seconds === null
+    ? `pod failover: 300 s, Kubernetes' default (shorten it with "trivet pod-failover 20s")`
+    : `pod failover: ${seconds} s (change it with "trivet pod-failover TIME")`;
+}
+
+function fencingLines({ nodes, fencing: { enabled, notReady } }: ResilienceReport): string[] {
+  if (!enabled) return [];
+  const groups = [...Map.groupBy(notReady, ({ message }) => message)];
+  return [
+    `fencing: ready on ${nodes - notReady.length} of ${nodes} ${nodes === 1 ? "node" : "nodes"}`,
+    ...groups
+      .slice(0, reasonsShownMax)
+      .map(([message, alike]) => `  ${someOf(alike.map(({ node }) => node))}: ${message}`),
+    ...(groups.length > reasonsShownMax ? [`  and others: ${seeAll}`] : []),
+  ];
+}
+
+function riskLines({ nodes, risks, incomplete }: ResilienceReport): string[] {
+  if (nodes === 0) return [];
+  if (nodes === 1) return ["if this node fails: all pods stop, there is no other node to run them"];
+  if (risks.length === 0 && incomplete === undefined) return ["if a node fails: no workload is at risk"];
+  const single = risks.filter(({ type }) => type === "SingleReplica");
+  const graver = risks.filter(({ type }) => type !== "SingleReplica");
+  const lines = ["if a node fails:"];
+  for (const risk of selection(graver))
+    lines.push(`  ${risk.kind} ${nameOf(risk)}: ${risk.message}`, `    -> ${risk.advice}`);
+  if (graver.length > risksShownMax) lines.push(`  and ${graver.length - risksShownMax} more: ${seeAll}`);
+  if (single.length > 0)
+    lines.push(
+      `  one replica, down until it is replaced: ${someOf(single.map(nameOf))}`,
+      "    -> run two where that pause matters",
+    );
+  if (incomplete !== undefined) lines.push(`  incomplete: ${incomplete}`);
+  return lines;
+}
+
+/** The types take turns, so that fifty local volumes don't hide the one Deployment that has no room. */
+function selection(risks: readonly Risk[]): Risk[] {
+  const inTurns = [...Map.groupBy(risks, ({ type }) => type).values()]
+    .flatMap((alike) => alike.map((risk, turn) => ({ risk, turn })))
+    .sort((a, b) => a.turn - b.turn);
+  const shown = new Set(inTurns.slice(0, risksShownMax).map(({ risk }) => risk));
+  return risks.filter((each) => shown.has(each));
+}
+
+function nameOf({ namespace, name }: Risk): string {
+  return `${namespace}/${name}`;
+}

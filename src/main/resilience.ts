@@ -1,0 +1,107 @@
+/**
+ * Reads what the analysis of risks needs, in the process of `trivet status` and with its credentials: the node
+ * keeps nothing for it, is not blocked by it, and has no route that would tell others the names of workloads.
+ */
+import { StatusError } from "#base/errors.ts";
+import {
+  podFailoverIn,
+  settingsName,
+  settingsNamespace,
+  unreachableTolerationSeconds,
+} from "#base/pod-failover.ts";
+import type { ResilienceReport } from "#base/resilience-report.ts";
+import { version } from "#base/version.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { ObjectStore } from "#client/object-store.ts";
+import type { Client } from "#client/types.ts";
+import type { View } from "#controllers/controller.ts";
+import { viewIndexes } from "#controllers/indexes.ts";
+import { configMaps, deployments, jobs, nodes } from "#controllers/kubernetes.ts";
+import type { ConfigMap, Node, Resource } from "#controllers/kubernetes.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { schedulerReads, snapshotOf } from "#manager/scheduler-cache.ts";
+import { findRisks, unfencedNodes } from "#resilience/risks.ts";
+
+const firstAnswerMs = 2_000;
+const listsMs = 8_000;
+const analysisMs = 3_000;
+/** From the node's own copy: no other node is waited for. */
+const cached = { resourceVersion: "0" };
+
+/** Rejects with a StatusError where not even nodes and settings can be read. */
+export async function checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport> {
+  const transport = httpsTransport({
+    ...readKubeconfig(kubeconfig).transport,
+    connectTimeoutMs: firstAnswerMs,
+  });
+  const within = (deadlineMs: number): Client =>
+    createClient({ transport: transport.handler, userAgent: `trivet-status/${version}`, deadlineMs });
+  try {
+    return await readReport(within, isFencing);
+  } finally {
+    await transport.close();
+  }
+}
+
+/** `within`: a client whose calls have this deadline. */
+export async function readReport(
+  within: (deadlineMs: number) => Client,
+  isFencing: boolean,
+): Promise<ResilienceReport> {
+  const client = within(firstAnswerMs);
+  const [{ items: all }, settings] = await Promise.all([
+    client.list<Node>(nodes, cached),
+    client.list<ConfigMap>(configMaps, {
+      ...cached,
+      namespace: settingsNamespace,
+      fieldSelector: `metadata.name=${settingsName}`,
+    }),
+  ]);
+  const failoverSeconds = podFailoverIn(settings.items[0]?.data);
+  const notReady = isFencing ? unfencedNodes(all) : [];
+  const report = {
+    nodes: all.length,
+    podFailoverSeconds: failoverSeconds ?? null,
+    fencing: { enabled: isFencing, notReady },
+    risks: [],
+  };
+  if (all.length < 2) return report;
+  let view: View;
+  try {
+    view = await readView(within(listsMs), [deployments, jobs, ...schedulerReads]);
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    return { ...report, incomplete: `workloads could not be read: ${error.message}` };
+  }
+  const cluster = {
+    view,
+    allNodes: all,
+    tolerationSeconds: unreachableTolerationSeconds(failoverSeconds),
+    unfenced: isFencing ? new Set(notReady.map(({ node }) => node)) : undefined,
+  };
+  const endMs = performance.now() + analysisMs;
+  return { ...report, ...findRisks(cluster, snapshotOf(view), () => performance.now() < endMs) };
+}
+
+async function readView(client: Client, resources: readonly Resource[]): Promise<View> {
+  const stores = new Map<Resource, unknown>();
+  await Promise.all(
+    resources.map(async (resource) => {
+      const store = new ObjectStore(viewIndexes, () => undefined);
+      for (const each of (await client.list(resource, cached)).items)
+        store.put({ spec: {}, status: {}, ...each });
+      stores.set(resource, store);
+    }),
+  );
+  const storeOf = <T extends KubeObject>(resource: Resource<T>): ObjectStore<T> =>
+    stores.get(resource) as ObjectStore<T>;
+  return {
+    resources: () => resources,
+    get: (resource, namespace, name) =>
+      storeOf(resource).get(resource.namespaced ? `${namespace}/${name}` : name),
+    list: (resource, namespace) => storeOf(resource).list(namespace),
+    byIndex: (resource, index, value) => storeOf(resource).byIndex(index, value),
+  };
+}

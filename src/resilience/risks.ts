@@ -1,0 +1,98 @@
+/** What would not survive the failure of any one node, from a copy of the cluster's objects. */
+import { riskTypes } from "#base/resilience-report.ts";
+import type { ResilienceReport, Risk, UnfencedNode } from "#base/resilience-report.ts";
+import { findCondition } from "#controllers/conditions.ts";
+import type { View } from "#controllers/controller.ts";
+import { nodes, persistentVolumes, pods } from "#controllers/kubernetes.ts";
+import type { Node, Pod } from "#controllers/kubernetes.ts";
+import { controllerOf } from "#controllers/owner.ts";
+import { isPodActive, isPodFinished } from "#controllers/pod.ts";
+import type { Snapshot } from "#scheduler/types.ts";
+import { examine, nodesOf, storageAdvice } from "./findings.ts";
+import type { Cluster, Finding } from "./findings.ts";
+import { noRoom } from "./no-room.ts";
+import { shortagesWithout } from "./room.ts";
+import type { Shortage } from "./room.ts";
+import { isLocal, onlyNodeOf, volumesOf } from "./volumes.ts";
+import { isNodeReady, nodeOf, workloadsOf } from "./workloads.ts";
+import type { Workload } from "./workloads.ts";
+
+/** `mayGoOn` is asked before each node's failure is played through, which is what takes time. */
+export function findRisks(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  mayGoOn: () => boolean,
+): Pick<ResilienceReport, "risks" | "incomplete"> {
+  const { view } = cluster;
+  const placed = view.list(pods).filter((pod) => isAtStake(view, pod));
+  const workloads = workloadsOf(view, placed);
+  const risks = idleVolumes(view, placed);
+  const workloadOf = new Map<Pod, Workload>();
+  for (const workload of workloads) {
+    const { findings, mobile } = examine(workload, cluster);
+    risks.push(...findings.map((each) => riskOf(workload, each)));
+    for (const pod of mobile) workloadOf.set(pod, workload);
+  }
+  const shortages: Shortage[] = [];
+  let played = 0;
+  for (const info of snapshot.nodes) {
+    if (!mayGoOn()) break;
+    const leaving = info.pods.filter((pod) => workloadOf.has(pod));
+    if (leaving.length > 0) shortages.push(...shortagesWithout(snapshot, info, leaving));
+    played++;
+  }
+  for (const [workload, own] of Map.groupBy(shortages, ({ pod }) => workloadOf.get(pod)!))
+    risks.push(riskOf(workload, noRoom(workload, own)));
+  risks.sort((a, b) => riskTypes.indexOf(a.type) - riskTypes.indexOf(b.type));
+  const { length } = snapshot.nodes;
+  if (played === length) return { risks };
+  return { risks, incomplete: `room was checked for the pods of ${played} of ${length} nodes` };
+}
+
+/** For a cluster in which fencing is enabled. */
+export function unfencedNodes(all: readonly Node[]): UnfencedNode[] {
+  return all.flatMap(({ metadata: { name: node = "" }, spec, status }) => {
+    if (spec.taints?.some(({ value }) => value === "trivet-fencing") === true)
+      return [{ node, reason: "Fenced", message: "fenced, and out of service until it is back" }];
+    const condition = findCondition(status.conditions, "FencingReady");
+    if (condition?.status === "True") return [];
+    const {
+      reason = "NotReported",
+      message = "no word on fencing yet; a node of an older release needs an update",
+    } = condition ?? {};
+    return [{ node, reason, message }];
+  });
+}
+
+/** It runs on a node, or is a StatefulSet's that can't end because its node is dead already. */
+function isAtStake(view: View, pod: Pod): boolean {
+  const node = view.get(nodes, undefined, nodeOf(pod));
+  if (node === undefined || isPodFinished(pod)) return false;
+  return isPodActive(pod) || (!isNodeReady(node) && controllerOf(pod)?.kind === "StatefulSet");
+}
+
+/** Data is lost with its node also while no pod uses it. */
+function idleVolumes(view: View, placed: readonly Pod[]): Risk[] {
+  const used = new Set(placed.flatMap((pod) => volumesOf(view, pod)));
+  return view
+    .list(persistentVolumes)
+    .filter((volume) => volume.status.phase === "Bound" && !used.has(volume) && isLocal(view, volume))
+    .map((volume) => {
+      const { namespace = "", name = "" } = volume.spec.claimRef ?? {};
+      const node = onlyNodeOf(view, volume);
+      return {
+        type: "LocalVolume",
+        kind: "PersistentVolumeClaim",
+        namespace,
+        name,
+        nodes: node === undefined ? [] : [node],
+        message: `its volume is only on ${node ?? "one node"}`,
+        advice: storageAdvice,
+      };
+    });
+}
+
+function riskOf({ kind, namespace, name }: Workload, finding: Finding): Risk {
+  const { type, message, advice } = finding;
+  return { type, kind, namespace, name, nodes: nodesOf(finding.pods), message, advice };
+}

@@ -1,0 +1,100 @@
+/** A small cluster on paper, for the tests of this room: nodes n1, n2 ... of four CPUs, and workloads that are well. */
+import {
+  deployments,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  replicaSets,
+  statefulSets,
+} from "#controllers/kubernetes.ts";
+import type { PersistentVolume, Pod, PodSpec, Resource } from "#controllers/kubernetes.ts";
+import { applyMergePatch } from "#api/patch/merge-patch.ts";
+import { controllerReference } from "#controllers/owner.ts";
+import { timestamp } from "#controllers/pod.ts";
+import { World } from "#controllers/transcript.test-suite.ts";
+import type { KubeObject } from "#kinds/object.ts";
+
+const namespace = "default";
+export const hostname = "kubernetes.io/hostname";
+
+export class Site extends World {
+  #pods = 0;
+
+  constructor(count = 3) {
+    super();
+    for (let at = 1; at <= count; at++)
+      this.put(nodes, {
+        metadata: { name: `n${at}`, labels: { [hostname]: `n${at}` } },
+        status: {
+          allocatable: { cpu: "4", memory: "8Gi", pods: "110" },
+          conditions: [{ type: "Ready", status: "True" }],
+        },
+      });
+  }
+
+  /** A merge patch that leaves the generation as it is. */
+  change(resource: Resource, name: string, patch: object): void {
+    const old = this.get(resource, resource.namespaced ? namespace : undefined, name)!;
+    const changed = applyMergePatch(old, patch) as unknown as KubeObject;
+    this.put(resource, { ...changed, metadata: { ...changed.metadata, generation: 0 } });
+  }
+
+  setReady(node: string, status: string): void {
+    const taints = status === "True" ? [] : [{ key: "node.kubernetes.io/unreachable", effect: "NoSchedule" }];
+    this.change(nodes, node, { spec: { taints }, status: { conditions: [{ type: "Ready", status }] } });
+  }
+
+  /** `where`: a node for each replica, "n1 n1 n2". */
+  deploy(name: string, where: string, own: Partial<PodSpec> = {}, kind = "Deployment"): Pod[] {
+    const replicas = where.split(" ").length;
+    const metadata = { namespace, name, labels: { app: name } };
+    const spec = { ...asking("100m"), ...own };
+    const workload = {
+      metadata,
+      spec: { replicas, serviceName: name, selector: { matchLabels: metadata.labels }, template: { spec } },
+      status: { replicas, observedGeneration: 1, updatedReplicas: replicas, availableReplicas: replicas },
+    };
+    const resource: Resource = kind === "StatefulSet" ? statefulSets : deployments;
+    let owner = controllerReference(resource, this.put(resource, workload));
+    if (kind === "Deployment") {
+      const set = this.put(replicaSets, { ...workload, metadata: { ...metadata, ownerReferences: [owner] } });
+      owner = controllerReference(replicaSets, set);
+    } else owner.kind = kind;
+    const model = { metadata: { ...metadata, ownerReferences: kind === "Pod" ? [] : [owner] }, spec };
+    return where.split(" ").map((node) => this.start(model, node));
+  }
+
+  /** A new pod like this one. */
+  start({ metadata, spec }: Pick<Pod, "metadata" | "spec">, nodeName: string): Pod {
+    const name = `${metadata.labels?.["app"]}-${++this.#pods}`;
+    return this.put(pods, {
+      metadata: { ...metadata, name, uid: name, creationTimestamp: timestamp(this.nowMs) },
+      spec: { ...spec, nodeName },
+      status: {
+        conditions: [{ type: "Ready", status: "True" }],
+        containerStatuses: [{ name: "c", image: "app:1", imageID: "", ready: true, restartCount: 0 }],
+      },
+    });
+  }
+
+  /** Makes a bound claim; returns what a pod needs to use it. */
+  claim(name: string, spec: PersistentVolume["spec"]): Partial<PodSpec> {
+    const annotations = { "pv.kubernetes.io/bind-completed": "yes" };
+    const { accessModes = ["ReadWriteOnce"] } = spec;
+    this.put(persistentVolumeClaims, {
+      metadata: { namespace, name, annotations },
+      spec: { volumeName: name, accessModes },
+    });
+    this.put(persistentVolumes, {
+      metadata: { name },
+      spec: { ...spec, accessModes, claimRef: { namespace, name } },
+      status: { phase: "Bound" },
+    });
+    return { volumes: [{ name, persistentVolumeClaim: { claimName: name } }] };
+  }
+}
+
+export function asking(cpu: string): PodSpec {
+  return { containers: [{ name: "c", image: "app:1", resources: { requests: { cpu } } }] };
+}

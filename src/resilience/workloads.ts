@@ -1,0 +1,71 @@
+/** Pods as their users think of them: grouped by the Deployment, StatefulSet or other owner at the top. */
+import { findCondition } from "#controllers/conditions.ts";
+import type { View } from "#controllers/controller.ts";
+import { jobs, replicaSets, replicationControllers, statefulSets } from "#controllers/kubernetes.ts";
+import type { Node, Pod, PodSpec } from "#controllers/kubernetes.ts";
+import { controllerOf } from "#controllers/owner.ts";
+
+export interface WorkloadName {
+  /** "Pod" for one that has no controller. */
+  kind: string;
+  namespace: string;
+  name: string;
+}
+
+export interface Workload extends WorkloadName {
+  pods: Pod[];
+}
+
+/** Without pods that are there for their node and end with it: those of DaemonSets, and static ones. */
+export function workloadsOf(view: View, pods: readonly Pod[]): Workload[] {
+  const found = new Map<string, Workload>();
+  for (const pod of pods) {
+    const { namespace = "" } = pod.metadata;
+    const { kind, name } = topOwnerOf(view, pod);
+    if (kind === "DaemonSet" || kind === "Node") continue;
+    const key = `${kind}/${namespace}/${name}`;
+    const known = found.get(key);
+    if (known === undefined) found.set(key, { kind, namespace, name, pods: [pod] });
+    else known.pods.push(pod);
+  }
+  return [...found.values()];
+}
+
+function topOwnerOf(view: View, pod: Pod): { kind: string; name: string } {
+  const owner = controllerOf(pod);
+  if (owner === undefined) return { kind: "Pod", name: pod.metadata.name ?? "" };
+  if (owner.kind !== "ReplicaSet") return owner;
+  const set = view.get(replicaSets, pod.metadata.namespace, owner.name);
+  return (set && controllerOf(set)) ?? owner;
+}
+
+/** What the user wrote, before admission and scheduler added to it. Undefined for others' controllers. */
+export function templateOf(view: View, pod: Pod): PodSpec | undefined {
+  const { namespace } = pod.metadata;
+  const { kind = "", name = "" } = controllerOf(pod) ?? {};
+  switch (kind) {
+    case "ReplicaSet":
+      return view.get(replicaSets, namespace, name)?.spec.template?.spec;
+    case "StatefulSet":
+      return view.get(statefulSets, namespace, name)?.spec.template.spec;
+    case "ReplicationController":
+      return view.get(replicationControllers, namespace, name)?.spec.template?.spec;
+    case "Job":
+      return view.get(jobs, namespace, name)?.spec.template.spec;
+    default:
+      return undefined;
+  }
+}
+
+/** Its replacement would go to the same node, past the scheduler. */
+export function namesItsNode(view: View, pod: Pod): boolean {
+  return (templateOf(view, pod)?.nodeName ?? "") !== "";
+}
+
+export function nodeOf(pod: Pod): string {
+  return pod.spec.nodeName ?? "";
+}
+
+export function isNodeReady(node: Node | undefined): boolean {
+  return findCondition(node?.status.conditions, "Ready")?.status === "True";
+}
