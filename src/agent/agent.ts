@@ -14,6 +14,7 @@ import type { NodeStatus, Taint } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import { rotateLogs } from "./container-logs.ts";
 import type { AgentContext } from "./context.ts";
+import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { readHostDns } from "./host-dns.ts";
@@ -29,6 +30,7 @@ import { isNodeReady, wellKnownLabels } from "./plan/node-status.ts";
 import { Admission } from "./pod/admission.ts";
 import { recordContainerEvent } from "./pod/events.ts";
 import { PodWorkers } from "./pod/workers.ts";
+import { PodsKnown } from "./pods-known.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
 import { References } from "./references.ts";
 import { nodeEvents } from "./plan/node-events.ts";
@@ -224,12 +226,15 @@ class NodeAgent implements Agent {
     this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
     await volumes.start();
     await cache.start();
+    await undoInterruptedStarts(this.#context);
     await linkAdoptedLogs(this.#context.paths, cache.all()).catch((error: unknown) => {
       this.#context.logger.warn("logs could not be linked for collectors", { error: String(error) });
     });
+    const podsKnown = new PodsKnown(this.#context.clock);
     if (this.#options.serving)
       this.#server = await startAgentServer(this.#context, this.#options.serving, {
         pods: () => this.pods(),
+        whenPodsKnown: () => podsKnown.wait(),
         nodeName: this.#options.nodeName,
       });
     this.#context.recorder.event(
@@ -241,6 +246,7 @@ class NodeAgent implements Agent {
     this.#registration.start();
     this.#keepLogsSmall();
     void this.#workers.follow(this.#pods);
+    void this.#pods.whenSynced().then(() => podsKnown.declare());
   }
 
   async close(): Promise<void> {

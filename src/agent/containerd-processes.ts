@@ -2,9 +2,11 @@
  * The daemons and shims of containerd on this machine, and which of them belong to one node. They are known by their
  * command lines, which outlast a lost pid file and a removed data directory.
  */
+import { execFile } from "node:child_process";
 import { readdirSync, statSync } from "node:fs";
 import { basename, dirname, isAbsolute, join } from "node:path";
-import { canonicalPath } from "#client/host-paths.ts";
+import { promisify } from "node:util";
+import { canonicalPath, findProgram } from "#client/host-paths.ts";
 import { awaitEnd, commandLineOf, sendSignal, sharesNamespace } from "#client/host-processes.ts";
 
 export interface RuntimeProcess {
@@ -14,6 +16,8 @@ export interface RuntimeProcess {
 }
 
 const endLimitMs = 10_000;
+/** Where shims have runc keep its state, those of other nodes too. */
+const runcRoot = "/run/containerd/runc/k8s.io";
 
 /** Also those of Docker and of other nodes. */
 export function runtimeProcesses(): RuntimeProcess[] {
@@ -55,6 +59,15 @@ export async function killShims(socket: string): Promise<void> {
   const shims = findShims(socket);
   for (const pid of shims) sendSignal(pid, "SIGKILL");
   await awaitEnd(() => shims.some(isAlive), endLimitMs);
+}
+
+/** Kills a container and removes its cgroup, if there is one. runc needs neither containerd nor a shim for it. */
+export async function deleteContainer(id: string, limitMs = endLimitMs): Promise<void> {
+  const words = ["--root", runcRoot, "delete", "--force", id];
+  await promisify(execFile)(findProgram("runc") ?? "runc", words, {
+    timeout: limitMs,
+    killSignal: "SIGKILL",
+  });
 }
 
 /** On a lab's host or in a container the same path is another file. */

@@ -15,6 +15,7 @@ import { systemClock } from "#client/system-clock.ts";
 import type { ContainerdSettings } from "./containerd-config.ts";
 import { containerdSetup } from "./containerd-config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
+import { ShimSweeper } from "./containerd-shims.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { visibleMountsBelow } from "./host-mounts.ts";
@@ -38,21 +39,17 @@ export interface Containerd {
 /** Resolves when containerd answers calls, which is later than it listens. */
 export async function startContainerd(options: ContainerdOptions): Promise<Containerd> {
   const supervisor = new Supervisor(options);
-  await supervisor.start();
-  const runtime = new RuntimeClient(supervisor.socket);
   try {
-    await awaitRuntime(runtime, options.clock ?? systemClock, options.logger);
+    await supervisor.start();
   } catch (error) {
     await supervisor.close();
     throw error;
-  } finally {
-    runtime.close();
   }
   return supervisor;
 }
 
 const startLimitMs = 60_000;
-const checkMs = 1_000;
+const checkMs = 500;
 
 class Supervisor implements Containerd {
   readonly socket: string;
@@ -60,6 +57,9 @@ class Supervisor implements Containerd {
   adopted = false;
   #options: ContainerdOptions;
   #clock: Clock;
+  readonly #runtime: RuntimeClient;
+  readonly #shims: ShimSweeper;
+  #endEvents: (() => void) | undefined;
   #timer: Timer | undefined;
   #closed = false;
   #failures = 0;
@@ -68,6 +68,13 @@ class Supervisor implements Containerd {
     this.#options = options;
     this.#clock = options.clock ?? systemClock;
     this.socket = options.socket ?? join(options.dir, "containerd.sock");
+    this.#runtime = new RuntimeClient(this.socket);
+    this.#shims = new ShimSweeper({
+      socket: this.socket,
+      runtime: this.#runtime,
+      clock: this.#clock,
+      logger: options.logger,
+    });
   }
 
   async start(): Promise<void> {
@@ -79,12 +86,16 @@ class Supervisor implements Containerd {
       this.pid = running;
       this.adopted = true;
     } else await this.#launch();
+    await awaitRuntime(this.#runtime, this.#clock, this.#options.logger);
     this.#watch();
   }
 
   close(): Promise<void> {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#endEvents?.();
+    this.#shims.close();
+    this.#runtime.close();
     return Promise.resolve();
   }
 
@@ -149,9 +160,18 @@ class Supervisor implements Containerd {
     }
   }
 
+  /** As long as its events flow, containerd lives. */
   #watch(): void {
     if (this.#closed) return;
-    this.#timer = this.#clock.setTimer(checkMs * 2 ** Math.min(this.#failures, 5), () => void this.#check());
+    this.#shims.sweepSoon();
+    this.#endEvents = this.#runtime.watchRemovals(
+      () => this.#shims.sweepSoon(),
+      () => this.#checkLater(),
+    );
+  }
+
+  #checkLater(): void {
+    this.#timer = this.#clock.setTimer(checkMs * 2 ** Math.min(this.#failures, 6), () => void this.#check());
   }
 
   async #check(): Promise<void> {

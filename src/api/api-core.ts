@@ -9,6 +9,7 @@ import type { WatchHub } from "./cache/watch-hub.ts";
 import type { RequestMeter } from "./metrics/request-meter.ts";
 import type { ResourceRegistry, Resource } from "./registry.ts";
 import type { RequestInfo } from "./request-info.ts";
+import type { Balancer } from "./services/balancer.ts";
 import type { ObjectStore } from "./storage/object-store.ts";
 import type { AdmissionChain } from "./admission/admission.ts";
 import type { Authorizer } from "./auth/authorizer.ts";
@@ -23,6 +24,7 @@ export interface ApiCore {
   readonly store: ObjectStore;
   readonly admission: AdmissionChain;
   readonly authorizer: Authorizer;
+  readonly balancer: Balancer;
   readonly meter: RequestMeter;
 }
 

@@ -1,5 +1,6 @@
 /** What `createApiServer` is given. Everything that reaches outside is injected. */
 import type { Socket } from "node:net";
+import type { AvoidedAddresses } from "#base/avoided-addresses.ts";
 import type { Backend } from "#base/backend.ts";
 import type { HttpRoute, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
@@ -44,6 +45,10 @@ export interface ApiServerOptions {
   extraRoutes?: readonly HttpRoute[];
   /** Default: none, and what needs an agent answers that it can't be reached. */
   agentDialer?: AgentDialer;
+  /** Where webhooks, aggregated API servers and proxied Services are not called while there is a choice. */
+  machines?: AvoidedAddresses;
+  /** Tells of changes among the datastore's members, until the returned function is called. Default: they are polled. */
+  onMembers?: (callback: () => void) => () => void;
   /** Default: aggregated API servers are called without a certificate. */
   frontProxy?: FrontProxy;
   /** Who the server itself is when it writes. */

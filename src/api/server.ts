@@ -29,6 +29,7 @@ import { apiServices } from "./bootstrap/api-services.ts";
 import { flowSchemas, priorityLevels } from "./bootstrap/flow-control.ts";
 import { rbacObjects } from "./bootstrap/rbac.ts";
 import { KubernetesEndpoints } from "./bootstrap/kubernetes-endpoints.ts";
+import { watchPort } from "./bootstrap/port-watch.ts";
 import { ServerLease } from "./bootstrap/server-lease.ts";
 import { kubernetesService, legacyTokenTracking, priorityClasses } from "./bootstrap/system-objects.ts";
 import { Upkeep } from "./bootstrap/upkeep.ts";
@@ -52,6 +53,7 @@ import { ResourceRegistry } from "./registry.ts";
 import { StartUp } from "./start-up.ts";
 import { storedOf } from "./rest/stored.ts";
 import { ServiceAddresses } from "./services/addresses.ts";
+import { Balancer } from "./services/balancer.ts";
 import { ObjectStore } from "./storage/object-store.ts";
 import { AgentProxy } from "./subresources/node-agent.ts";
 import { serveUpgrade } from "./listener/upgrade.ts";
@@ -95,7 +97,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     secretTokens,
   });
   const store = new ObjectStore(backend, hub);
-  const webhooks = new WebhookClient(registry);
+  const balancer = new Balancer(options.machines);
+  const webhooks = new WebhookClient(registry, balancer);
   const plugins = admissionPlugins({
     registry,
     hub,
@@ -118,6 +121,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     store,
     admission: new AdmissionChain(plugins, admissionMeter),
     authorizer,
+    balancer,
     meter: new RequestMeter(),
   };
   const authenticator = new Authenticator(tokens, options.authenticateToken);
@@ -126,7 +130,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: "1.32", clock });
   registry.onChange(() => openApi.invalidate());
   const remotes = new RemoteServices(registry);
-  const remoteCaller = new RemoteCaller(registry, options.frontProxy);
+  const remoteCaller = new RemoteCaller(registry, options.frontProxy, balancer);
   const aggregator = new Aggregator(remotes, remoteCaller);
   const discovery = new DiscoveryPages({
     registry,
@@ -238,7 +242,16 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
           return members.find((each) => each.id === memberId)?.name ?? own.address;
         };
         chores = [
-          new KubernetesEndpoints({ backend, handler, clock, logger, own }),
+          new KubernetesEndpoints({
+            backend,
+            handler,
+            clock,
+            logger,
+            own,
+            registry,
+            watchPort,
+            onMembers: options.onMembers,
+          }),
           new ServerLease({ handler, clock, random, logger, hostname }),
           new Upkeep({ clock, restore: lastingObjects }),
         ];

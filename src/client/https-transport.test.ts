@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import * as http2 from "node:http2";
-import { connect } from "node:net";
+import { connect, createServer } from "node:net";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { Worker } from "node:worker_threads";
+import { ManualAvoidance } from "#base/avoided-addresses.test-suite.ts";
 import type { StatusError } from "#base/errors.ts";
 import { until } from "#base/until.test-suite.ts";
 import { createClient } from "./client.ts";
@@ -17,29 +18,38 @@ const pods = { group: "", version: "v1", plural: "pods" };
 interface Server {
   url: string;
   name: string;
+  /** Undefined: it takes requests and never answers. */
+  status: number | undefined;
   stop(): void;
 }
 
 /** Cleartext HTTP/2: what is tested here lies above TLS. */
-async function serve(context: TestContext, name: string): Promise<Server> {
+async function serve(context: TestContext, name: string, host = "127.0.0.1"): Promise<Server> {
   const server = http2.createServer();
   const sessions = new Set<http2.ServerHttp2Session>();
   server.on("session", (session) => sessions.add(session));
   server.on("stream", (stream: http2.ServerHttp2Stream, headers) => {
     stream.on("error", () => {});
-    stream.respond({ ":status": 200 });
+    if (served.status === undefined) return;
+    stream.respond({ ":status": served.status });
     if (headers[":path"]!.includes("watch=1")) {
       stream.write(`{"type":"ADDED","object":{"metadata":{"name":"${name}"}}}\n{"type":"BOOK`);
       setImmediate(() => stream.write(`MARK","object":{"metadata":{"resourceVersion":"7"}}}\n`));
     } else stream.end(JSON.stringify({ metadata: { name, path: headers[":path"] } }));
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  await new Promise<void>((resolve) => server.listen(0, host, resolve));
   const stop = (): void => {
     for (const session of sessions) session.destroy();
     server.close();
   };
   context.after(stop);
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, name, stop };
+  const served: Server = {
+    status: 200,
+    url: `http://${host}:${(server.address() as AddressInfo).port}`,
+    name,
+    stop,
+  };
+  return served;
 }
 
 function open(context: TestContext, options: HttpsTransportOptions): ReturnType<typeof createClient> {
@@ -100,4 +110,39 @@ test("nothing is left of a connection that was given up before the machine answe
   }
   for (const socket of queue) socket.destroy();
   await until(() => !process.getActiveResourcesInfo().includes("ConnectWrap"), "the end of the attempts");
+});
+
+test("a server that does not finish the handshake holds nobody up", async (context) => {
+  const mute = createServer((socket) => socket.resume()).listen(0, "127.0.0.1");
+  context.after(() => mute.close());
+  await once(mute, "listening");
+  const endpoints = [`127.0.0.1:${(mute.address() as AddressInfo).port}`, (await serve(context, "b")).url];
+  const client = open(context, { endpoints, connectTimeoutMs: 3_600_000 });
+  assert.equal((await client.get(pods, "default", "x")).metadata.name, "b");
+});
+
+test("a server on an avoided machine is left, with its watches, and is still the last resort", async (context) => {
+  const [a, b] = [await serve(context, "a"), await serve(context, "b", "127.0.0.2")];
+  const machines = new ManualAvoidance();
+  const client = open(context, { endpoints: [a.url, b.url], machines });
+  await assert.rejects(
+    async () => {
+      for await (const _ of client.watch(pods, { signal: new AbortController().signal }))
+        machines.set("127.0.0.1");
+    },
+    { reason: "ServiceUnavailable" },
+  );
+  assert.equal((await client.get(pods, "default", "x")).metadata.name, "b");
+  b.stop();
+  assert.equal((await client.get(pods, "default", "x")).metadata.name, "a");
+});
+
+test("a server that answers pings, and requests never or with errors, is left for one that works", async (context) => {
+  for (const status of [undefined, 503]) {
+    const [a, b, c] = [await serve(context, "a"), await serve(context, "b"), await serve(context, "c")];
+    [a.status, b.status] = [status, 503];
+    const client = open(context, { endpoints: [a.url, b.url, c.url], probePath: "/probe" });
+    const pod = await until(() => client.get(pods, "default", "x").catch(() => undefined), "an answer");
+    assert.equal(pod.metadata.name, "c");
+  }
 });

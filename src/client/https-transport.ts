@@ -3,32 +3,30 @@
  * server stops answering pings, the next endpoint is tried. A request that may have reached a server is
  * never repeated here unless it only reads. It knows nothing about Kubernetes objects.
  */
-import type * as http2 from "node:http2";
-import { connect as connectTcp, isIP } from "node:net";
-import type { Socket } from "node:net";
+import type { AvoidedAddresses } from "#base/avoided-addresses.ts";
 import { StatusError } from "#base/errors.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
+import { connect, NotSentError, urlOf } from "./https-session.ts";
+import type { Session, SessionOptions } from "./https-session.ts";
+import { firstToSucceed } from "./staggered.ts";
 
-/** Error codes of RFC 9113, section 7. */
-const refusedStream = 7;
-const cancelled = 8;
+const headStartMs = 300;
+/** A server is doubted when it takes this long to begin an answer. */
+const overdueMs = 1_000;
+const probeTimeoutMs = 2_000;
+/** Where all servers are slow, their clients must not add a storm of handshakes. */
+const doubtPauseMs = 2_000;
 
-export interface HttpsTransportOptions {
+export interface HttpsTransportOptions extends SessionOptions {
   /** "https://host:port" or "host:port", in order of preference. Must not be empty. */
   endpoints: readonly string[] | (() => readonly string[]);
-  /** PEM. Undefined: the system's roots. */
-  ca?: string | Uint8Array;
-  /** PEM, or functions for what is renewed: each new connection shows the present one. */
-  cert?: string | Uint8Array | (() => string);
-  key?: string | Uint8Array | (() => string);
-  /** Bearer token, or a function for tokens that are renewed on disk. */
-  token?: string | (() => string);
-  /** Name that the server's certificate must have, where it isn't the endpoint's host. */
-  serverName?: string;
-  insecureSkipVerify?: boolean;
-  connectTimeoutMs?: number;
-  /** A session with open requests is pinged this often; it is given up when a ping stays unanswered as long. */
-  pingIntervalMs?: number;
+  /** Servers on these machines are tried last, and left as soon as another one answers. */
+  machines?: AvoidedAddresses;
+  /**
+   * What only a working server can answer. With it, a server whose answers are overdue or tell of trouble is left for one
+   * that answers this sooner: it may hang, or be cut off from its datastore.
+   */
+  probePath?: string;
 }
 
 export interface HttpsTransport {
@@ -51,11 +49,16 @@ class EndpointPool {
   readonly #options: HttpsTransportOptions;
   #session: Session | undefined;
   #connecting: Promise<Session> | undefined;
-  #next = 0;
+  #isReconsidering = false;
+  #doubtedMs = -Infinity;
+  readonly #unsubscribe: (() => void) | undefined;
   #closed = false;
 
   constructor(options: HttpsTransportOptions) {
     this.#options = options;
+    this.#unsubscribe = options.machines?.onAvoidance(() => {
+      if (this.#session && this.#isAvoided(this.#session.endpoint)) void this.#reconsider(this.#session);
+    });
   }
 
   get current(): string | undefined {
@@ -67,7 +70,7 @@ class EndpointPool {
     for (let attempt = 1; ; attempt++) {
       const session = await this.#acquire();
       try {
-        return await session.request(request, this.#token());
+        return await this.#send(session, request);
       } catch (error) {
         if (request.signal.aborted || attempt >= attempts) throw error;
         const repeatable = error instanceof NotSentError || request.method === "GET";
@@ -78,6 +81,7 @@ class EndpointPool {
 
   async close(): Promise<void> {
     this.#closed = true;
+    this.#unsubscribe?.();
     this.#session?.destroy();
     await this.#connecting?.then(
       (session) => session.destroy(),
@@ -105,214 +109,90 @@ class EndpointPool {
   }
 
   async #connectAny(): Promise<Session> {
-    const endpoints = this.#endpoints();
-    const failures: string[] = [];
-    for (let tried = 0; tried < endpoints.length; tried++) {
-      const endpoint = endpoints[(this.#next + tried) % endpoints.length]!;
-      try {
-        const session = await connect(endpoint, this.#options);
-        this.#next = (this.#next + tried) % endpoints.length;
-        this.#session = session;
-        session.onEnd(() => {
-          // Whoever failed is tried last the next time.
-          this.#next = (this.#next + 1) % Math.max(endpoints.length, 1);
-        });
-        return session;
-      } catch (error) {
-        failures.push(`${endpoint}: ${(error as Error).message}`);
-      }
-    }
-    throw new NotSentError(`no API server can be reached: ${failures.join("; ")}`);
-  }
-}
-
-/** The request surely did not reach a server. */
-class NotSentError extends StatusError {
-  constructor(message: string) {
-    super("ServiceUnavailable", message);
-  }
-}
-
-function connect(endpoint: string, options: HttpsTransportOptions): Promise<Session> {
-  const url = new URL(endpoint.includes("://") ? endpoint : `https://${endpoint}`);
-  const timeoutMs = options.connectTimeoutMs ?? 3000;
-  return new Promise((resolve, reject) => {
-    // Loaded on use: most of a control-plane node's clients speak with the API server in their own process.
-    const http2 = process.getBuiltinModule("node:http2");
-    const connecting = openSocket(url, options);
-    const session = http2.connect(url, { createConnection: () => connecting });
-    const timer = setTimeout(() => fail(new Error(`no connection within ${timeoutMs} ms`)), timeoutMs);
-    const fail = (error: Error): void => {
-      clearTimeout(timer);
-      session.destroy();
-      // The session alone would let it try on, for two minutes where a machine is gone, and hold up the process's end.
-      connecting.destroy();
-      reject(error);
-    };
-    session.once("error", fail);
-    session.once("connect", (_session: http2.ClientHttp2Session, socket: Socket) => {
-      clearTimeout(timer);
-      session.off("error", fail);
-      socket.setNoDelay(true);
-      resolve(new Session(endpoint, session, options.pingIntervalMs ?? 3000));
-    });
-  });
-}
-
-function openSocket({ protocol, hostname, port }: URL, options: HttpsTransportOptions): Socket {
-  const host = hostname.replace(/^\[|\]$/g, "");
-  if (protocol === "http:") return connectTcp({ host, port: Number(port || 80) });
-  return process.getBuiltinModule("node:tls").connect({
-    host,
-    port: Number(port || 443),
-    ALPNProtocols: ["h2"],
-    servername: options.serverName ?? (isIP(host) === 0 ? host : ""),
-    ...(options.ca === undefined ? {} : { ca: asPem(options.ca) }),
-    ...(options.cert === undefined ? {} : { cert: asPem(options.cert) }),
-    ...(options.key === undefined ? {} : { key: asPem(options.key) }),
-    rejectUnauthorized: options.insecureSkipVerify !== true,
-  });
-}
-
-function asPem(given: string | Uint8Array | (() => string)): string | Buffer {
-  const value = typeof given === "function" ? given() : given;
-  return typeof value === "string" ? value : Buffer.from(value);
-}
-
-/** One connection. Pings run only while requests are open, so an idle client costs nothing. */
-class Session {
-  readonly endpoint: string;
-  readonly #session: http2.ClientHttp2Session;
-  readonly #pingIntervalMs: number;
-  readonly #onEnd: (() => void)[] = [];
-  #open = 0;
-  #pinger: ReturnType<typeof setInterval> | undefined;
-  #ended = false;
-
-  constructor(endpoint: string, session: http2.ClientHttp2Session, pingIntervalMs: number) {
-    this.endpoint = endpoint;
-    this.#session = session;
-    this.#pingIntervalMs = pingIntervalMs;
-    session.setMaxListeners(0);
-    session.on("error", () => this.#end());
-    session.on("close", () => this.#end());
-    session.on("goaway", () => this.#end());
-    session.unref();
-  }
-
-  get usable(): boolean {
-    return !this.#ended && !this.#session.closed && !this.#session.destroyed;
-  }
-
-  onEnd(callback: () => void): void {
-    this.#onEnd.push(callback);
-  }
-
-  destroy(): void {
-    this.#session.destroy();
-    this.#end();
-  }
-
-  request(request: HttpRequest, token: string | undefined): Promise<HttpResponse> {
-    if (!this.usable) throw new NotSentError(`${this.endpoint}: the connection has ended`);
-    const path = request.query === "" ? request.path : `${request.path}?${request.query}`;
-    return new Promise((resolve, reject) => {
-      const stream = this.#session.request(
-        {
-          ":method": request.method,
-          ":path": path,
-          ...request.headers,
-          ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-        },
-        { endStream: request.body.length === 0 },
+    const endpoints = this.#ordered(this.#fromNext());
+    try {
+      this.#session = await firstToSucceed(endpoints, {
+        headStartMs,
+        attempt: async (endpoint, signal) => connect(endpoint, this.#options, signal),
+        discard: (session) => session.destroy(),
+      });
+      return this.#session;
+    } catch (error) {
+      const failures = (error as AggregateError).errors.map(
+        (each: Error, index) => `${endpoints[index]}: ${each.message}`,
       );
-      this.#opened();
-      let answered = false;
-      const onAbort = (): void => stream.close(cancelled);
-      request.signal.addEventListener("abort", onAbort, { once: true });
-      if (request.signal.aborted) onAbort();
-      stream.on("error", (error) => {
-        if (!answered) reject(broken(this.endpoint, error));
-      });
-      stream.on("close", () => {
-        request.signal.removeEventListener("abort", onAbort);
-        this.#closedOne();
-        if (answered) return;
-        const refused = stream.rstCode === refusedStream;
-        reject(
-          refused
-            ? new NotSentError(`${this.endpoint}: the server refused the stream`)
-            : broken(this.endpoint, request.signal.reason),
-        );
-      });
-      stream.on("response", (headers) => {
-        answered = true;
-        resolve({
-          status: Number(headers[":status"]),
-          headers: plainHeaders(headers),
-          body: bodyOf(stream, this.endpoint),
-        });
-      });
-      if (request.body.length > 0) stream.end(request.body);
-    });
+      throw new NotSentError(`no API server can be reached: ${failures.join("; ")}`);
+    }
   }
 
-  #opened(): void {
-    this.#open++;
-    this.#session.ref();
-    this.#pinger ??= setInterval(() => this.#ping(), this.#pingIntervalMs);
+  async #send(session: Session, request: HttpRequest): Promise<HttpResponse> {
+    if (this.#options.probePath === undefined) return session.request(request, this.#token());
+    const overdue = setInterval(() => this.#doubt(session), overdueMs);
+    try {
+      const response = await session.request(request, this.#token());
+      if (response.status >= 500) this.#doubt(session);
+      return response;
+    } finally {
+      clearInterval(overdue);
+    }
   }
 
-  #closedOne(): void {
-    this.#open--;
-    if (this.#open > 0) return;
-    clearInterval(this.#pinger);
-    this.#pinger = undefined;
-    if (!this.#session.destroyed) this.#session.unref();
+  #doubt(session: Session): void {
+    if (performance.now() - this.#doubtedMs < doubtPauseMs) return;
+    this.#doubtedMs = performance.now();
+    void this.#reconsider(session);
   }
 
-  #ping(): void {
-    if (!this.usable) return;
-    const timer = setTimeout(() => this.#session.destroy(), this.#pingIntervalMs);
-    const sent = this.#session.ping((error) => {
-      clearTimeout(timer);
-      if (error !== null && error !== undefined) this.#session.destroy();
-    });
-    if (!sent) clearTimeout(timer);
+  /** The present session goes on meanwhile, and stays unless another server does better. Never rejects. */
+  async #reconsider(present: Session): Promise<void> {
+    const others = this.#fromNext().filter((each) => each !== present.endpoint);
+    if (this.#isReconsidering || !present.usable || others.length === 0) return;
+    this.#isReconsidering = true;
+    const discard = (session: Session): void => {
+      if (session !== present) session.destroy();
+    };
+    const attempt = async (endpoint: string, lost: AbortSignal): Promise<Session> => {
+      const signal = AbortSignal.any([lost, AbortSignal.timeout(probeTimeoutMs)]);
+      const session =
+        endpoint === present.endpoint ? present : await connect(endpoint, this.#options, signal);
+      if (await this.#works(session, signal)) return session;
+      discard(session);
+      throw new Error(`${endpoint} does not work`);
+    };
+    const choices = this.#ordered([present.endpoint, ...others]);
+    const best = await firstToSucceed(choices, { headStartMs, attempt, discard }).catch(() => present);
+    this.#isReconsidering = false;
+    // A session that has ended meanwhile is replaced in the usual way.
+    if (best === present || !present.usable) return discard(best);
+    this.#session = best;
+    present.destroy(new Error(`left for ${best.endpoint}`));
   }
 
-  #end(): void {
-    if (this.#ended) return;
-    this.#ended = true;
-    clearInterval(this.#pinger);
-    for (const callback of this.#onEnd) callback();
+  async #works(session: Session, signal: AbortSignal): Promise<boolean> {
+    const { probePath: path } = this.#options;
+    if (path === undefined) return true;
+    try {
+      const request = { method: "GET", path, query: "", headers: {}, body: new Uint8Array(), signal };
+      const { status, body } = await session.request(request, this.#token());
+      await Array.fromAsync<unknown>(body);
+      return status === 200;
+    } catch {
+      return false;
+    }
   }
-}
 
-async function* bodyOf(stream: http2.ClientHttp2Stream, endpoint: string): AsyncGenerator<Uint8Array> {
-  let ended = false;
-  stream.once("end", () => {
-    ended = true;
-  });
-  try {
-    for await (const chunk of stream) yield chunk as Uint8Array;
-  } catch (error) {
-    throw broken(endpoint, error);
-  } finally {
-    if (!ended && !stream.closed) stream.close(cancelled);
+  /** All endpoints, the one that was used last at the end. */
+  #fromNext(): string[] {
+    const endpoints = this.#endpoints();
+    const next = endpoints.indexOf(this.current ?? "") + 1;
+    return [...endpoints.slice(next), ...endpoints.slice(0, next)];
   }
-  if (stream.rstCode > 0) throw broken(endpoint, new Error(`stream reset with code ${stream.rstCode}`));
-}
 
-function broken(endpoint: string, cause: unknown): StatusError {
-  const why = cause instanceof Error ? cause.message : "the connection broke";
-  return new StatusError("ServiceUnavailable", `${endpoint}: ${why}`, { cause });
-}
-
-function plainHeaders(headers: http2.IncomingHttpHeaders): Record<string, string | string[]> {
-  const plain: Record<string, string | string[]> = {};
-  for (const [name, value] of Object.entries(headers)) {
-    if (!name.startsWith(":") && value !== undefined) plain[name] = value;
+  #ordered(endpoints: readonly string[]): string[] {
+    return endpoints.toSorted((a, b) => Number(this.#isAvoided(a)) - Number(this.#isAvoided(b)));
   }
-  return plain;
+
+  #isAvoided(endpoint: string): boolean {
+    return this.#options.machines?.avoidance.covers(urlOf(endpoint).hostname) === true;
+  }
 }

@@ -60,6 +60,8 @@ export function dropManagedFields<T extends KubeObject>(object: T): T {
 const quietFailures = 5;
 const backoffFirstMs = 200;
 const backoffLimitMs = 10_000;
+/** A watch that breaks after this long is resumed at once, though no event has shown that earlier troubles were over. */
+const lastingWatchMs = 5_000;
 const watchSeconds = 300;
 
 class ListWatch<T extends KubeObject> implements IndexedInformer<T> {
@@ -133,8 +135,10 @@ class ListWatch<T extends KubeObject> implements IndexedInformer<T> {
   async #run(): Promise<void> {
     let failures = 0;
     while (!this.#stopped.signal.aborted) {
+      let watchedFromMs = Infinity;
       try {
         if (this.#resourceVersion === "") await this.#list();
+        watchedFromMs = this.#options.clock.monotonicMs();
         await this.#watch(() => {
           failures = 0;
         });
@@ -144,7 +148,8 @@ class ListWatch<T extends KubeObject> implements IndexedInformer<T> {
         if (error instanceof StatusError && error.code === 410) this.#resourceVersion = "";
         failures++;
         this.#log(failures, error as Error);
-        await this.#pause(failures);
+        const hasLasted = this.#options.clock.monotonicMs() - watchedFromMs > lastingWatchMs;
+        await this.#pause(hasLasted ? 1 : failures);
       }
     }
   }

@@ -57,7 +57,7 @@ export interface NodeIdentity {
   failureDomain: string;
   ports: NodePorts;
   settings: ClusterSettings;
-  /** For workers: host:port of the API servers known at the last start. */
+  /** For workers: host:port of the API servers that it has heard of. */
   endpoints: string[];
   /** "creating" until the first start of the node has succeeded: such a directory may be made anew. */
   state: "creating" | "ready";

@@ -4,6 +4,8 @@ import type { AgentDialer } from "#api/options.ts";
 import { StatusError } from "#base/errors.ts";
 
 const connectTimeoutMs = 5_000;
+/** A followed log or an idle shell would never learn that its machine is gone. */
+const keepAliveMs = 15_000;
 
 /** `tls` is asked for each connection: certificates are renewed. */
 export function tlsAgentDialer(tls: () => { ca: string; cert: string; key: string }): AgentDialer {
@@ -29,6 +31,7 @@ export function tlsAgentDialer(tls: () => { ca: string; cert: string; key: strin
           clearTimeout(timer);
           socket.removeAllListeners("error");
           socket.setNoDelay(true);
+          socket.setKeepAlive(true, keepAliveMs);
           resolve({ socket, host: `${name}:${port}` });
         });
         socket.once("close", () => clearTimeout(timer));

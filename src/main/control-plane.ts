@@ -67,7 +67,7 @@ export async function startControlPlane(
   const running: Running[] = [{ close: () => replica.stop() }];
   try {
     const serving: ServingNode = {};
-    const api = await startApi(identity, present, replica, logger, options, serving);
+    const api = await startApi(identity, present, replica, logger, { ...options, machines }, serving);
     running.push({ close: () => api.close() });
     // The program's name is the manager of the fields that it writes: there clients look for upstream's names.
     const as = (user: HttpUser, program = "trivet"): ApiClient =>
@@ -148,7 +148,7 @@ async function startApi(
   present: PresentPki,
   replica: ReplicaHandle,
   logger: Logger,
-  options: ControlPlaneOptions,
+  options: ControlPlaneOptions & { machines: KnownMachines },
   serving: ServingNode,
 ): Promise<ServingApi> {
   const { settings, address, ports } = identity;
@@ -174,6 +174,8 @@ async function startApi(
     ],
     moreMetrics: () =>
       replica.metrics().catch((error: unknown) => `# without the datastore's numbers: ${String(error)}\n`),
+    machines: options.machines,
+    onMembers: (callback) => replica.onStatus(callback),
     frontProxy: createFrontProxy(pki.authorities.cluster, () => systemClock.nowMs()),
     agentDialer: tlsAgentDialer(() => ({
       ca: present.pki.authorities.cluster.certificate,

@@ -2,12 +2,16 @@
  * Ends all pods of a stopped node and its containerd, for a shutdown and for `reset`: in order as far as that works
  * within a limit, the rest by force. No pod holds up another.
  */
-import { execFile } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { promisify } from "node:util";
-import { findDaemon, findShims, killShims, stopDaemon } from "#agent/containerd-processes.ts";
+import {
+  deleteContainer,
+  findDaemon,
+  findShims,
+  killShims,
+  stopDaemon,
+} from "#agent/containerd-processes.ts";
 import { gracePeriodAnnotation } from "#agent/cri/labels.ts";
 import { errorText, RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
@@ -19,8 +23,6 @@ type Report = (detail: string) => void;
 
 /** Beyond the grace period, for taking down the pods' networks. */
 const teardownMs = 20_000;
-/** Where shims have runc keep its state, those of other nodes too. */
-const runcRoot = "/run/containerd/runc/k8s.io";
 
 /** Each container gets its pod's grace period, but no more than `graceSecondsMax`. */
 export async function stopPods(dataDir: string, graceSecondsMax: number, report: Report): Promise<void> {
@@ -75,14 +77,12 @@ async function stopSandboxes(runtime: RuntimeClient, graceSecondsMax: number): P
   return [...failures, `pods ended: ${new Set(sandboxes.map(({ metadata }) => metadata.uid)).size}`];
 }
 
-/** runc needs neither containerd nor a shim for it. */
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
   const bundles = join(paths.containerd, "state", "io.containerd.runtime.v2.task", "k8s.io");
   const kills = (existsSync(bundles) ? readdirSync(bundles) : []).map((id) =>
-    promisify(execFile)("runc", ["--root", runcRoot, "delete", "--force", id], {
-      timeout: teardownMs,
-      killSignal: "SIGKILL",
-    }).catch((error: unknown) => report(`container ${id} can't be ended: ${errorText(error)}`)),
+    deleteContainer(id, teardownMs).catch((error: unknown) =>
+      report(`container ${id} can't be ended: ${errorText(error)}`),
+    ),
   );
   await Promise.all(kills);
 }

@@ -12,6 +12,7 @@ import { writeIdentity } from "#cluster/identity.ts";
 import type { WorkerPki } from "#cluster/pki.ts";
 import { readWorkerPki, writeWorkerPki } from "#cluster/pki.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
+import { followApiEndpoints } from "./api-endpoints.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { startNodeComponents } from "./node-components.ts";
 import { nodePaths } from "./paths.ts";
@@ -21,10 +22,14 @@ import { version } from "#base/version.ts";
 const renewalTimeoutMs = 30_000;
 
 export async function startWorker(dataDir: string, identity: NodeIdentity, logger: Logger): Promise<Running> {
+  let { endpoints } = identity;
   let pki = readWorkerPki(dataDir);
   const machines = new KnownMachines(systemClock, logger);
   const transport = httpsTransport({
-    endpoints: () => identity.endpoints,
+    endpoints: () => endpoints,
+    // Every node may read it, and only a server in touch with a majority answers.
+    probePath: "/api/v1/namespaces/default/services/kubernetes",
+    machines,
     ca: pki.authorityCertificate,
     cert: () => pki.agent.certificate,
     key: () => pki.agent.key,
@@ -57,8 +62,12 @@ export async function startWorker(dataDir: string, identity: NodeIdentity, logge
   });
   process.on(renewalSignal, certificates.renewNow);
   if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
+  const stopFollowing = followApiEndpoints({ client, dataDir, logger }, endpoints, (now) => {
+    endpoints = now;
+  });
   return {
     async close() {
+      stopFollowing();
       await certificates.close();
       await components.close();
       await transport.close();

@@ -4,11 +4,10 @@
  * state is not, so after a power cut it may know better than the state where the others are now.
  */
 
+import { everySecond } from "./every-second.ts";
 import type { ReplicaIdentity } from "./identity-file.ts";
 import { writeReplicaIdentity } from "./identity-file.ts";
 import type { MemberRecord } from "./types.ts";
-
-const lookEveryMs = 1000;
 
 /** What a replica knows of the members, and as of which index of the log. */
 export interface KnownMembers {
@@ -42,7 +41,7 @@ export function keepIdentity(
   onError: (error: Error) => void,
 ): () => void {
   let written = identity;
-  const timer = setInterval(() => {
+  return everySecond(() => {
     const present = known();
     if (!isWorthNoting(present, written)) return;
     const { members: peers, asOf } = present;
@@ -55,7 +54,5 @@ export function keepIdentity(
     } catch (error) {
       onError(error as Error);
     }
-  }, lookEveryMs);
-  timer.unref();
-  return () => clearInterval(timer);
+  });
 }

@@ -97,6 +97,7 @@ export class ReplicaNode {
   readonly #lessor: Lessor;
   readonly #options: ReplicaNodeOptions;
   #statusFeed: StatusFeed | undefined;
+  #afterTick: (() => void) | undefined;
   #timer: Timer | undefined;
   #asked = 0;
 
@@ -112,6 +113,7 @@ export class ReplicaNode {
         this.governor.onTick();
         this.#lessor.onTick();
         this.#statusFeed?.tick(this.replica.ports.clock.monotonicMs());
+        this.#afterTick?.();
       },
       onChange: () => this.#statusFeed?.ask(),
       handlers: {
@@ -194,6 +196,11 @@ export class ReplicaNode {
   /** Told at once and at every change but those of revisions and lags; see `ReplicaHandle.onStatus`. */
   onStatus(callback: (status: ReplicaStatus) => void): void {
     this.#statusFeed = new StatusFeed(() => this.status(), callback);
+  }
+
+  /** For one who looks as often as raft ticks: a timer of its own would wake the thread twice as often. */
+  onTick(callback: () => void): void {
+    this.#afterTick = callback;
   }
 
   survey(): ReplicaSurvey {

@@ -1,6 +1,6 @@
 /**
  * The container runtime, spoken to over CRI v1 on its unix socket. A thin, typed shell: each method is
- * one call with a deadline. It decides nothing and retries nothing.
+ * one call with a deadline. It decides nothing, and repeats only a removal that it has cleared the way for.
  */
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
@@ -23,6 +23,7 @@ const pullDeadlineMs = 30 * 60_000;
 
 type Call = (
   request: unknown,
+  metadata: grpc.Metadata,
   options: { deadline: number },
   callback: (error: grpc.ServiceError | null, response: never) => void,
 ) => grpc.ClientUnaryCall;
@@ -37,16 +38,16 @@ export class RuntimeClient {
   #runtime: Service;
   #images: Service;
   #events: Service;
+  #containers: Service | undefined;
+  #tasks: Service | undefined;
+  readonly #socketPath: string;
 
   /** @param socketPath containerd's socket. No connection is made before the first call. */
   constructor(socketPath: string) {
-    const open = (file: string, path: string[]) => {
-      const Constructor = serviceConstructor(file, path);
-      return new Constructor(`unix://${socketPath}`, grpc.credentials.createInsecure(), channelOptions);
-    };
-    this.#runtime = open("cri.proto", ["runtime", "v1", "RuntimeService"]);
-    this.#images = open("cri.proto", ["runtime", "v1", "ImageService"]);
-    this.#events = open("containerd-events.proto", ["containerd", "services", "events", "v1", "Events"]);
+    this.#socketPath = socketPath;
+    this.#runtime = this.#open("cri.proto", "runtime.v1.RuntimeService");
+    this.#images = this.#open("cri.proto", "runtime.v1.ImageService");
+    this.#events = this.#open("containerd-events.proto", "containerd.services.events.v1.Events");
   }
 
   version(): Promise<{ runtimeName: string; runtimeVersion: string; runtimeApiVersion: string }> {
@@ -74,7 +75,7 @@ export class RuntimeClient {
   }
 
   async removeSandbox(podSandboxId: string): Promise<void> {
-    await orMissing(call(this.#runtime, "RemovePodSandbox", { podSandboxId }));
+    await this.#remove(podSandboxId, "RemovePodSandbox", { podSandboxId });
   }
 
   /** Undefined when the sandbox is gone. */
@@ -122,7 +123,7 @@ export class RuntimeClient {
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    await orMissing(call(this.#runtime, "RemoveContainer", { containerId }));
+    await this.#remove(containerId, "RemoveContainer", { containerId });
   }
 
   async listContainers(labels: Record<string, string> = {}): Promise<RuntimeContainer[]> {
@@ -238,13 +239,46 @@ export class RuntimeClient {
    * it isn't reopened. Returns the function that ends it.
    */
   watchTasks(onEvent: () => void, onEnd: () => void): () => void {
-    const metadata = new grpc.Metadata();
-    metadata.set("containerd-namespace", "k8s.io");
+    return this.#watch("^/tasks/(exit|oom|start)", onEvent, onEnd);
+  }
+
+  /** Likewise at each removal of a record. */
+  watchRemovals(onEvent: () => void, onEnd: () => void): () => void {
+    return this.#watch("^/containers/delete", onEvent, onEnd);
+  }
+
+  /** Whether containerd has a record of this sandbox or container. CRI lists a sandbox only once it has started. */
+  async hasRecord(id: string): Promise<boolean> {
+    this.#containers ??= this.#open(
+      "containerd-containers.proto",
+      "containerd.services.containers.v1.Containers",
+    );
+    return (await orMissing(call(this.#containers, "Get", { id }))) !== undefined;
+  }
+
+  /** A start that was cut short may leave a task that CRI doesn't know, and for which it refuses the removal for ever. */
+  async #remove(containerId: string, method: string, request: unknown): Promise<void> {
+    try {
+      await orMissing(call(this.#runtime, method, request));
+    } catch (error) {
+      if ((error as grpc.ServiceError).code !== grpc.status.FAILED_PRECONDITION) throw error;
+      this.#tasks ??= this.#open("containerd-tasks.proto", "containerd.services.tasks.v1.Tasks");
+      await orMissing(call(this.#tasks, "Delete", { containerId }));
+      await orMissing(call(this.#runtime, method, request));
+    }
+  }
+
+  #open(file: string, name: string): Service {
+    const Constructor = serviceConstructor(file, name.split("."));
+    return new Constructor(`unix://${this.#socketPath}`, grpc.credentials.createInsecure(), channelOptions);
+  }
+
+  #watch(topics: string, onEvent: () => void, onEnd: () => void): () => void {
     const subscribe = this.#events["Subscribe"] as unknown as (
       request: unknown,
       metadata: grpc.Metadata,
     ) => grpc.ClientReadableStream<{ topic: string }>;
-    const stream = subscribe.call(this.#events, { filters: ['topic~="^/tasks/(exit|oom|start)"'] }, metadata);
+    const stream = subscribe.call(this.#events, { filters: [`topic~="${topics}"`] }, inCriNamespace());
     let ended = false;
     const end = () => {
       if (ended) return;
@@ -264,6 +298,8 @@ export class RuntimeClient {
     this.#runtime.close();
     this.#images.close();
     this.#events.close();
+    this.#containers?.close();
+    this.#tasks?.close();
   }
 }
 
@@ -315,6 +351,7 @@ const codeNames: Record<number, string> = {
 
 const channelOptions: grpc.ClientOptions = {
   "grpc.default_authority": "localhost",
+  "grpc.enable_channelz": 0,
   "grpc.max_receive_message_length": 64 * 1024 * 1024,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.min_reconnect_backoff_ms": 100,
@@ -341,6 +378,12 @@ function serviceConstructor(file: string, path: string[]): ServiceConstructor {
   return node as ServiceConstructor;
 }
 
+function inCriNamespace(): grpc.Metadata {
+  const metadata = new grpc.Metadata();
+  metadata.set("containerd-namespace", "k8s.io");
+  return metadata;
+}
+
 function call<T>(
   service: Service,
   method: string,
@@ -351,7 +394,7 @@ function call<T>(
     const invoke = service[method] as Call;
     const [deadline, signal] = typeof limit === "number" ? [Date.now() + limit] : [Infinity, limit];
     const cancel = () => running.cancel();
-    const running = invoke.call(service, request, { deadline }, (error, response) => {
+    const running = invoke.call(service, request, inCriNamespace(), { deadline }, (error, response) => {
       signal?.removeEventListener("abort", cancel);
       if (error) reject(error);
       else resolve(response as T);

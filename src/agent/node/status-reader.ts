@@ -1,7 +1,7 @@
 /** Looks at the machine and at the runtime for the node's status. */
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import type { AgentContext } from "../context.ts";
-import { nodeStatus, runtimeProblem } from "../plan/node-status.ts";
+import { isNodeReady, nodeStatus, runtimeProblem } from "../plan/node-status.ts";
 import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
 import { readLoad } from "./machine.ts";
 
@@ -11,16 +11,17 @@ export async function readNodeStatus(
   facts: NodeFactsInput,
   old: NodeStatus | undefined,
 ): Promise<NodeStatus> {
-  const problem = await findProblem(context);
+  const problem = await findProblem(context, isNodeReady(old));
   const load = await readLoad(context.paths.dataDir);
   const images = problem?.includes("runtime") ? [] : await largestImages(context);
   return nodeStatus(facts, { problem, ...load }, images, old?.conditions ?? [], context.clock.nowMs());
 }
 
 /** Why the node can't run pods now, in upstream's words. */
-async function findProblem({ runtime, cache }: AgentContext): Promise<string | undefined> {
+async function findProblem({ runtime, cache }: AgentContext, wasReady: boolean): Promise<string | undefined> {
   const conditions = await runtime.conditions().catch(() => undefined);
-  if (!conditions) return "container runtime is down";
+  // containerd may be restarting, and containers go on meanwhile: as upstream, half a minute of that is borne.
+  if (!conditions) return wasReady && cache.healthy ? undefined : "container runtime is down";
   if (!cache.healthy) return "PLEG is not healthy: pleg was last seen active too long ago";
   return runtimeProblem(conditions);
 }

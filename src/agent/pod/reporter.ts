@@ -125,10 +125,10 @@ export class PodReporter {
     for (const { id, name, startedAtMs } of live) {
       const container = findContainer(pod.spec, name)?.container;
       if (!container || this.starting.has(name)) continue;
-      const wasReady = containerStatuses(pod.status).some(
-        (old) => old.ready && old.containerID === `containerd://${id}`,
-      );
-      probes.watch({ pod, container, containerId: id, podIp, startedAtMs, wasReady });
+      const old = containerStatuses(pod.status).find((each) => each.containerID === `containerd://${id}`);
+      const wasReady = old?.ready === true;
+      const wasStarted = wasReady || old?.started === true;
+      probes.watch({ pod, container, containerId: id, podIp, startedAtMs, wasReady, wasStarted });
     }
   }
 }

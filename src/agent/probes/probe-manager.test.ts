@@ -28,6 +28,7 @@ function probed(context: TestContext, exitCode: () => number) {
     podIp: "",
     startedAtMs: 0,
     wasReady: true,
+    wasStarted: true,
   });
   const period = async () => {
     context.mock.timers.tick(10_000);
@@ -64,4 +65,14 @@ test("a runtime that is away changes no verdict", async (context) => {
   await period();
   assert.deepEqual(events.sort(), ["Liveness probe errored: away", "Readiness probe errored: away"]);
   assert.deepEqual([probes.ready("c"), probes.failed("c")], [true, undefined]);
+});
+
+test("an adopted container that had started and is not ready does not face its startup probe again", async (context) => {
+  const { probes, period } = probed(context, () => 1);
+  const probe = { exec: { command: ["check"] }, failureThreshold: 1 };
+  const slow = container("slow", { startupProbe: probe, readinessProbe: probe });
+  const adopted = { containerId: "s", podIp: "", startedAtMs: 0, wasReady: false, wasStarted: true };
+  probes.watch({ pod: podOf({}), container: slow, ...adopted });
+  await period();
+  assert.deepEqual([probes.started("s"), probes.ready("s"), probes.failed("s")], [true, false, undefined]);
 });

@@ -28,6 +28,8 @@ export interface ProbedContainer {
   startedAtMs: number;
   /** It was ready before the agent was restarted, and counts as ready until a probe says otherwise. */
   wasReady: boolean;
+  /** It had passed its startup probe by then, ready or not. */
+  wasStarted: boolean;
 }
 
 interface Watched {
@@ -65,7 +67,7 @@ export class ProbeManager {
       const probe = probeOf(target.container, kind);
       if (!probe) continue;
       const state = initialProbeState(kind);
-      if (target.wasReady && kind !== "liveness")
+      if ((kind === "readiness" && target.wasReady) || (kind === "startup" && target.wasStarted))
         watched.states.set(kind, { ...state, success: true, known: true });
       else watched.states.set(kind, state);
       this.#schedule(watched, kind, probe, this.#firstDelayMs(target, probe));

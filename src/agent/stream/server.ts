@@ -41,10 +41,12 @@ export interface AgentServer {
   close(): Promise<void>;
 }
 
+const aboutPods = /^\/(?:containerLogs|exec|attach|portForward|run|pods|stats|metrics\/\w+)\b/;
+
 export async function startAgentServer(
   context: AgentContext,
   options: ServingOptions,
-  node: NodeView,
+  node: NodeView & { whenPodsKnown(): Promise<void> },
 ): Promise<AgentServer> {
   const { cert, key, clientCa: ca } = options;
   const server = createServer({
@@ -59,6 +61,10 @@ export async function startAgentServer(
   });
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
   const usage = new UsageReader(context, node);
+  const admit = async (request: IncomingMessage): Promise<void> => {
+    await authorizer.check(request);
+    if (aboutPods.test(request.url ?? "")) await node.whenPodsKnown();
+  };
   const sockets = new Map<Socket, Http1Heads>();
   const headMemory = new HeadMemory();
   server.on("secureConnection", (socket) => {
@@ -67,7 +73,7 @@ export async function startAgentServer(
   });
   server.on("request", (request, response) => {
     sockets.get(request.socket)?.onRequest(request, response);
-    const answered = authorizer.check(request).then(() => handle(context, usage, node, request, response));
+    const answered = admit(request).then(() => handle(context, usage, node, request, response));
     answered.catch((error: unknown) => {
       context.logger.debug("a request to the agent failed", { path: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
@@ -77,7 +83,7 @@ export async function startAgentServer(
   server.on("upgrade", (request, socket: Socket, head) => {
     sockets.get(socket)?.onUpgrade();
     socket.on("error", () => socket.destroy());
-    const upgraded = authorizer.check(request).then(() =>
+    const upgraded = admit(request).then(() =>
       openSession(context, route(node, new URL(request.url ?? "/", "https://agent")), {
         request,
         socket,

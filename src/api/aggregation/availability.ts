@@ -5,7 +5,7 @@
 import type { KubeObject } from "#kinds/object.ts";
 import { objectKey } from "../registry.ts";
 import type { ResourceRegistry } from "../registry.ts";
-import { endpointOf } from "../services/endpoints.ts";
+import { readyEndpoints } from "../services/endpoints.ts";
 import type { Condition, RemoteService } from "./remote-services.ts";
 
 export type Availability = Pick<Condition, "status" | "reason" | "message">;
@@ -30,7 +30,7 @@ export function obstacle(registry: ResourceRegistry, { spec }: RemoteService): A
   const port = service.spec.ports?.find((each) => each.port === wanted);
   if (port === undefined) return not("ServicePortError", `${called} is not listening on port ${wanted}`);
   const portName = port.name ?? "";
-  if (endpointOf(registry, namespace, name, portName) !== undefined) return undefined;
+  if (readyEndpoints(registry, namespace, name, portName).length > 0) return undefined;
   if (!hasSlices(registry, namespace, name))
     return not("EndpointsNotFound", `cannot find endpoints for ${called}`);
   const without = `endpoints for ${called} have no addresses with port name ${JSON.stringify(portName)}`;

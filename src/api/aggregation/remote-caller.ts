@@ -11,6 +11,7 @@ import { answerTo } from "../listener/relay.ts";
 import { framingOf, headerBytes } from "../listener/relayed-headers.ts";
 import type { FrontProxy } from "../options.ts";
 import type { ResourceRegistry } from "../registry.ts";
+import type { Balancer } from "../services/balancer.ts";
 import { locateService } from "../services/endpoints.ts";
 import type { RemoteService } from "./remote-services.ts";
 
@@ -29,9 +30,11 @@ const idleSocketsMax = 16;
 export class RemoteCaller {
   readonly #registry: ResourceRegistry;
   readonly #frontProxy: FrontProxy | undefined;
+  readonly #balancer: Balancer;
   readonly #agent = new https.Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
 
-  constructor(registry: ResourceRegistry, frontProxy: FrontProxy | undefined) {
+  constructor(registry: ResourceRegistry, frontProxy: FrontProxy | undefined, balancer: Balancer) {
+    this.#balancer = balancer;
     this.#registry = registry;
     this.#frontProxy = frontProxy;
   }
@@ -41,32 +44,41 @@ export class RemoteCaller {
     const options = await this.#connection(service);
     const { method, target, body, signal, user } = request;
     const headers = { ...identified(request.headers, user), ...framingOf(body), host: options.servername };
-    const outgoing = https.request({
-      ...options,
-      agent: this.#agent,
-      method,
-      path: target,
-      headers,
-      signal,
-      maxHeaderSize: maxHeadBytes,
-    });
-    return answerTo(outgoing.end(body)).catch((error: NodeJS.ErrnoException) => {
-      // The idle connection had been closed; what only reads may be asked again.
-      const isStale = outgoing.reusedSocket && error.code === "ECONNRESET" && method === "GET";
-      if (isStale && !signal.aborted) return this.send(service, request);
-      throw error;
+    const endpoints = locateService(this.#registry, service.spec.service);
+    return this.#balancer.call(endpoints, { repeatable: method === "GET" }, (endpoint, guard) => {
+      const outgoing = https.request({
+        ...options,
+        ...endpoint,
+        agent: this.#agent,
+        method,
+        path: target,
+        headers,
+        signal,
+        maxHeaderSize: maxHeadBytes,
+      });
+      guard(outgoing);
+      return answerTo(outgoing.end(body)).catch((error: NodeJS.ErrnoException) => {
+        // The idle connection had been closed; what only reads may be asked again.
+        const isStale = outgoing.reusedSocket && error.code === "ECONNRESET" && method === "GET";
+        if (isStale && !signal.aborted) return this.send(service, request);
+        throw error;
+      });
     });
   }
 
   /** A connection for a request that leaves HTTP, and the host to name in it. */
   async connect(service: RemoteService): Promise<{ socket: tls.TLSSocket; host: string }> {
     const options = await this.#connection(service);
-    const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"] });
-    await new Promise<void>((resolve, reject) => {
-      socket.once("secureConnect", resolve);
-      socket.once("error", reject);
+    const endpoints = locateService(this.#registry, service.spec.service);
+    return this.#balancer.call(endpoints, { repeatable: true }, async (endpoint, guard) => {
+      const socket = tls.connect({ ...options, ...endpoint, ALPNProtocols: ["http/1.1"] });
+      guard(socket);
+      await new Promise<void>((resolve, reject) => {
+        socket.once("secureConnect", resolve);
+        socket.once("error", reject);
+      });
+      return { socket, host: options.servername };
     });
-    return { socket, host: options.servername };
   }
 
   close(): void {
@@ -75,11 +87,8 @@ export class RemoteCaller {
 
   async #connection({ spec }: RemoteService) {
     const { service, caBundle, insecureSkipTLSVerify } = spec;
-    const { host, port } = locateService(this.#registry, service);
     const identity = await this.#frontProxy?.identity();
     return {
-      host,
-      port,
       servername: `${service.name}.${service.namespace}.svc`,
       rejectUnauthorized: insecureSkipTLSVerify !== true,
       ...(caBundle === undefined || caBundle === "" ? {} : { ca: Buffer.from(caBundle, "base64") }),

@@ -3,6 +3,8 @@ import { after, before, describe, test } from "node:test";
 import type { Backend, MemberStatus } from "#base/backend.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import type { Logger } from "#base/ports.ts";
+import { until } from "#base/until.test-suite.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiServer } from "../server.ts";
 import { testServer } from "../server.test-suite.ts";
@@ -44,6 +46,22 @@ describe("endpoints of the kubernetes Service", () => {
   let api: ApiServer;
   let members: MemberStatus[] = [];
   let writes = 0;
+  /** Of ports that are not simply open. */
+  const ports = new Map<string, boolean | undefined>();
+  let onPortChange = (): void => {};
+  const surroundings = () => ({
+    registry: api.registry,
+    onMembers: undefined,
+    watchPort({ address }: { address: string }, onChange: () => void) {
+      onPortChange = onChange;
+      return {
+        get isOpen() {
+          return !ports.has(address) || ports.get(address);
+        },
+        close() {},
+      };
+    },
+  });
 
   before(async () => {
     api = testServer({ backend, logger, serviceCidr: "10.43.0.0/16" });
@@ -58,6 +76,7 @@ describe("endpoints of the kubernetes Service", () => {
   async function round(address = "10.0.0.9"): Promise<string[]> {
     for (const { id } of members.filter((each) => each.online && each.name !== "witness")) {
       const endpoints = new KubernetesEndpoints({
+        ...surroundings(),
         backend: seenBy(backend, id, () => members),
         handler: (request) => {
           if (request.method !== "GET") writes++;
@@ -67,7 +86,7 @@ describe("endpoints of the kubernetes Service", () => {
         logger,
         own: { address, port: 16443 },
       });
-      await endpoints.reconcile();
+      await endpoints.reconcile().finally(() => endpoints.close());
     }
     const slice = await get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes");
     const legacy = await get("/api/v1/namespaces/default/endpoints/kubernetes");
@@ -117,6 +136,37 @@ describe("endpoints of the kubernetes Service", () => {
     assert.deepEqual(await round(), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
   });
 
+  test("a closed port takes an address away, never the last; one that has not answered changes nothing", async (t) => {
+    t.after(() => ports.clear());
+    members = [member("1"), member("2", { isLeader: true }), member("3")];
+    ports.set("10.0.0.1", false);
+    assert.deepEqual(await round(), ["10.0.0.2", "10.0.0.3"]);
+    ports.set("10.0.0.1", undefined).set("10.0.0.3", undefined);
+    assert.deepEqual(await round(), ["10.0.0.2", "10.0.0.3"]);
+    for (const id of "123") ports.set(`10.0.0.${id}`, false);
+    assert.deepEqual(await round(), ["10.0.0.2"]);
+  });
+
+  test("ports are followed while no time passes", async (t) => {
+    members = [member("1"), member("2", { isLeader: true }), member("3")];
+    const endpoints = new KubernetesEndpoints({
+      ...surroundings(),
+      backend: seenBy(backend, "2", () => members),
+      handler: api.handler,
+      clock: new SimulatedClock(),
+      logger,
+      own: { address: "10.0.0.2", port: 16443 },
+    });
+    t.after(() => endpoints.close());
+    endpoints.start();
+    const path = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes";
+    for (const isOpen of [true, false, true]) {
+      ports.set("10.0.0.1", isOpen);
+      onPortChange();
+      await until(async () => JSON.stringify(await get(path)).includes("10.0.0.1") === isOpen, "the change");
+    }
+  });
+
   test("an address that pods can't reach is refused aloud", async () => {
     members = [member("1", { isLeader: true, apiAddress: "" })];
     await assert.rejects(round("127.0.0.1"), /pods can't reach an API server at 127\.0\.0\.1/);
@@ -132,6 +182,7 @@ describe("endpoints of the kubernetes Service", () => {
           : (Reflect.get(target, name) as unknown),
     });
     const endpoints = new KubernetesEndpoints({
+      ...surroundings(),
       backend: behind,
       handler: api.handler,
       clock: systemClock,

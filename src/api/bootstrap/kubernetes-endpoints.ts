@@ -2,8 +2,8 @@
  * The endpoints of the `kubernetes` Service: the API servers of the members that are online. One server
  * writes them, so that nothing flaps: the leader's own, or, when the leader has none (a witness), the
  * first that is online. Its writes carry the leader's term, so that a server that was replaced meanwhile
- * changes nothing. A member counts as offline after a few seconds of silence; the next round, at most
- * `intervalMs` later, takes its address away.
+ * changes nothing. An address goes at once when its port is closed, and after a few seconds when its member is
+ * silent. The writer's own always stays.
  */
 import type { Backend, BackendStatus, MemberStatus } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
@@ -12,13 +12,18 @@ import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
+import { objectKey } from "../registry.ts";
+import type { ResourceRegistry } from "../registry.ts";
+import { storedOf } from "../rest/stored.ts";
 import { serverUser } from "./bootstrap.ts";
+import type { ApiAddress, PortWatch } from "./port-watch.ts";
 
-const intervalMs = 2_000;
+const pollMs = 2_000;
+/** Where every change is told, rounds by the clock are only a safety net. */
+const resyncMs = 30_000;
 
-export interface ApiAddress {
-  address: string;
-  port: number;
+interface Endpoints extends KubeObject {
+  subsets?: { addresses?: { ip: string }[] }[];
 }
 
 export interface KubernetesEndpointsOptions {
@@ -28,10 +33,18 @@ export interface KubernetesEndpointsOptions {
   logger: Logger;
   /** Where others reach this server, if the datastore does not know it. */
   own: ApiAddress;
+  registry: ResourceRegistry;
+  watchPort: (server: ApiAddress, onChange: () => void) => PortWatch;
+  onMembers: ((callback: () => void) => () => void) | undefined;
 }
 
 export class KubernetesEndpoints {
   readonly #options: KubernetesEndpointsOptions;
+  /** Of the other servers by host:port, while this one writes. */
+  readonly #ports = new Map<string, PortWatch>();
+  readonly #subscriptions = new DisposableStack();
+  #isRunning = false;
+  #isDue = false;
   #timer: Timer | undefined;
   #closed = false;
   /** What was last complained about; the same is not said twice. */
@@ -42,23 +55,49 @@ export class KubernetesEndpoints {
   }
 
   start(): void {
-    void this.#round();
+    if (this.#closed) return;
+    const { backend, registry, onMembers } = this.#options;
+    const poke = (): void => void this.#run();
+    for (const resource of [
+      registry.builtIn("", "endpoints"),
+      registry.builtIn("discovery.k8s.io", "endpointslices"),
+    ]) {
+      this.#subscriptions.defer(
+        storedOf(resource).cache.subscribe(({ entry }) => {
+          if (entry.name === "kubernetes" && entry.namespace === "default") poke();
+        }),
+      );
+    }
+    if (onMembers) this.#subscriptions.defer(onMembers(poke));
+    this.#subscriptions.defer(backend.onLeadership(poke));
   }
 
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#subscriptions.dispose();
+    this.#watchPorts([]);
   }
 
-  async #round(): Promise<void> {
-    const { clock } = this.#options;
-    try {
-      await this.reconcile();
-      this.#complain("");
-    } catch (error) {
-      this.#complain(error instanceof Error ? error.message : String(error));
+  /** One round at a time, and one more after whatever happens during it. */
+  async #run(): Promise<void> {
+    const { clock, onMembers } = this.#options;
+    this.#isDue = true;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#timer?.cancel();
+    while (this.#isDue && !this.#closed) {
+      this.#isDue = false;
+      try {
+        await this.reconcile();
+        this.#complain("");
+      } catch (error) {
+        this.#complain(error instanceof Error ? error.message : String(error));
+      }
     }
-    if (!this.#closed) this.#timer = clock.setTimer(intervalMs, () => void this.#round());
+    this.#isRunning = false;
+    const pauseMs = onMembers && this.#complaint === "" ? resyncMs : pollMs;
+    if (!this.#closed) this.#timer = clock.setTimer(pauseMs, () => void this.#run());
   }
 
   #complain(why: string): void {
@@ -72,8 +111,12 @@ export class KubernetesEndpoints {
   /** One round. Rejects when an answer is neither success nor somebody else's change. */
   async reconcile(): Promise<void> {
     const status = await this.#options.backend.status();
-    if (!status.ready || writerOf(status)?.id !== status.memberId) return;
-    const servers = serversOf(status, this.#options.own);
+    const writes = !this.#closed && status.ready && writerOf(status)?.id === status.memberId;
+    const others = status.members.filter((each) => each.id !== status.memberId && hasServer(each, status));
+    this.#watchPorts(writes ? others.map((each) => each.apiAddress) : []);
+    if (!writes) return;
+    const members = status.members.filter((each) => !others.includes(each) || this.#listens(each.apiAddress));
+    const servers = serversOf({ ...status, members }, this.#options.own);
     const unusable = servers.filter((each) => nonSpecialIpErrors(each.address, "").length > 0);
     if (unusable.length > 0) {
       const addresses = unusable.map((each) => each.address).join(", ");
@@ -82,6 +125,31 @@ export class KubernetesEndpoints {
     await this.#write("/api/v1/namespaces/default/endpoints", endpointsOf(servers), status.term);
     const slices = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
     await this.#write(slices, sliceOf(servers), status.term);
+  }
+
+  #watchPorts(servers: readonly string[]): void {
+    for (const [server, watch] of this.#ports) {
+      if (servers.includes(server)) continue;
+      watch.close();
+      this.#ports.delete(server);
+    }
+    for (const server of servers) {
+      if (this.#ports.has(server)) continue;
+      const watch = this.#options.watchPort(parseAddress(server), () => void this.#run());
+      this.#ports.set(server, watch);
+    }
+  }
+
+  /** Until the port has answered the last writer's word stands: a new leader takes even the long dead for online at first. */
+  #listens(server: string): boolean {
+    const isOpen = this.#ports.get(server)?.isOpen;
+    if (isOpen !== undefined) return isOpen;
+    const stored = storedOf(this.#options.registry.builtIn("", "endpoints"));
+    const written: Endpoints | undefined = stored.cache
+      .get(objectKey(stored, "default", "kubernetes"))
+      ?.decode();
+    const { address } = parseAddress(server);
+    return (written?.subsets ?? []).some(({ addresses = [] }) => addresses.some(({ ip }) => ip === address));
   }
 
   /** Writes what is wanted unless it is there already. Other fields of the object are left alone. */

@@ -3,7 +3,7 @@
  * certificates into users, and knows nothing of Kubernetes's resources.
  */
 import tls from "node:tls";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { FatalError } from "#base/errors.ts";
 import { HeadMemory, maxHeadBytes } from "#base/request-heads.ts";
 import type { Headers } from "#http2/header-decoder.ts";
@@ -34,7 +34,7 @@ export async function listen(
 ): Promise<Listener> {
   const limits = { ...http2Limits, headerMemory };
   const oldServer = http1Server(handlers, bodies, headerMemory);
-  const sockets = new Set<tls.TLSSocket>();
+  const sockets = new Set<Socket>();
   const server = tls.createServer({
     cert: options.cert,
     key: options.key,
@@ -44,9 +44,14 @@ export async function listen(
     ALPNProtocols: ["h2", "http/1.1"],
     minVersion: "TLSv1.2",
   });
-  server.on("secureConnection", (socket) => {
+  const track = (socket: Socket): void => {
     sockets.add(socket);
     socket.on("close", () => sockets.delete(socket));
+  };
+  // One that is still in its handshake would hold up the stop, too.
+  server.on("connection", track);
+  server.on("secureConnection", (socket) => {
+    track(socket);
     socket.on("error", () => socket.destroy());
     socket.setNoDelay(true);
     if (socket.alpnProtocol !== "h2") {
@@ -86,7 +91,7 @@ export async function listen(
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
       bodies.close();
       oldServer.close();
-      for (const socket of sockets) socket.destroy();
+      for (const socket of [...sockets].reverse()) socket.destroy();
       oldServer.closeAllConnections();
       await closed;
     },

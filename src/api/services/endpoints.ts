@@ -1,4 +1,4 @@
-/** Where a Service's port is answered at the moment: one of its ready endpoints. */
+/** Where a Service's port is answered at the moment: its ready endpoints. */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { objectKey } from "../registry.ts";
@@ -9,28 +9,28 @@ interface SliceObject extends KubeObject {
   ports?: { name?: string; port?: number }[];
 }
 
-/** Whose turn it is: one that is dead and not known to be so must not get every call. */
-let turn = 0;
+export interface Endpoint {
+  host: string;
+  port: number;
+}
 
-/** `portName` is "" for the port without a name. Undefined: nothing is ready. */
-export function endpointOf(
+/** `portName` is "" for the port without a name. */
+export function readyEndpoints(
   registry: ResourceRegistry,
   namespace: string,
   service: string,
   portName: string,
-): { ip: string; port: number } | undefined {
+): Endpoint[] {
   const slices = registry.builtIn("discovery.k8s.io", "endpointslices").stored;
-  const ready = (slices?.cache.list(namespace) ?? []).flatMap((entry) => {
+  return (slices?.cache.list(namespace) ?? []).flatMap((entry) => {
     if (entry.labels?.["kubernetes.io/service-name"] !== service) return [];
     const slice = entry.decode() as SliceObject;
     const port = (slice.ports ?? []).find((each) => (each.name ?? "") === portName)?.port;
     if (port === undefined) return [];
     return (slice.endpoints ?? [])
       .filter((each) => each.conditions?.ready !== false && each.addresses[0] !== undefined)
-      .map((each) => ({ ip: each.addresses[0] ?? "", port }));
+      .map((each) => ({ host: canonicalAddress(each.addresses[0] ?? ""), port }));
   });
-  const chosen = ready[turn++ % ready.length];
-  return chosen && { ...chosen, ip: canonicalAddress(chosen.ip) };
 }
 
 export interface ServiceReference {
@@ -47,19 +47,16 @@ interface ServiceObject extends KubeObject {
  * Where a Service's port (443 by default) can be reached from here, where neither the cluster's DNS nor service
  * addresses need to work. Throws an Error that says what is missing.
  */
-export function locateService(
-  registry: ResourceRegistry,
-  reference: ServiceReference,
-): { host: string; port: number } {
+export function locateService(registry: ResourceRegistry, reference: ServiceReference): Endpoint[] {
   const { namespace, name, port: wanted = 443 } = reference;
   const { stored } = registry.builtIn("", "services");
   const object = stored?.cache.get(objectKey(stored, namespace, name))?.decode() as ServiceObject | undefined;
   const quoted = JSON.stringify(name);
   if (object === undefined) throw new Error(`service ${quoted} not found`);
-  if (object.spec.type === "ExternalName") return { host: object.spec.externalName ?? "", port: wanted };
+  if (object.spec.type === "ExternalName") return [{ host: object.spec.externalName ?? "", port: wanted }];
   const port = object.spec.ports?.find((each) => each.port === wanted);
   if (port === undefined) throw new Error(`no service port ${wanted} found for service ${quoted}`);
-  const endpoint = endpointOf(registry, namespace, name, port.name ?? "");
-  if (endpoint === undefined) throw new Error(`no endpoints available for service ${quoted}`);
-  return { host: endpoint.ip, port: endpoint.port };
+  const endpoints = readyEndpoints(registry, namespace, name, port.name ?? "");
+  if (endpoints.length === 0) throw new Error(`no endpoints available for service ${quoted}`);
+  return endpoints;
 }

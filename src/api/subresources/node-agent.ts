@@ -16,6 +16,7 @@ import { placeOf } from "../rest/stored.ts";
 import { rawAnswer } from "../rest/answer.ts";
 import type { Answer } from "../rest/answer.ts";
 import { badRequest, methodNotAllowedOnPath, noSuchResource, notFoundError } from "../status.ts";
+import { acrossRestart } from "./agent-restart.ts";
 import { checkLogOptions } from "./log-options.ts";
 import type { MethodHandlers, SpecialHandler } from "./special.ts";
 
@@ -72,7 +73,13 @@ export class AgentProxy {
 
   /** Relays a plain request to a path of the agent. The answer's body is streamed. */
   async relay(core: ApiCore, nodeName: string, request: HttpRequest, target: string): Promise<HttpResponse> {
-    return relayedAnswer(await requestOver({ ...(await this.dial(core, nodeName)), target }, request));
+    const dial = async () => ({ ...(await this.dial(core, nodeName)), target });
+    // Only what reads is sent a second time.
+    const answer =
+      request.method === "GET"
+        ? acrossRestart(core.clock, request.signal, async () => requestOver(await dial(), request))
+        : requestOver(await acrossRestart(core.clock, request.signal, dial), request);
+    return relayedAnswer(await answer);
   }
 
   /** Joins an upgraded connection to the agent. `target` is the agent's path with query. */
@@ -83,7 +90,8 @@ export class AgentProxy {
     target: string,
     client: UpgradingClient,
   ): Promise<void> {
-    await joinSockets(client, { ...(await this.dial(core, nodeName)), target }, request);
+    const agent = await acrossRestart(core.clock, request.signal, () => this.dial(core, nodeName));
+    await joinSockets(client, { ...agent, target }, request);
   }
 }
 

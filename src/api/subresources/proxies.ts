@@ -13,7 +13,8 @@ import type { NextHop, UpgradingClient } from "../listener/relay.ts";
 import type { Answer } from "../rest/answer.ts";
 import { rawAnswer } from "../rest/answer.ts";
 import { placeOf } from "../rest/stored.ts";
-import { endpointOf } from "../services/endpoints.ts";
+import { readyEndpoints } from "../services/endpoints.ts";
+import type { Endpoint } from "../services/endpoints.ts";
 import { badRequest, notFoundError } from "../status.ts";
 import { goNetworkError } from "../webhooks/network-errors.ts";
 import { checkBodySize } from "../wire/body.ts";
@@ -43,8 +44,16 @@ function admitted(handler: SpecialHandler): SpecialHandler {
 
 function relayed(find: (core: ApiCore, request: ApiRequest) => Promise<Backend>): SpecialHandler {
   return async (core, request) => {
-    const backend = await find(core, request);
-    return rootRedirect(request) ?? rawAnswer(await fetchFrom(backend, request));
+    const { scheme, endpoints } = await find(core, request);
+    const repeatable = request.http.method === "GET";
+    return (
+      rootRedirect(request) ??
+      core.balancer.call(endpoints, { repeatable }, async (endpoint, guard) => {
+        const next = dial(scheme, endpoint, request);
+        guard(next.socket);
+        return rawAnswer(await fetchFrom(next, request));
+      })
+    );
   };
 }
 
@@ -61,7 +70,12 @@ export async function joinProxied(
     return agents.join(core, name, http, targetOf(request), client);
   }
   const find = info.resource === "services" ? serviceBackend : podBackend;
-  await joinSockets(client, dial(await find(core, request), request), http);
+  const { scheme, endpoints } = await find(core, request);
+  await core.balancer.call(endpoints, { repeatable: false }, (endpoint, guard) => {
+    const next = dial(scheme, endpoint, request);
+    guard(next.socket);
+    return joinSockets(client, next, http);
+  });
 }
 
 /** A page at "proxy" would have its relative links beside it and not below. */
@@ -103,8 +117,7 @@ function targetOf({ info, http }: ApiRequest): string {
 /** Where a pod or a Service answers. */
 interface Backend {
   scheme: string;
-  ip: string;
-  port: number;
+  endpoints: Endpoint[];
 }
 
 async function podBackend(core: ApiCore, request: ApiRequest): Promise<Backend> {
@@ -112,7 +125,7 @@ async function podBackend(core: ApiCore, request: ApiRequest): Promise<Backend> 
   const pod = await readPod(core, { ...request, info: { ...request.info, name } });
   const ip = pod.status?.podIP;
   if (ip === undefined || nonSpecialIpErrors(ip, "").length > 0) throw badRequest("address not allowed");
-  return { scheme, ip: canonicalAddress(ip), port: portNumber(pod, port) };
+  return { scheme, endpoints: [{ host: canonicalAddress(ip), port: portNumber(pod, port) }] };
 }
 
 function portNumber(pod: PodObject, port: string): number {
@@ -145,12 +158,12 @@ async function serviceBackend(core: ApiCore, request: ApiRequest): Promise<Backe
     portName = found.name ?? "";
   }
   const { subsets } = (await read("endpoints")) as KubeObject & { subsets?: unknown[] };
-  const address = endpointOf(core.registry, request.info.namespace, name, portName);
-  if (address === undefined) {
+  const endpoints = readyEndpoints(core.registry, request.info.namespace, name, portName);
+  if (endpoints.length === 0) {
     const shown = (subsets ?? []).length === 0 ? name : request.info.name;
     throw unavailable(`no endpoints available for service ${JSON.stringify(shown)}`);
   }
-  return { scheme, ...address };
+  return { scheme, endpoints };
 }
 
 function unavailable(message: string): StatusError {
@@ -158,26 +171,24 @@ function unavailable(message: string): StatusError {
 }
 
 /** Certificates of pods are not checked: they name services, if anything, and never an address. */
-function dial({ scheme, ip, port }: Backend, request: ApiRequest): NextHop {
-  const place = { host: ip, port };
+function dial(scheme: string, place: Endpoint, request: ApiRequest): NextHop {
   const socket =
     scheme === "https" ? tls.connect({ ...place, rejectUnauthorized: false }) : net.connect(place);
-  return { socket, host: `${ip}:${port}`, target: targetOf(request) };
+  return { socket, host: `${place.host}:${place.port}`, target: targetOf(request) };
 }
 
-async function fetchFrom(backend: Backend, request: ResourceRequest): Promise<HttpResponse> {
+async function fetchFrom(next: NextHop, request: ResourceRequest): Promise<HttpResponse> {
   const { http } = request;
-  const host = `${backend.ip}:${backend.port}`;
   const headers = { ...http.headers, "x-forwarded-uri": http.path };
   let answer: IncomingMessage;
   try {
-    answer = await requestOver(dial(backend, request), { ...http, headers });
+    answer = await requestOver(next, { ...http, headers });
   } catch (error) {
     const why = goNetworkError((error as Error).cause);
     throw new StatusError("ServiceUnavailable", `error trying to reach service: ${why}`, { cause: error });
   }
   const prefix = /^.*?\/(?:pods|services)\/[^/]+\/proxy/.exec(http.path)?.[0] ?? "";
-  const page = { prefix, hosts: [host, http.headers["host"] ?? ""] };
+  const page = { prefix, hosts: [next.host, http.headers["host"] ?? ""] };
   const response = relayedAnswer(answer);
   const { location } = answer.headers;
   if (location !== undefined) response.headers["location"] = proxiedUrl(location, page);

@@ -5,11 +5,12 @@ import type { RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { testServer } from "#api/server.test-suite.ts";
+import { Balancer } from "../services/balancer.ts";
 import { WebhookClient, WebhookError } from "./webhook-client.ts";
 import type { WebhookTarget } from "./webhook-client.ts";
 
 const api = testServer();
-const client = new WebhookClient(api.registry);
+const client = new WebhookClient(api.registry, new Balancer());
 let answer: RequestListener;
 let server: https.Server;
 let target: WebhookTarget;

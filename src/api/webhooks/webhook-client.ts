@@ -8,7 +8,9 @@ import type { IncomingMessage } from "node:http";
 import { maxHeadBytes } from "#base/request-heads.ts";
 import { answerTo } from "../listener/relay.ts";
 import type { ResourceRegistry } from "../registry.ts";
+import type { Balancer } from "../services/balancer.ts";
 import { locateService } from "../services/endpoints.ts";
+import type { Endpoint } from "../services/endpoints.ts";
 import { goNetworkError, tooLate } from "./network-errors.ts";
 
 /** A webhook's clientConfig, as definitions and admission configurations have it. */
@@ -28,9 +30,11 @@ const idleSocketsMax = 8;
 
 export class WebhookClient {
   readonly #registry: ResourceRegistry;
+  readonly #balancer: Balancer;
   readonly #agent = new https.Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
 
-  constructor(registry: ResourceRegistry) {
+  constructor(registry: ResourceRegistry, balancer: Balancer) {
+    this.#balancer = balancer;
     this.#registry = registry;
   }
 
@@ -64,35 +68,38 @@ export class WebhookClient {
   }
 
   #send(target: WebhookTarget, url: URL, body: string, signal: AbortSignal): Promise<IncomingMessage> {
-    const { host, port } = this.#locate(target, url);
-    const request = https.request({
-      agent: this.#agent,
-      method: "POST",
-      host,
-      port,
-      path: url.pathname + url.search,
-      servername: /^[\d.]+$|:/.test(url.hostname) ? "" : url.hostname,
-      headers: {
-        host: url.host,
-        "content-type": "application/json",
-        accept: "application/json",
-        "content-length": Buffer.byteLength(body),
-      },
-      ...(target.caBundle === undefined ? {} : { ca: Buffer.from(target.caBundle, "base64") }),
-      signal,
-      maxHeaderSize: maxHeadBytes,
-    });
-    return answerTo(request.end(body)).catch((error: NodeJS.ErrnoException) => {
-      // The other end had closed the idle connection, which nobody could know: a new one tells.
-      const isStale = request.reusedSocket && (error.code === "ECONNRESET" || error.code === "EPIPE");
-      if (isStale && !signal.aborted) return this.#send(target, url, body, signal);
-      throw error;
+    // Kubernetes asks of webhooks that they can be called twice for one request.
+    return this.#balancer.call(this.#locate(target, url), { repeatable: true }, ({ host, port }, guard) => {
+      const request = https.request({
+        agent: this.#agent,
+        method: "POST",
+        host,
+        port,
+        path: url.pathname + url.search,
+        servername: /^[\d.]+$|:/.test(url.hostname) ? "" : url.hostname,
+        headers: {
+          host: url.host,
+          "content-type": "application/json",
+          accept: "application/json",
+          "content-length": Buffer.byteLength(body),
+        },
+        ...(target.caBundle === undefined ? {} : { ca: Buffer.from(target.caBundle, "base64") }),
+        signal,
+        maxHeaderSize: maxHeadBytes,
+      });
+      guard(request);
+      return answerTo(request.end(body)).catch((error: NodeJS.ErrnoException) => {
+        // The other end had closed the idle connection, which nobody could know: a new one tells.
+        const isStale = request.reusedSocket && (error.code === "ECONNRESET" || error.code === "EPIPE");
+        if (isStale && !signal.aborted) return this.#send(target, url, body, signal);
+        throw error;
+      });
     });
   }
 
-  #locate({ service }: WebhookTarget, url: URL): { host: string; port: number } {
+  #locate({ service }: WebhookTarget, url: URL): Endpoint[] {
     if (service !== undefined) return locateService(this.#registry, service);
-    return { host: url.hostname.replace(/^\[|\]$/g, ""), port: Number(url.port || 443) };
+    return [{ host: url.hostname.replace(/^\[|\]$/g, ""), port: Number(url.port || 443) }];
   }
 }
 

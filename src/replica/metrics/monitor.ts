@@ -7,7 +7,6 @@ import { performance } from "node:perf_hooks";
 import type { Backend } from "#base/backend.ts";
 import { exposition } from "#base/exposition.ts";
 import { StatusError } from "#base/errors.ts";
-import type { Timer } from "#base/ports.ts";
 import { defaultSlowRequests, measuredBackend } from "./measured-backend.ts";
 import type { SlowRequestOptions } from "./measured-backend.ts";
 import { measuredPorts } from "./measured-ports.ts";
@@ -17,7 +16,6 @@ import { replicaFamilies } from "./metrics.ts";
 import type { ReplicaPorts } from "../ports.ts";
 import type { ReplicaNode } from "../replica-node.ts";
 
-const lookMs = 50;
 /** The thread counts as held up when a look comes this much too late. */
 const lateMs = 25;
 const probeMs = 5000;
@@ -30,7 +28,6 @@ export class ReplicaMonitor {
   readonly meter = new ReplicaMeter();
   readonly ports: ReplicaPorts;
   #node: ReplicaNode | undefined;
-  #timer: Timer | undefined;
   #lookedMs: number;
   #probedMs = -Infinity;
   #leader: { id: number; term: number } = { id: 0, term: 0 };
@@ -45,7 +42,7 @@ export class ReplicaMonitor {
 
   start(node: ReplicaNode): void {
     this.#node = node;
-    this.#arm();
+    node.onTick(() => this.#look());
   }
 
   /** The same backend with a meter on its calls. */
@@ -57,7 +54,6 @@ export class ReplicaMonitor {
 
   stop(): void {
     this.#stopped = true;
-    this.#timer?.cancel();
   }
 
   /** In Prometheus' text format. */
@@ -83,17 +79,10 @@ export class ReplicaMonitor {
     );
   }
 
-  #arm(): void {
-    this.#timer = this.ports.clock.setTimer(lookMs, () => {
-      if (this.#stopped) return;
-      this.#look();
-      this.#arm();
-    });
-  }
-
   #look(): void {
     const replica = this.#node?.replica;
-    if (replica === undefined || replica.stopped) return;
+    if (this.#stopped || replica === undefined || replica.stopped) return;
+    const lookMs = replica.config.timing.tickMs;
     const { spans } = this.meter;
     const before = this.#lookedMs;
     const now = (this.#lookedMs = this.ports.clock.monotonicMs());

@@ -7,6 +7,7 @@ import type { TLSSocket } from "node:tls";
 import type { NodeId } from "#raft/types.ts";
 import type { FormatRange } from "#store/format.ts";
 import { commonFormat, rangeText, supportedFormats } from "#store/format.ts";
+import { everySecond } from "../every-second.ts";
 import { readGreeting } from "./peer-json.ts";
 import type { MemberRecord } from "../types.ts";
 
@@ -48,7 +49,8 @@ export interface ConnectionEvents {
 /** Of the greeting itself, which every release must be able to read. */
 export const protocolVersion = 1 as const;
 const maxFrameBytes = 32 << 20;
-const signOfLifeMs = 1000;
+/** A frame that has left this recently is sign of life enough. */
+const recentMs = 600;
 const silenceMs = 4000;
 const maxQueuedBytes = 32 << 20;
 
@@ -61,7 +63,8 @@ export class PeerConnection {
   #heardMs = performance.now();
   #corked = false;
   #closed = false;
-  readonly #timer: NodeJS.Timeout;
+  #wroteMs = -Infinity;
+  readonly #endBeats: () => void;
   readonly #formats: FormatRange;
 
   /** A peer with which this node has no format in common is refused. */
@@ -73,7 +76,7 @@ export class PeerConnection {
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     socket.on("error", (error) => this.close(error.message));
     socket.on("close", () => this.close("closed by the peer"));
-    this.#timer = setInterval(() => this.#beat(), signOfLifeMs);
+    this.#endBeats = everySecond(() => this.#beat());
   }
 
   greet(greeting: Greeting): void {
@@ -90,7 +93,7 @@ export class PeerConnection {
   close(reason: string): void {
     if (this.#closed) return;
     this.#closed = true;
-    clearInterval(this.#timer);
+    this.#endBeats();
     this.#socket.destroy();
     this.#events.onClose(reason);
   }
@@ -99,6 +102,7 @@ export class PeerConnection {
     // Frames of one turn go out together, in as few TLS records as possible.
     if (!this.#corked) {
       this.#corked = true;
+      this.#wroteMs = performance.now();
       this.#socket.cork();
       process.nextTick(() => {
         this.#corked = false;
@@ -112,8 +116,10 @@ export class PeerConnection {
   }
 
   #beat(): void {
-    if (performance.now() - this.#heardMs > silenceMs) this.close("the peer has fallen silent");
-    else if (this.#socket.writableLength === 0) this.#write(new Uint8Array(0));
+    const nowMs = performance.now();
+    if (nowMs - this.#heardMs > silenceMs) this.close("the peer has fallen silent");
+    else if (nowMs - this.#wroteMs > recentMs && this.#socket.writableLength === 0)
+      this.#write(new Uint8Array(0));
   }
 
   #onData(chunk: Buffer): void {

@@ -1,0 +1,103 @@
+/** What a real containerd is left with when a start is cut short, and that it is cleared away. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { Cgroups } from "#agent/cgroups.ts";
+import { findShims, isAlive, killShims } from "#agent/containerd-processes.ts";
+import { undoInterruptedStarts } from "#agent/cri/interrupted-starts.ts";
+import type { ContainerConfig } from "#agent/cri/messages.ts";
+import { RuntimeCache } from "#agent/cri/runtime-cache.ts";
+import { RuntimeClient } from "#agent/cri/runtime-client.ts";
+import { sandboxConfig } from "#agent/cri/sandbox-config.ts";
+import { demoImageName } from "#agent/images/images.ts";
+import { AgentPaths } from "#agent/paths.ts";
+import { until } from "#base/until.test-suite.ts";
+import { commandLineOf } from "#client/host-processes.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { missingContainers, quiet, startContainers } from "./containers.ts";
+import { must, run } from "./harness.ts";
+
+describe("interrupted starts", { skip: missingContainers }, () => {
+  const undo = new AsyncDisposableStack();
+  const cgroupParent = `/trivet-test-${process.pid}`;
+  let dir: string;
+  let socket: string;
+  let runtime: RuntimeClient;
+  const ctr = (...words: string[]) => ["--address", socket, "--namespace", "k8s.io", ...words];
+
+  before(async () => {
+    dir = undo.adopt(mkdtempSync("/tmp/trivet-starts-"), (path) => rmSync(path, { recursive: true }));
+    undo.defer(() => new Cgroups(cgroupParent).removeAll());
+    undo.defer(() => killShims(join(dir, "other.sock")));
+    undo.defer(() => killShims(socket));
+    ({ socket } = undo.adopt(await startContainers(dir, "10.199.71.0/24"), (each) =>
+      each.close(),
+    ).containerd);
+    runtime = undo.adopt(new RuntimeClient(socket), (each) => each.close());
+  });
+  after(() => undo.disposeAsync());
+
+  /** Starts a shim as containerd does, which then hears no more of it. */
+  function startShim(address: string, namespace: string, id = randomBytes(32).toString("hex")): number {
+    const cwd = mkdtempSync(join(dir, "bundle-"));
+    writeFileSync(join(cwd, "config.json"), "{}");
+    execFileSync("mkfifo", ["log"], { cwd });
+    const words = ["-namespace", namespace, "-id", id, "-address", address, "start"];
+    execFileSync("containerd-shim-runc-v2", words, {
+      cwd,
+      env: { ...process.env, TTRPC_ADDRESS: `${address}.ttrpc` },
+    });
+    return findShims(address).find((pid) => commandLineOf(pid).includes(id)) ?? assert.fail("no shim");
+  }
+
+  async function runSandbox(name: string) {
+    const config = sandboxConfig({
+      pod: { metadata: { name, namespace: "default", uid: name }, spec: { containers: [] } },
+      attempt: 0,
+      logDirectory: dir,
+      dns: { servers: [], searches: [], options: [] },
+      clusterDomain: "cluster.local",
+      cgroupParent,
+    });
+    return { config, id: await runtime.runSandbox(config) };
+  }
+
+  test("a shim without a pod is ended; those of pods, of starting pods and of others stay", async () => {
+    await runSandbox("running");
+    for (const id of ["starting", "given-up"])
+      await must("ctr", ctr("containers", "create", demoImageName, id));
+    const staying = [
+      ...findShims(socket),
+      startShim(socket, "k8s.io", "starting"),
+      startShim(socket, "moby"),
+      startShim(join(dir, "other.sock"), "k8s.io"),
+    ];
+    const stray = startShim(socket, "k8s.io", "given-up");
+    await must("ctr", ctr("containers", "delete", "given-up"));
+    await until(() => !isAlive(stray), "the stray shim's end");
+    assert.deepEqual(staying.map(isAlive), [true, true, true, true]);
+  });
+
+  test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {
+    const sandbox = await runSandbox("half");
+    const config = {
+      metadata: { name: "main", attempt: 0 },
+      image: { image: demoImageName },
+      labels: sandbox.config.labels,
+      command: ["true"],
+    };
+    const id = await runtime.createContainer(sandbox.id, config as ContainerConfig, sandbox.config);
+    // ctr writes the pid file between making the task and starting it.
+    await run("ctr", ctr("tasks", "start", "--detach", "--null-io", "--pid-file", join(dir, "no/pid"), id));
+    assert.match(await must("ctr", ctr("tasks", "list")), /CREATED/);
+    const cache = new RuntimeCache(runtime, new AgentPaths(dir, dir), systemClock, quiet);
+    t.after(() => cache.close());
+    await cache.start();
+    await undoInterruptedStarts({ cache, runtime, clock: systemClock, logger: quiet });
+    assert.deepEqual(cache.view("half").containers, []);
+    assert.doesNotMatch(await must("ctr", ctr("tasks", "list")), /CREATED/);
+  });
+});

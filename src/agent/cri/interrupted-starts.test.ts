@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isInterrupted } from "./interrupted-starts.ts";
+
+test("only a start that was given up before the program could run is undone", () => {
+  const verdicts = {
+    "failed to create containerd task: failed to start shim: start failed: : signal: killed: unknown": true,
+    "failed to create containerd task: failed to get task pid: context canceled: unknown": true,
+    'failed to start containerd task "b3ef": context canceled: unknown': false,
+    'failed to create containerd task: exec: "x": executable file not found in $PATH: unknown': false,
+  };
+  for (const [message, verdict] of Object.entries(verdicts)) {
+    assert.equal(isInterrupted({ phase: "exited", reason: "StartError", message }), verdict, message);
+    assert.equal(isInterrupted({ phase: "exited", reason: "Error", message }), false);
+  }
+});

@@ -1,0 +1,45 @@
+/**
+ * containerd gives up the start of a container when its caller dies, and records that as the container's failure. It
+ * would count as a restart, and fail a pod that never restarts. So the next agent removes what has never run.
+ */
+import type { AgentContext } from "../context.ts";
+import type { ContainerView } from "../plan/runtime-view.ts";
+import { errorText } from "./runtime-client.ts";
+
+type Context = Pick<AgentContext, "cache" | "clock" | "logger" | "runtime">;
+
+/** containerd refuses to remove a container while it is still giving up. */
+const patienceMs = 3_000;
+const pauseMs = 100;
+
+/** Before any pod is worked on. Never rejects: what stays is a failed container like any other. */
+export async function undoInterruptedStarts(context: Context): Promise<void> {
+  const concerned = context.cache.all().filter(({ containers }) => containers.some(isInterrupted));
+  await Promise.all(concerned.map(({ uid }) => undo(context, uid)));
+}
+
+/** Not so once its task was told to start: the program may have run for a moment. */
+export function isInterrupted({
+  phase,
+  reason,
+  message,
+}: Pick<ContainerView, "phase" | "reason" | "message">): boolean {
+  const givenUp = /^failed to (?!start containerd task).*(?:context canceled|start shim: .*signal: killed)/s;
+  return phase === "created" || (reason === "StartError" && givenUp.test(message));
+}
+
+async function undo({ cache, clock, logger, runtime }: Context, uid: string): Promise<void> {
+  const endMs = clock.monotonicMs() + patienceMs;
+  for (;;) {
+    try {
+      const { containers } = await cache.refresh(uid);
+      for (const { id } of containers.filter(isInterrupted)) await runtime.removeContainer(id);
+      await cache.refresh(uid);
+      return;
+    } catch (error) {
+      if (clock.monotonicMs() >= endMs)
+        return logger.warn("a half-started container could not be removed", { uid, error: errorText(error) });
+    }
+    await new Promise<void>((resolve) => void clock.setTimer(pauseMs, resolve));
+  }
+}

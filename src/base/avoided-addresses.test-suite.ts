@@ -1,0 +1,17 @@
+/** Avoided addresses that a test sets. */
+import type { AvoidedAddresses } from "./avoided-addresses.ts";
+
+export class ManualAvoidance implements AvoidedAddresses {
+  readonly listeners = new Set<() => void>();
+  avoidance = { covers: (_ip: string) => false };
+
+  onAvoidance(callback: () => void): () => void {
+    this.listeners.add(callback);
+    return () => this.listeners.delete(callback);
+  }
+
+  set(...ips: string[]): void {
+    this.avoidance = { covers: (ip) => ips.includes(ip) };
+    for (const listener of this.listeners) listener();
+  }
+}
