@@ -3,9 +3,12 @@ import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { digestsInArchive } from "#agent/images/archive-file.ts";
+import { exportImages, importArchive } from "#agent/images/images.ts";
+import { stageImage } from "#agent/image-sharing/staging.ts";
 import type { PodSpec } from "#agent/types.ts";
 import { missingContainers } from "../containers.ts";
-import { waitFor } from "../harness.ts";
+import { must, waitFor } from "../harness.ts";
 import { startRegistry } from "./registry.ts";
 import { startScratchNode } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
@@ -59,6 +62,32 @@ describe("pull secrets", { skip: missingContainers, concurrency: true }, () => {
       "runs",
       "runs",
     ]);
+  });
+
+  test("what they have pulled is shared with other nodes only by who brings all of it in an archive", async () => {
+    const name = `${plain}/private:1`;
+    await pull("private", [name], { imagePullSecrets: [await secret("private", plain)] });
+    const at = (path: string) => join(node.directory, path);
+    const place = {
+      nodeName: "n1",
+      dir: at("shared"),
+      containerdDir: at("containerd"),
+      socket: at("c.sock"),
+    };
+    await assert.rejects(
+      stageImage(place, name, async () => new Set()),
+      /pulled from a registry/,
+    );
+    const archive = at("private.tar");
+    await exportImages(place.socket, archive, [name]);
+    const stage = () => stageImage(place, name, () => digestsInArchive(archive));
+    assert.equal((await stage()).name, name);
+    const [{ Layers }] = JSON.parse(await must("tar", ["-xOf", archive, "manifest.json"])) as [
+      { Layers: string[] },
+    ];
+    await must("tar", ["--delete", "-f", archive, ...Layers]);
+    assert.deepEqual(await importArchive(place.socket, archive), [name]);
+    await assert.rejects(stage(), /pulled from a registry/);
   });
 
   test("from the ServiceAccount, by URL, the second of two for one host", async () => {

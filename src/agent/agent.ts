@@ -19,6 +19,8 @@ import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { readHostDns } from "./host-dns.ts";
 import { ImagePuller } from "./image-puller.ts";
+import { ImageSharing } from "./image-sharing/sharing.ts";
+import type { SharingOptions } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
@@ -62,6 +64,8 @@ export interface AgentOptions {
   cgroupParent?: string;
   /** The listener for logs, exec and the like. Undefined: none (then the API can't reach pods' logs). */
   serving?: ServingOptions;
+  /** Undefined: the node takes no part in sharing imported images. */
+  imageSharing?: SharingOptions;
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
   clusterDomain: string;
@@ -118,6 +122,7 @@ class NodeAgent implements Agent {
   #services: IndexedInformer<Service>;
   #registration: Registration;
   #server: AgentServer | undefined;
+  #imageSharing: ImageSharing | undefined;
   #logTimer: Timer | undefined;
   #runtimeVersion = "";
   #healthy = false;
@@ -148,6 +153,13 @@ class NodeAgent implements Agent {
       component: "kubelet",
       host: options.nodeName,
     });
+    const onImage = (name: string) => {
+      this.#context.images.arrived(name);
+      this.#workers.imageArrived(name);
+    };
+    this.#imageSharing =
+      options.imageSharing &&
+      new ImageSharing({ ...options.imageSharing, client, clock, logger, runtime, onImage });
     this.#context = {
       client,
       clock,
@@ -163,7 +175,7 @@ class NodeAgent implements Agent {
         preempt: (uid) => this.#workers.get(uid)?.preempt(),
         onChange: (claims) => this.#weigh(claims),
       }),
-      images: new ImagePuller(runtime, clock),
+      images: new ImagePuller(runtime, clock, this.#imageSharing),
       probes: new ProbeManager({
         runtime,
         clock,
@@ -235,6 +247,7 @@ class NodeAgent implements Agent {
       this.#server = await startAgentServer(this.#context, this.#options.serving, {
         pods: () => this.pods(),
         whenPodsKnown: () => podsKnown.wait(),
+        images: this.#imageSharing,
         nodeName: this.#options.nodeName,
       });
     this.#context.recorder.event(
@@ -260,6 +273,7 @@ class NodeAgent implements Agent {
     probes.close();
     references.close();
     await Promise.all([this.#workers.close(), this.#server?.close(), this.#weighing]);
+    await this.#imageSharing?.close();
     await recorder.flush();
     runtime.close();
   }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
+import { until } from "#base/until.test-suite.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
 import { ImageError, ImagePuller, pullCredentials } from "./image-puller.ts";
 import { container, podOf } from "./plan/pod-fixture.test-support.ts";
@@ -57,6 +58,32 @@ describe("an image", () => {
 
   const reason = (expected: string) => (error: unknown) =>
     error instanceof ImageError && error.reason === expected;
+
+  test("that the cluster shares is waited for, whatever the policy; Always tries the registry first", async () => {
+    puller = new ImagePuller(
+      images,
+      { nowMs: () => 0, monotonicMs: () => 0 },
+      {
+        bring: async (name) => images.present.add(name).has(name),
+        standIn: async (_name, always) => (always ? { node: "n1" } : undefined),
+      },
+    );
+    await ensure("site.test/a:1", "Never");
+    await ensure("site.test/b:1", "IfNotPresent");
+    assert.equal(images.pulls, 0);
+    await ensure("site.test/c:1", "Always");
+    assert.equal(images.pulls, 1);
+    assert.match(events.at(-1) ?? "", /can't be pulled: using the one imported on n1/);
+  });
+
+  test("that is imported during a pull that hangs is used at once", async () => {
+    images.gate = new Promise(() => undefined);
+    const ensured = ensure("app:1");
+    await until(() => images.pulls === 1, "the pull");
+    images.present.add("app:1");
+    puller.arrived("docker.io/library/app:1");
+    assert.equal((await ensured).id, "sha256:1");
+  });
 
   test("that is there is not pulled", async () => {
     images.present.add("app:1");

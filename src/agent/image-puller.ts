@@ -1,16 +1,19 @@
 /**
  * Brings the image of a container to the node as its pull policy says, with back-off for failures and
- * with the events that users know. Pulls of the same image share one transfer.
+ * with the events that users know. Pulls of the same image share one transfer. An image that the cluster shares is
+ * waited for, and stands in where its registry fails.
  */
 import type { Clock } from "#base/ports.ts";
+import type { ImportedImage } from "#base/shared-images.ts";
 import { errorText } from "./cri/runtime-client.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import type { ImageAuth, RuntimeImage, SandboxConfig } from "./cri/messages.ts";
 import { backoffLeftMs, goDuration, nextBackoff } from "./plan/backoff.ts";
 import type { BackoffEntry } from "./plan/backoff.ts";
-import { isValidImageName, pullPolicy } from "./plan/image-policy.ts";
+import { fullImageName, isValidImageName, pullPolicy } from "./plan/image-policy.ts";
 import { credentialsFor } from "./plan/keyring.ts";
 import type { AnyContainer, Pod, Secret } from "./types.ts";
+import { unlessAborted } from "./unless-aborted.ts";
 
 /** The image can't be had now. `reason` is what the container waits with. */
 export class ImageError extends Error {
@@ -42,6 +45,17 @@ export interface ImageRequest {
   signal: AbortSignal;
 }
 
+/** The cluster's imported images. Names are full ones. */
+export interface SharedImages {
+  /** Waits for an attempt to copy the image, if it is missing or a newer one is under way. False: it is none of them. */
+  bring(name: string, isPresent: boolean, onWait: () => void): Promise<boolean>;
+  /**
+   * The import that the name stands for, if it may be used only once a pull has failed: any under the policy Always, else
+   * that of another worker, which must not get ahead of a registry by taking a name early.
+   */
+  standIn(name: string, always: boolean): Promise<Pick<ImportedImage, "node"> | undefined>;
+}
+
 interface Failure extends BackoffEntry {
   failedAtMs: number;
   message: string;
@@ -52,11 +66,16 @@ export class ImagePuller {
   #clock: Pick<Clock, "nowMs" | "monotonicMs">;
   #failures = new Map<string, Failure>();
   #pulling = new Map<string, Promise<string>>();
+  #shared: SharedImages | undefined;
+  /** Containers that wait for a registry because the node lacks their image. */
+  #lacking = new Set<{ name: string; arrival: AbortController }>();
 
   constructor(
     runtime: Pick<RuntimeClient, "imageStatus" | "pullImage">,
     clock: Pick<Clock, "nowMs" | "monotonicMs">,
+    shared?: SharedImages,
   ) {
+    this.#shared = shared;
     this.#runtime = runtime;
     this.#clock = clock;
   }
@@ -71,8 +90,10 @@ export class ImagePuller {
       throw new ImageError("InvalidImageName", message, 60_000);
     }
     const policy = pullPolicy(image, container.imagePullPolicy);
-    const present = await this.#runtime.imageStatus(image);
-    if (present && policy !== "Always") {
+    const name = fullImageName(image);
+    const present = await this.#find(request, image);
+    const standIn = present && policy !== "Never" && (await this.#shared?.standIn(name, policy === "Always"));
+    if (present && policy !== "Always" && !standIn) {
       event("Normal", "Pulled", `Container image ${JSON.stringify(image)} already present on machine`);
       return present;
     }
@@ -81,7 +102,25 @@ export class ImagePuller {
       event("Warning", "ErrImageNeverPull", message);
       throw new ImageError("ErrImageNeverPull", message, 60_000);
     }
-    await this.#pull(request, image);
+    const lacking = { name, arrival: new AbortController() };
+    if (!present) this.#lacking.add(lacking);
+    try {
+      await this.#pull(
+        { ...request, signal: AbortSignal.any([request.signal, lacking.arrival.signal]) },
+        image,
+      );
+    } catch (error) {
+      if (lacking.arrival.signal.aborted && !request.signal.aborted) return await this.ensure(request);
+      if (!standIn || !(error instanceof ImageError)) throw error;
+      event(
+        "Normal",
+        "Pulled",
+        `Container image ${JSON.stringify(image)} can't be pulled: using the one imported on ${standIn.node}`,
+      );
+      return present;
+    } finally {
+      this.#lacking.delete(lacking);
+    }
     const pulled = await this.#runtime.imageStatus(image);
     if (!pulled)
       throw new ImageError(
@@ -92,9 +131,26 @@ export class ImagePuller {
     return pulled;
   }
 
+  /** An image of this full name has come by another way: nobody need wait any longer for a registry that does not answer. */
+  arrived(name: string): void {
+    for (const each of this.#lacking) if (each.name === name) each.arrival.abort();
+  }
+
   /** Forgets the failures of a pod. */
   release(uid: string): void {
     for (const key of this.#failures.keys()) if (key.startsWith(`${uid}/`)) this.#failures.delete(key);
+  }
+
+  async #find({ event, signal }: ImageRequest, image: string): Promise<RuntimeImage | undefined> {
+    const present = await this.#runtime.imageStatus(image);
+    if (!this.#shared) return present;
+    const onWait = () =>
+      event("Normal", "Pulling", `Copying image ${JSON.stringify(image)} from another node`);
+    const isShared = await unlessAborted(
+      this.#shared.bring(fullImageName(image), present !== undefined, onWait),
+      signal,
+    );
+    return isShared ? this.#runtime.imageStatus(image) : present;
   }
 
   async #pull(request: ImageRequest, image: string): Promise<void> {
@@ -154,21 +210,6 @@ export class ImagePuller {
     }
     const all = [...failures].join(", ");
     throw new Error(failures.size > 1 ? `[${all}]` : all);
-  }
-}
-
-/** Gives up waiting, not the transfer: another pod may wait for it too. */
-async function unlessAborted(work: Promise<unknown>, signal: AbortSignal): Promise<void> {
-  let onAbort = () => undefined as void;
-  const aborted = new Promise<never>((_, reject) => {
-    onAbort = () => reject(new Error("the pull is no longer wanted"));
-    signal.addEventListener("abort", onAbort, { once: true });
-    if (signal.aborted) onAbort();
-  });
-  try {
-    await Promise.race([work, aborted]);
-  } finally {
-    signal.removeEventListener("abort", onAbort);
   }
 }
 

@@ -2,6 +2,7 @@
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
 import type { DatastoreFlags } from "./datastore.ts";
+import type { ImageOverview, ShareOutcome } from "./image-texts.ts";
 import type { Progress } from "./progress.ts";
 
 export interface ServeOptions {
@@ -29,13 +30,7 @@ export interface ServeOptions {
 export interface Hooks {
   /** Runs the node in the foreground; resolves when it has stopped. */
   serve(options: ServeOptions): Promise<void>;
-  images: {
-    /** Imports a docker or OCI archive; returns the names of its images. */
-    importArchive(dataDir: string, file: string): Promise<string[]>;
-    exportArchive(dataDir: string, file: string, names: string[]): Promise<void>;
-    list(dataDir: string): Promise<{ name: string; sizeBytes: number }[]>;
-    remove(dataDir: string, names: string[]): Promise<void>;
-  };
+  images(): Promise<ImageHooks>;
   /** Asks the state in this file, which may be in use. */
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
   /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
@@ -44,6 +39,19 @@ export interface Hooks {
   stopPods(dataDir: string, graceSecondsMax: number, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */
   cleanUp(dataDir: string, report: (detail: string) => void): Promise<void>;
+}
+
+export interface ImageHooks {
+  /** Imports a docker or OCI archive on this node; returns the names of its images. */
+  importArchive(dataDir: string, file: string): Promise<string[]>;
+  exportArchive(dataDir: string, file: string, names: string[]): Promise<void>;
+  list(dataDir: string): Promise<{ name: string; sizeBytes: number }[]>;
+  /** Shared images from all nodes, others from this one. */
+  remove(dataDir: string, names: string[]): Promise<void>;
+  /** Tells the node of an import, and has it share these images. `archive`: where they have just come from. */
+  share(dataDir: string, names: string[], archive?: string): Promise<ShareOutcome[]>;
+  approve(dataDir: string, name: string, digest: string): Promise<void>;
+  overview(dataDir: string): Promise<ImageOverview>;
 }
 
 export interface CommandContext {

@@ -229,27 +229,29 @@ function addRecoveryCommands(program: Command, context: CommandContext): void {
 }
 
 function addImageCommands(program: Command, context: CommandContext): void {
-  const images = program.command("images").description("container images of this node");
-  dataDir(images.command("import <file>").description("take the images of a docker or OCI archive")).action(
-    async (file, flags) => {
-      const names = await context.hooks.images.importArchive(flags.dataDir, file);
-      for (const name of names) context.print(`imported ${name}`);
-    },
+  const images = program.command("images").description("container images, without a registry");
+  const command = (usage: string, description: string) =>
+    dataDir(images.command(usage).description(description));
+  const use = async () => (await import("./images.ts")).imageCommands(context, await context.hooks.images());
+  command("import <file>", "take the images of a docker or OCI archive, and share them with all nodes")
+    .option("--local", "for this node only")
+    .action(async (file, flags) => (await use()).import(file, flags));
+  command("export <file> <names...>", "write images to an OCI archive").action(async (file, names, flags) =>
+    (await use()).export(file, names, flags),
   );
-  dataDir(images.command("export <file> <names...>").description("write images to an OCI archive")).action(
-    async (file, names, flags) => {
-      await context.hooks.images.exportArchive(flags.dataDir, file, names);
-      context.print(`exported ${names.join(", ")} to ${file}`);
-    },
+  command("list", "list the images of this node").action(async (flags) => (await use()).list(flags));
+  command("status", "show which nodes have the shared images")
+    .addOption(formats(["pretty", "json"]))
+    .action(async (flags) => (await use()).status(flags));
+  command("share <names...>", "share images that were imported on this node only").action(
+    async (names, flags) => (await use()).share(names, flags),
   );
-  dataDir(images.command("list").description("list images")).action(async (flags) => {
-    for (const image of await context.hooks.images.list(flags.dataDir))
-      context.print(`${image.name}\t${(image.sizeBytes / 1048576).toFixed(1)} MiB`);
-  });
-  dataDir(images.command("remove <names...>").description("remove images")).action(async (names, flags) => {
-    await context.hooks.images.remove(flags.dataDir, names);
-    for (const name of names) context.print(`removed ${name}`);
-  });
+  command("approve <name> <digest>", "trust an image that was imported on a worker").action(
+    async (name, digest, flags) => (await use()).approve(name, digest, flags),
+  );
+  command("remove <names...>", "remove images; shared ones from all nodes").action(async (names, flags) =>
+    (await use()).remove(names, flags),
+  );
 }
 
 function addAddonCommands(program: Command, context: CommandContext): void {

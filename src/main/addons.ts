@@ -1,6 +1,7 @@
 /** Composes the add-ons: the list of them, and what each control-plane node runs to switch them. */
 import { dashboardAddon } from "#addons/dashboard.ts";
 import { AddonHost } from "#addons/host.ts";
+import { imageSharingAddon } from "#addons/image-sharing.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
@@ -11,6 +12,9 @@ import type { ApiClient } from "#client/types.ts";
 
 const catalogue = [
   dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
+  imageSharingAddon(async ({ client, clock }) =>
+    (await import("#agent/image-sharing/catalogue-route.ts")).catalogueRoute(client, clock),
+  ),
   metricsAddon,
   rebalanceAddon,
 ];

@@ -116,6 +116,7 @@ export async function startControlPlane(
           "kubelet",
         ),
         systemClient: as(masters),
+        systemApi: (request) => api.handler({ ...request, user: masters }),
         agentCertificate: pki.agent,
         authorityCertificate: pki.authorities.cluster.certificate,
         labels: { "node-role.kubernetes.io/control-plane": "" },

@@ -6,9 +6,26 @@ import {
   listImages as listOf,
   removeImage,
 } from "#agent/images/images.ts";
+import { removeName } from "#agent/images/ctr.ts";
+import { fullImageName } from "#agent/plan/image-policy.ts";
+import type { ImageHooks } from "#cli/context.ts";
 import { nodePaths } from "./paths.ts";
+import { approveImage, imageOverview, removeShared, shareImages, tellNode } from "./shared-images.ts";
 
-export async function importArchive(dataDir: string, file: string): Promise<string[]> {
+export const imageHooks: ImageHooks = {
+  importArchive,
+  exportArchive,
+  list: listImages,
+  remove: removeImages,
+  share(dataDir, names, archive) {
+    socketOf(dataDir);
+    return shareImages(dataDir, archive === undefined ? names.map(fullImageName) : names, archive);
+  },
+  approve: approveImage,
+  overview: imageOverview,
+};
+
+async function importArchive(dataDir: string, file: string): Promise<string[]> {
   if (!existsSync(file)) throw new Error(`there is no file ${file}`);
   if (!statSync(file).isFile()) throw new Error(`${file} is not a file: give a docker or OCI archive`);
   const socket = socketOf(dataDir);
@@ -22,7 +39,7 @@ export async function importArchive(dataDir: string, file: string): Promise<stri
   }
 }
 
-export async function exportArchive(dataDir: string, file: string, names: string[]): Promise<void> {
+async function exportArchive(dataDir: string, file: string, names: string[]): Promise<void> {
   const socket = socketOf(dataDir);
   const isNew = !existsSync(file);
   try {
@@ -33,13 +50,19 @@ export async function exportArchive(dataDir: string, file: string, names: string
   }
 }
 
-export async function listImages(dataDir: string): Promise<{ name: string; sizeBytes: number }[]> {
+async function listImages(dataDir: string): Promise<{ name: string; sizeBytes: number }[]> {
   const images = await listOf(socketOf(dataDir));
   return images.map(({ id, names, sizeBytes }) => ({ name: names[0] ?? id, sizeBytes }));
 }
 
-export async function removeImages(dataDir: string, names: string[]): Promise<void> {
-  for (const name of names) await removeImage(socketOf(dataDir), name);
+async function removeImages(dataDir: string, names: string[]): Promise<void> {
+  const socket = socketOf(dataDir);
+  for (const name of names) {
+    const fullName = fullImageName(name);
+    if (await removeShared(dataDir, fullName)) await removeName(socket, fullName);
+    else await removeImage(socket, name);
+    await tellNode(dataDir);
+  }
 }
 
 function socketOf(dataDir: string): string {

@@ -1,4 +1,5 @@
 /** What every node that runs pods has, worker or not: containerd, images, network, DNS and the agent. */
+import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { startAgent } from "#agent/agent.ts";
 import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
@@ -14,6 +15,7 @@ import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
+import { sharingPlace } from "./paths.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 import { kubernetesVersion } from "#base/version.ts";
@@ -25,6 +27,8 @@ export interface NodeComponentsOptions {
   agentClient: Client;
   /** Speaks for network and DNS. */
   systemClient: Client;
+  /** The same, for paths beside the Kubernetes API. */
+  systemApi: HttpHandler;
   agentCertificate: KeyAndCertificate;
   authorityCertificate: string;
   labels: Record<string, string>;
@@ -57,6 +61,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const dnsServiceIP = addressInBlock(settings.serviceCidr, dnsServiceIndex);
   const clock = systemClock;
   const containerd = await startContainerRuntime(paths, logger);
+  let { agentCertificate } = options;
   await ensurePauseImage(containerd.socket);
   const agent = await startAgent({
     client: options.agentClient,
@@ -72,6 +77,15 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       cert: options.agentCertificate.certificate,
       key: options.agentCertificate.key,
       clientCa: options.authorityCertificate,
+    },
+    imageSharing: {
+      ...sharingPlace(paths, identity.name),
+      api: options.systemApi,
+      credentials: () => ({
+        ca: options.authorityCertificate,
+        cert: agentCertificate.certificate,
+        key: agentCertificate.key,
+      }),
     },
     clusterDns: [dnsServiceIP],
     clusterDomain: settings.clusterDomain,
@@ -101,7 +115,10 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
-    setAgentCertificate: ({ certificate, key }) => agent.setCertificate(certificate, key),
+    setAgentCertificate(renewed) {
+      agentCertificate = renewed;
+      agent.setCertificate(renewed.certificate, renewed.key);
+    },
     async close() {
       await dns.close();
       await agent.close();

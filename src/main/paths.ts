@@ -1,5 +1,6 @@
 /** Where a node keeps what, below its data directory. */
 import { join } from "node:path";
+import type { SharingPlace } from "#agent/image-sharing/sharing.ts";
 
 export interface NodePaths {
   dataDir: string;
@@ -8,6 +9,7 @@ export interface NodePaths {
   podLogs: string;
   containerd: string;
   containerdSocket: string;
+  sharedImages: string;
   cniConf: string;
   cniData: string;
   kubeconfig: string;
@@ -22,8 +24,18 @@ export function nodePaths(dataDir: string): NodePaths {
     containerd: join(dataDir, "containerd"),
     // A socket's path is limited to 107 bytes.
     containerdSocket: join(dataDir, "containerd", "c.sock"),
+    sharedImages: join(dataDir, "shared-images"),
     cniConf: join(dataDir, "cni", "net.d"),
     cniData: join(dataDir, "cni", "data"),
     kubeconfig: join(dataDir, "kubeconfig"),
+  };
+}
+
+export function sharingPlace(paths: NodePaths, nodeName: string): SharingPlace {
+  return {
+    nodeName,
+    dir: paths.sharedImages,
+    containerdDir: paths.containerd,
+    socket: paths.containerdSocket,
   };
 }

@@ -14,13 +14,7 @@ const context: CommandContext = {
   // Loaded on use: most commands need none of the rooms behind these.
   hooks: {
     serve: async (options) => (await import("./serve.ts")).serve(options),
-    images: {
-      importArchive: async (dataDir, file) => (await import("./images.ts")).importArchive(dataDir, file),
-      exportArchive: async (dataDir, file, names) =>
-        (await import("./images.ts")).exportArchive(dataDir, file, names),
-      list: async (dataDir) => (await import("./images.ts")).listImages(dataDir),
-      remove: async (dataDir, names) => (await import("./images.ts")).removeImages(dataDir, names),
-    },
+    images: async () => (await import("./images.ts")).imageHooks,
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
     checkResilience: async (kubeconfig, isFencing) =>
       (await import("./resilience.ts")).checkResilience(kubeconfig, isFencing),

@@ -18,6 +18,8 @@ await Promise.all([
   import("./clean-up.ts"),
   import("./stop-pods.ts"),
   import("./images.ts"),
+  import("#agent/image-sharing/member.ts"),
+  import("#agent/image-sharing/catalogue-route.ts"),
   import("./query.ts"),
   import("./resilience.ts"),
   import("#cli/program.ts"),

@@ -41,6 +41,7 @@ export async function startWorker(dataDir: string, identity: NodeIdentity, logge
     paths: nodePaths(dataDir),
     agentClient: client,
     systemClient: client,
+    systemApi: transport.handler,
     agentCertificate: pki.agent,
     authorityCertificate: pki.authorityCertificate,
     labels: {},

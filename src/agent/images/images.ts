@@ -2,12 +2,14 @@
  * The images that Trivet makes itself, without any registry, and the import and export of archives. The
  * pause image holds pods' namespaces; the demo image is a busybox with a small web server.
  */
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { readFile, stat } from "node:fs/promises";
 import { arch } from "node:os";
 import { promisify } from "node:util";
 import { findProgram } from "#client/host-paths.ts";
 import { RuntimeClient } from "../cri/runtime-client.ts";
+import { readArchive } from "./archive-file.ts";
+import { ctr, importTar } from "./ctr.ts";
 import { demoEntries } from "./demo.ts";
 import { dockerArchive } from "./docker-archive.ts";
 import type { LayerEntry } from "./docker-archive.ts";
@@ -56,16 +58,11 @@ export async function buildDemoImage(busybox = findBusybox()): Promise<Buffer> {
 }
 
 /**
- * Imports a docker or OCI archive (plain or compressed) into containerd for use by pods. Returns the
+ * Imports a docker or OCI archive (plain or gzipped) into containerd for use by pods. Returns the
  * names of the images in it. A string is a path.
  */
-export async function importArchive(socket: string, archive: Uint8Array | string): Promise<string[]> {
-  const before = new Set((await listImages(socket)).flatMap((each) => [each.id, ...each.names]));
-  const data = typeof archive === "string" ? await readFile(archive) : archive;
-  const output = await ctr(socket, ["images", "import", "--all-platforms", "-"], data);
-  const named = [...output.matchAll(/^unpacking (\S+) /gm)].map((match) => match[1]!);
-  if (named.length > 0) return named;
-  return (await listImages(socket)).flatMap((each) => each.names).filter((name) => !before.has(name));
+export function importArchive(socket: string, archive: Uint8Array | string): Promise<string[]> {
+  return importTar(socket, typeof archive === "string" ? readArchive(archive) : [archive]);
 }
 
 /** Writes the images into an archive (OCI layout with docker's manifest) at the path. */
@@ -123,26 +120,4 @@ function findBusybox(): string {
   if (path === undefined)
     throw new Error('busybox is not installed: "apt-get install busybox-static" brings it');
   return path;
-}
-
-async function ctr(socket: string, words: readonly string[], input?: Uint8Array): Promise<string> {
-  const child = spawn("ctr", ["--address", socket, "--namespace", "k8s.io", ...words], {
-    stdio: ["pipe", "pipe", "pipe"],
-  });
-  const output: Buffer[] = [];
-  const errors: Buffer[] = [];
-  child.stdout.on("data", (chunk: Buffer) => output.push(chunk));
-  child.stderr.on("data", (chunk: Buffer) => errors.push(chunk));
-  // A broken pipe shows itself by the exit code, with a better text.
-  child.stdin.on("error", () => undefined);
-  child.stdin.end(input ?? Buffer.alloc(0));
-  const code = await new Promise<number | null>((resolve, reject) => {
-    child.on("error", reject);
-    child.on("close", resolve);
-  });
-  if (code !== 0) {
-    const text = Buffer.concat(errors).toString("utf8").trim().split("\n").at(-1) ?? "";
-    throw new Error(text.replace(/^ctr: /, "") || `ctr ended with ${code}`);
-  }
-  return Buffer.concat(output).toString("utf8");
 }

@@ -31,3 +31,8 @@ export function repositoryOf(image: string): string {
   const path = name.startsWith(`${registry}/`) ? name.slice(registry.length + 1) : name;
   return `docker.io/${path.includes("/") ? "" : "library/"}${path}`;
 }
+
+/** The name under which containerd keeps it: "docker.io/library/busybox:latest" for "busybox". A digest outweighs a tag. */
+export function fullImageName(image: string): string {
+  return repositoryOf(image) + ((/@.*/.exec(image) ?? /:[^/:]*$/.exec(image))?.[0] ?? ":latest");
+}

@@ -38,7 +38,7 @@ export interface NodeImage {
 }
 
 const memoryPressureBytes = 100 * 1024 * 1024;
-const diskPressureFraction = 0.1;
+export const diskPressureFraction = 0.1;
 const inodePressureFraction = 0.05;
 const pidPressure = 1000;
 

@@ -4,6 +4,7 @@ import type { AgentContext } from "../context.ts";
 import { nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { findContainer } from "../plan/containers.ts";
+import { fullImageName } from "../plan/image-policy.ts";
 import { planPodSync } from "../plan/sync-plan.ts";
 import type { StartStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
 import { gracePeriodSeconds } from "../plan/termination.ts";
@@ -35,6 +36,15 @@ export class PodRunner {
     this.#context = context;
     this.#reporter = reporter;
     this.#signal = signal;
+  }
+
+  /** Ends the pause after a failed start for the containers of this image, by its full name. False if there are none. */
+  retryWith(image: string): boolean {
+    const paused = [...this.#attempts.values()].filter(
+      (each) => each.retryAtMs !== undefined && fullImageName(each.image ?? "") === image,
+    );
+    for (const each of paused) delete each.retryAtMs;
+    return paused.length > 0;
   }
 
   /** One round. Resolves to the milliseconds until the next is due, or to "over" when the pod has run its course. */

@@ -100,6 +100,10 @@ export class PodWorker {
     this.poke();
   }
 
+  imageArrived(name: string): void {
+    if (this.#runner.retryWith(name)) this.poke();
+  }
+
   /** Something about the pod may have changed. */
   poke(): void {
     this.#dirty = true;

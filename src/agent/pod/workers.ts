@@ -27,6 +27,10 @@ export class PodWorkers {
     return [...this.#workers.values()].map(({ pod, status }) => (status ? { ...pod, status } : pod));
   }
 
+  imageArrived(name: string): void {
+    for (const worker of this.#workers.values()) worker.imageArrived(name);
+  }
+
   /** Begins with the informer's first list. Never rejects. */
   async follow(pods: Informer<Pod>): Promise<void> {
     const { cache, logger, references } = this.#context;

@@ -101,6 +101,16 @@ export class AgentAuthorizer {
   }
 }
 
+/** The node whose certificate the caller has shown. */
+export function certifiedNode(request: IncomingMessage): string | undefined {
+  const user = certifiedUser(request.socket as TLSSocket);
+  return user && nodeOf(user.username, user.groups);
+}
+
+export function nodeOf(user: string, groups: readonly string[]): string | undefined {
+  return groups.includes("system:nodes") ? /^system:node:(.+)$/.exec(user)?.[1] : undefined;
+}
+
 function certifiedUser(socket: TLSSocket): User | undefined {
   if (!socket.authorized) return undefined;
   const { subject } = socket.getPeerCertificate() as Partial<PeerCertificate>;

@@ -12,6 +12,7 @@ import { announcesBody, HeadMemory, Http1Heads, maxHeadBytes } from "#base/reque
 import { hangUp } from "#base/sockets.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
+import type { ImageSharing } from "../image-sharing/sharing.ts";
 import { containerLogPath } from "../paths.ts";
 import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metrics.ts";
 import { statsSummary } from "../stats/summary.ts";
@@ -46,7 +47,7 @@ const aboutPods = /^\/(?:containerLogs|exec|attach|portForward|run|pods|stats|me
 export async function startAgentServer(
   context: AgentContext,
   options: ServingOptions,
-  node: NodeView & { whenPodsKnown(): Promise<void> },
+  node: NodeView & { whenPodsKnown(): Promise<void>; images?: Pick<ImageSharing, "handle"> | undefined },
 ): Promise<AgentServer> {
   const { cert, key, clientCa: ca } = options;
   const server = createServer({
@@ -73,7 +74,11 @@ export async function startAgentServer(
   });
   server.on("request", (request, response) => {
     sockets.get(request.socket)?.onRequest(request, response);
-    const answered = admit(request).then(() => handle(context, usage, node, request, response));
+    // No role gives a right to images: they are for nodes, which have none here otherwise.
+    const answered =
+      node.images && request.url?.startsWith("/images/")
+        ? node.images.handle(request, response)
+        : admit(request).then(() => handle(context, usage, node, request, response));
     answered.catch((error: unknown) => {
       context.logger.debug("a request to the agent failed", { path: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();

@@ -3,6 +3,7 @@
  * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). Relations are kept in an index of the pods' cache.
  */
 import type { HttpUser } from "#base/http.ts";
+import { catalogueName, catalogueNamespace } from "#base/shared-images.ts";
 import { CacheIndex } from "../cache/cache-index.ts";
 import type { Entry } from "../cache/entry.ts";
 import type { ResourceRegistry } from "../registry.ts";
@@ -120,6 +121,8 @@ export class NodeAuthorizer implements Authorizer {
           "No Object name found",
         ),
       };
+    // Every node keeps the images that this one lists.
+    if (resource === "configmaps" && namespace === catalogueNamespace && name === catalogueName) return allow;
     if (resource === "persistentvolumes") return this.#byRules(attributes);
     return this.#isReferred(nodeName, resource, namespace, name) ? allow : this.#unrelated(nodeName);
   }

@@ -1,0 +1,146 @@
+/** A site without a registry: one control-plane node and two workers, which hand imported images to each other. */
+import assert from "node:assert/strict";
+import { hash, randomBytes } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { after, before, describe, test } from "node:test";
+import { gzipSync } from "node:zlib";
+import { imageRoots } from "#agent/images/ctr.ts";
+import { dockerArchive } from "#agent/images/docker-archive.ts";
+import { hostArchitecture } from "#agent/images/images.ts";
+import { pauseProgram } from "#agent/images/pause-program.ts";
+import { askAgent } from "#agent/image-sharing/wire.ts";
+import { needs } from "#base/needs.test-suite.ts";
+import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
+const app = "site.test/app:latest";
+
+describe("an imported image", { skip }, () => {
+  let lab: TestLab;
+  let dir: string;
+  before(async () => {
+    dir = mkdtempSync(join(tmpdir(), "trivet-images-"));
+    lab = await TestLab.up(1, 2);
+  });
+  after(async () => {
+    rmSync(dir, { recursive: true, force: true });
+    await TestLab.down();
+  });
+
+  async function trivet(node: string, ...words: string[]): Promise<string> {
+    const { code, stdout, stderr } = await lab.exec(node, ...words);
+    assert.equal(code, 0, stderr);
+    return stdout + stderr;
+  }
+
+  /** Each time with another content. */
+  async function importOn(node: string, name: string, ...flags: string[]): Promise<string> {
+    const architecture = hostArchitecture();
+    const entries = [
+      { path: "pause", type: "file", mode: 0o755, data: pauseProgram(architecture) },
+      { path: "data", type: "file", data: randomBytes(1 << 20) },
+    ] as const;
+    const file = join(dir, "image.tar.gz");
+    writeFileSync(
+      file,
+      gzipSync(await dockerArchive({ name, architecture, entries, config: { Entrypoint: ["/pause"] } })),
+    );
+    return trivet(node, "images", "import", ...flags, file);
+  }
+
+  async function digestOn(node: string, name: string): Promise<string | undefined> {
+    return (await imageRoots(join(lab.node(node).dataDir, "containerd/c.sock"))).get(name)?.digest;
+  }
+
+  async function reaches(node: string, name: string, from: string): Promise<void> {
+    const digest = await digestOn(from, name);
+    assert.ok(digest);
+    await waitFor(`${name} on ${node}`, async () => (await digestOn(node, name)) === digest);
+  }
+
+  test("reaches all nodes from a worker, and starts the pods that wait for it", async () => {
+    const pods = ["Never", "IfNotPresent", "Always"].map((imagePullPolicy) => ({
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name: imagePullPolicy.toLowerCase() },
+      spec: { nodeName: "n1", containers: [{ name: "app", image: "site.test/app", imagePullPolicy }] },
+    }));
+    await waitFor("the pods", () => lab.kubectl.apply(...pods));
+    await waitFor(
+      "their failures",
+      async () => (await lab.kubectl.ok(["get", "pods"])).match(/Image/g)?.length === 3,
+    );
+    assert.match(await importOn("n2", app), /is shared\n/);
+    await reaches("n3", app, "n2");
+    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+    await waitFor("the status", async () =>
+      (await trivet("n3", "images", "status")).includes("on n1, n2, n3\n"),
+    );
+    await waitFor("the event", async () =>
+      /pod\/ifnotpresent .*the one imported on n2/.test(await lab.kubectl.ok(["get", "events"])),
+    );
+  });
+
+  test("is replaced by a worker only with approval", async () => {
+    const earlier = await digestOn("n1", app);
+    const [, approval = ""] = /may not replace.*\n.*: trivet (.*)/.exec(await importOn("n2", app)) ?? [];
+    assert.match((await lab.exec("n2", "images", "remove", app)).stderr, /remove it on a control-plane node/);
+    assert.equal(await digestOn("n1", app), earlier);
+    await trivet("n1", ...approval.split(" "));
+    await reaches("n1", app, "n2");
+    await reaches("n3", app, "n2");
+  });
+
+  test("is served to nodes only, and nothing else is", async () => {
+    const blob = async (node: string, user: string, image: string, offset = 0) => {
+      const read = (file: string) => readFileSync(join(lab.node(node).dataDir, "pki", file), "utf8");
+      const credentials = {
+        ca: read("ca.crt"),
+        cert: user && read(`${user}.crt`),
+        key: user && read(`${user}.key`),
+      };
+      const path = `/images/blobs/${await digestOn("n1", image)}?offset=${offset}`;
+      return buffer(
+        await askAgent(
+          { ...lab.node("n1"), port: 10250 },
+          credentials,
+          "GET",
+          path,
+          new AbortController().signal,
+        ),
+      );
+    };
+    const manifest = await blob("n3", "agent", app);
+    assert.equal(`sha256:${hash("sha256", manifest)}`, await digestOn("n1", app));
+    assert.deepEqual(await blob("n3", "agent", app, 9), manifest.subarray(9));
+    await assert.rejects(blob("n1", "admin", app), { code: 403 });
+    await assert.rejects(blob("n1", "", app), { code: 403 });
+    await importOn("n1", "site.test/local:1", "--local");
+    await assert.rejects(blob("n3", "agent", "site.test/local:1"), { code: 404 });
+    await trivet("n1", "images", "share", "site.test/local:1");
+    await reaches("n3", "site.test/local:1", "n1");
+  });
+
+  test("is shared once the control plane is back, and reaches a returning node though its importer is dead", async () => {
+    await lab.do("kill", "n3");
+    await trivet("n1", "images", "remove", "site.test/local:1");
+    await lab.do("stop", "n1");
+    assert.match(await importOn("n2", "site.test/late:1"), /not shared yet/);
+    await lab.do("start", "n1");
+    await reaches("n1", "site.test/late:1", "n2");
+    await lab.do("kill", "n2", "--power");
+    await lab.do("start", "n3");
+    await reaches("n3", "site.test/late:1", "n1");
+    assert.equal(await digestOn("n3", "site.test/local:1"), undefined);
+  });
+
+  test("stays on its node while sharing is disabled", async () => {
+    await trivet("n1", "disable", "image-sharing");
+    assert.match(await importOn("n1", "site.test/own:1"), /not shared: .*"trivet enable image-sharing"/);
+    assert.ok(await digestOn("n3", app), "what was shared is kept");
+  });
+});

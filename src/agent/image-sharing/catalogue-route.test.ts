@@ -1,0 +1,130 @@
+import assert from "node:assert/strict";
+import { beforeEach, describe, test } from "node:test";
+import type { HttpUser } from "#base/http.ts";
+import {
+  catalogueIn,
+  catalogueName,
+  catalogueNamespace,
+  cataloguePath,
+  notReported,
+  reportAnnotation,
+  spreadOf,
+} from "#base/shared-images.ts";
+import type { SharedImage } from "#base/shared-images.ts";
+import { MemoryClient } from "../memory-client.test-support.ts";
+import { configMaps, nodes, pods } from "../types.ts";
+import type { ConfigMap } from "../types.ts";
+import { pauseImageName } from "../images/images.ts";
+import { catalogueRoute } from "./catalogue-route.ts";
+import { appName, imageOf } from "./images.test-support.ts";
+
+const admin = { name: "admin", groups: ["system:masters"] };
+const worker = { name: "system:node:w", groups: ["system:nodes"] };
+
+describe("the catalogue of shared images", () => {
+  let client: MemoryClient;
+  beforeEach(async () => {
+    client = new MemoryClient();
+    await client.create(configMaps, { metadata: { namespace: catalogueNamespace, name: catalogueName } });
+    await client.create(nodes, { metadata: { name: "w" } });
+  });
+
+  async function post(user: HttpUser, verb: string, value: unknown): Promise<number> {
+    const body = Buffer.from(JSON.stringify(value));
+    const request = { method: "POST", path: `${cataloguePath}/${verb}`, query: "", headers: {}, body, user };
+    return (
+      await catalogueRoute(client, { nowMs: () => 1e6 })({ ...request, signal: new AbortController().signal })
+    ).status;
+  }
+  const offer = (image: SharedImage, ageMs = 0) =>
+    post(image.node === "w" ? worker : admin, "offer", { image, ageMs });
+  const stored = async () =>
+    catalogueIn(await client.get<ConfigMap>(configMaps, catalogueNamespace, catalogueName));
+  const shared = async () => (await stored()).images.map(({ id, approved }) => [id, approved]);
+
+  test("a worker adds a new name; replacing it takes an approval of that very digest", async () => {
+    const [first, second] = [imageOf(["1"], { node: "w" }), imageOf(["2"], { node: "w" })];
+    await offer(first);
+    await offer(second);
+    const approval = { name: appName, digest: second.root.digest };
+    assert.equal(await post(worker, "approve", approval), 403);
+    assert.equal(await post(worker, "remove", approval), 403);
+    assert.equal(await post(admin, "approve", { name: appName, digest: imageOf(["3"]).root.digest }), 404);
+    assert.deepEqual(await shared(), [[first.id, false]]);
+    await post(admin, "approve", approval);
+    await offer(imageOf(["2"], { node: "w" }));
+    assert.deepEqual(await shared(), [[second.id, true]]);
+    assert.deepEqual((await stored()).proposals, []);
+  });
+
+  test("a name that another node has or runs is not new; one that a pod waits for is", async () => {
+    await client.create(nodes, {
+      metadata: { name: "n1" },
+      status: { images: [{ names: ["docker.io/library/held:latest"] }] },
+    });
+    for (const [name, imageID] of Object.entries({ run: "sha256:1", awaited: "" }))
+      await client.create(pods, {
+        metadata: { namespace: "default", name },
+        spec: { nodeName: "n1", containers: [{ name, image: name }] },
+        status: { containerStatuses: [{ name, imageID }] },
+      });
+    for (const id of ["held", "run", "awaited"])
+      await offer(imageOf([], { id, name: `docker.io/library/${id}:latest`, node: "w" }));
+    assert.deepEqual(await shared(), [["awaited", false]]);
+  });
+
+  test("refuses strangers, removed nodes and what is no import", async () => {
+    const image = imageOf([]);
+    for (const user of [
+      worker,
+      { ...worker, name: "system:node:n1" },
+      { name: "system:node:n1", groups: [] },
+    ])
+      assert.equal(await post(user, "offer", { image }), 403);
+    const other = imageOf(["other"]).root.digest;
+    const names = [pauseImageName, other, `site.test/app@${other}`, "app", "--help"].map((name) => ({
+      name,
+    }));
+    for (const wrong of [
+      ...names,
+      { id: "../x" },
+      { architectures: [] },
+      { root: { ...image.root, digest: "sha256:../x" } },
+    ])
+      assert.equal(await offer({ ...image, ...wrong }), 422, JSON.stringify(wrong));
+    assert.equal(await post(admin, "offer", null), 422);
+    assert.deepEqual(await shared(), []);
+  });
+
+  test("an import that has waited for the cluster undoes no later import or removal", async () => {
+    const image = imageOf(["new"]);
+    assert.equal(await offer(image, 30_000), 200);
+    assert.equal(await offer(image, 31_000), 200, "its answer may have been lost");
+    assert.equal(await offer(imageOf(["old"]), 60_000), 410);
+    await post(admin, "remove", { name: appName });
+    assert.equal(await offer(image, 30_000), 410);
+    assert.equal(await offer(image), 200);
+    assert.deepEqual((await stored()).removals, []);
+  });
+
+  test("a name has one image for each architecture", async () => {
+    await offer(imageOf(["1"], { id: "both", architectures: ["amd64", "arm64"] }));
+    await offer(imageOf(["2"], { id: "new" }));
+    const reports = Object.entries({ arm64: '{"both":true}', amd64: '{"new":7}', s390x: "null" });
+    const reporting = reports.map(([name, report]) => ({
+      metadata: { name, annotations: { [reportAnnotation]: report } },
+      status: { nodeInfo: { architecture: name } },
+    }));
+    assert.deepEqual(
+      spreadOf(await stored(), reporting).map((each) => [
+        each.image.id,
+        ...each.nodes,
+        ...each.missing.map(({ reason }) => reason),
+      ]),
+      [
+        ["both", "arm64", "not built for s390x"],
+        ["new", notReported, "not built for s390x"],
+      ],
+    );
+  });
+});

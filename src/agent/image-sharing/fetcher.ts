@@ -1,0 +1,98 @@
+/** Brings the blobs of an image from whichever nodes have them, one at a time, as far as the disk has room. */
+import { StatusError } from "#base/errors.ts";
+import { beingCopied, reportOf } from "#base/shared-images.ts";
+import type { Descriptor, ImportedImage } from "#base/shared-images.ts";
+import { errorText } from "../cri/runtime-client.ts";
+import { isNodeReady } from "../plan/node-status.ts";
+import type { Node } from "../types.ts";
+import type { BlobStore } from "./blob-store.ts";
+import { contentsOf, sizeOf } from "./manifests.ts";
+import { hasBlobs } from "./plan.ts";
+import type { Peer } from "./wire.ts";
+
+export interface Sources {
+  /** The other nodes, in an order that differs from node to node. */
+  nodes(): Promise<Node[]>;
+  download(peer: Peer, blob: Descriptor, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** What may be written before the node is under disk pressure. */
+  roomBytes(): Promise<number>;
+}
+
+/** For a moment containerd has a copy of its own, and layers unpack to about twice their size. */
+const installFactor = 3;
+const peersMax = 8;
+
+/** For one round over the catalogue: it lists the nodes once, and asks last who has failed before. */
+export class Fetcher {
+  /** The blobs of images that were begun, which are worth keeping for the next round. */
+  readonly begun = new Set<string>();
+  readonly #sources: Sources;
+  readonly #blobs: BlobStore;
+  readonly #failed = new Set<string>();
+  #nodes: Promise<Node[]> | undefined;
+
+  constructor(sources: Sources, blobs: BlobStore) {
+    this.#sources = sources;
+    this.#blobs = blobs;
+  }
+
+  /**
+   * Returns the digests of its blobs. What only containerd has is fetched all the same: else a manifest that names a
+   * pulled layer would make this node serve it.
+   * @param unpacked blobs that need no more room.
+   */
+  async fetch(image: ImportedImage, unpacked: ReadonlySet<string>, signal: AbortSignal): Promise<string[]> {
+    const { blobs } = await contentsOf(image.root, async (blob) => {
+      this.begun.add(blob.digest);
+      await this.#needRoom(this.#blobs.missingBytes(blob));
+      await this.#fetchBlob(image, blob, signal);
+      return this.#blobs.text(blob);
+    });
+    const missingBytes = blobs.reduce((sum, blob) => sum + this.#blobs.missingBytes(blob), 0);
+    await this.#needRoom(
+      missingBytes + installFactor * sizeOf(blobs.filter(({ digest }) => !unpacked.has(digest))),
+    );
+    for (const { digest } of blobs) this.begun.add(digest);
+    for (const blob of blobs) await this.#fetchBlob(image, blob, signal);
+    return blobs.map(({ digest }) => digest);
+  }
+
+  async #needRoom(bytes: number): Promise<void> {
+    if (bytes > 0 && bytes > (await this.#sources.roomBytes())) throw new Error("too little free disk space");
+  }
+
+  async #fetchBlob(image: ImportedImage, blob: Descriptor, signal: AbortSignal): Promise<void> {
+    if (this.#blobs.has(blob.digest)) return;
+    this.#nodes ??= this.#sources.nodes();
+    const failures: string[] = [];
+    let isBusy = false;
+    for (const peer of peersWith(image, await this.#nodes, this.#failed)) {
+      try {
+        return await this.#blobs.receive(blob, (offset) =>
+          this.#sources.download(peer, blob, offset, signal),
+        );
+      } catch (error) {
+        if (signal.aborted || (error as NodeJS.ErrnoException).code === "ENOSPC") throw error;
+        this.#failed.add(peer.name);
+        isBusy ||= error instanceof StatusError && error.code === 429;
+        failures.push(`copying from ${peer.name} failed: ${errorText(error)}`);
+      }
+    }
+    // The same text each time: another one would be another write of the Node.
+    throw new Error(isBusy ? beingCopied : (failures.sort()[0] ?? "no node has it"));
+  }
+}
+
+function peersWith(image: ImportedImage, nodes: readonly Node[], failed: ReadonlySet<string>): Peer[] {
+  const rank = ({ metadata, status }: Node) =>
+    Number(failed.has(metadata.name ?? "")) + 2 * Number(!isNodeReady(status));
+  return nodes
+    .filter((node) => node.metadata.name === image.node || hasBlobs(reportOf(node)[image.id]))
+    .sort((a, b) => rank(a) - rank(b))
+    .flatMap(({ metadata: { name }, status }) => {
+      const address = status?.addresses?.find(({ type }) => type === "InternalIP")?.address;
+      const port = status?.daemonEndpoints?.kubeletEndpoint?.Port;
+      return name && address && port ? [{ name, address, port }] : [];
+    })
+    .slice(0, peersMax);
+}

@@ -1,0 +1,78 @@
+/** What CRI has no call for is asked of containerd's own client, `ctr`: archives, and what a name stands for. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import type { Descriptor } from "#base/shared-images.ts";
+
+export type Bytes = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+
+/** Resolves to its output. Rejects with its last complaint, or with the input's error. */
+export async function ctr(
+  socket: string,
+  words: readonly string[],
+  input: Bytes = [],
+  signal?: AbortSignal,
+): Promise<string> {
+  const child = spawn("ctr", ["--address", socket, "--namespace", "k8s.io", ...words], { signal });
+  let unreadable: Error | undefined;
+  async function* fed(): AsyncGenerator<Uint8Array> {
+    try {
+      yield* input;
+    } catch (error) {
+      unreadable = error as Error;
+      // An archive that ends between two files would pass for a whole one.
+      child.kill();
+    }
+  }
+  const [output, errors] = await Promise.all([
+    text(child.stdout),
+    text(child.stderr),
+    once(child, "close"),
+    // A broken pipe shows itself by the exit code, with a better text.
+    pipeline(fed(), child.stdin).catch(() => undefined),
+  ]);
+  if (child.exitCode === 0) return output;
+  const complaint = errors.trim().split("\n").at(-1) ?? "";
+  throw unreadable ?? new Error(complaint.replace(/^ctr: /, "") || `ctr ended with ${child.exitCode}`);
+}
+
+/** Imports and unpacks an uncompressed archive. Returns the names in it. */
+export async function importTar(socket: string, tar: Bytes, signal?: AbortSignal): Promise<string[]> {
+  // From 2.0 on, imports otherwise go through the transfer service, which shortens names in its output.
+  const local = (await ctr(socket, ["images", "import", "--help"], [], signal)).includes("--local")
+    ? ["--local"]
+    : [];
+  const output = await ctr(socket, ["images", "import", ...local, "--all-platforms", "-"], tar, signal);
+  return [...new Set([...output.matchAll(/^unpacking (\S+) /gm)].map((match) => match[1]!))];
+}
+
+/** The manifest or index behind each name. */
+export async function imageRoots(socket: string): Promise<Map<string, Omit<Descriptor, "size">>> {
+  const rows = (await ask(socket, "images", "list")).matchAll(/^(\S+) +(\S+) +(sha256:\w+)/gm);
+  return new Map(rows.map(([, name = "", mediaType = "", digest = ""]) => [name, { mediaType, digest }]));
+}
+
+/** The digests of all blobs of pulled images, each with that of its uncompressed form. */
+export async function pulledBlobs(socket: string): Promise<Map<string, string>> {
+  const lines = (await ask(socket, "content", "list")).matchAll(/^(sha256:\w+)(.*)/gm);
+  const labelsOf = new Map(lines.map(([, digest = "", labels = ""]) => [digest, labels]));
+  const pulled = new Map<string, string>();
+  for (const [digest, labels] of labelsOf) {
+    if (!labels.includes("containerd.io/distribution.source.")) continue;
+    // A pull does not mark the layers that it finds unpacked.
+    const parts = labels.match(/(?<=gc\.ref\.content\.[\w.]+=)sha256:\w+/g) ?? [];
+    for (const each of [digest, ...parts])
+      pulled.set(each, /\/uncompressed=(sha256:\w+)/.exec(labelsOf.get(each) ?? "")?.[1] ?? each);
+  }
+  return pulled;
+}
+
+/** Unlike CRI's removal, it leaves the image's other names. */
+export async function removeName(socket: string, name: string): Promise<void> {
+  await ask(socket, "images", "remove", name);
+}
+
+function ask(socket: string, ...words: string[]): Promise<string> {
+  return ctr(socket, words, [], AbortSignal.timeout(120_000));
+}
