@@ -1,8 +1,9 @@
 /** The lab's own promises: its hosts, its faults, and that nothing is left when it is taken down. */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
 
+import { labWatchdogPath } from "#client/host-paths.ts";
 import { hierarchies } from "#lab/cgroups.ts";
 import { formatStatus } from "#lab/commands.ts";
 import { createLab, openLab } from "#lab/lab.ts";
@@ -116,6 +117,17 @@ test("a kill ends everything on the host; start brings its services back with it
   assert.equal(await lab.must("n1", ["cat", "/var/lib/kept"]), "kept\n");
   assert.equal((await lab.run("n1", ["cat", "/run/mine"])).code, 1, "what was in memory is gone");
   assert.ok(await waitUntil(() => hears("n1", "n2"), patienceMs));
+});
+
+test("a host whose watchdog runs out is booted again", async () => {
+  const { init, address } = lab.host("n1");
+  await lab.run("n1", ["sh", "-c", `echo 1 > ${labWatchdogPath}`]);
+  assert.ok(
+    await waitUntil(() => readFileSync(`${dir}/watchdog.log`, "utf8").includes("n1 was reset"), patienceMs),
+  );
+  assert.ok(!isAlive(init));
+  lab = await openLab(dir);
+  assert.ok(await waitUntil(() => machineHears(address), patienceMs));
 });
 
 test("stop ends the services and leaves the host on", async () => {

@@ -17,6 +17,7 @@ import type { AgentContext } from "./context.ts";
 import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
+import type { NodeFencing } from "./fencing/node-fencing.ts";
 import { readHostDns } from "./host-dns.ts";
 import { ImagePuller } from "./image-puller.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
@@ -31,6 +32,7 @@ import type { Claim } from "./plan/admission.ts";
 import { isNodeReady, wellKnownLabels } from "./plan/node-status.ts";
 import { Admission } from "./pod/admission.ts";
 import { recordContainerEvent } from "./pod/events.ts";
+import { stopWithin } from "./pod/fencing.ts";
 import { PodWorkers } from "./pod/workers.ts";
 import { PodsKnown } from "./pods-known.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
@@ -79,6 +81,8 @@ export interface AgentOptions {
   version?: string;
   leaseDurationSeconds: number;
   leaseRenewMs: number;
+  /** Undefined: this node never promises anything. */
+  fencing?: NodeFencing;
   statusIntervalMs?: number;
 }
 
@@ -176,6 +180,7 @@ class NodeAgent implements Agent {
         onChange: (claims) => this.#weigh(claims),
       }),
       images: new ImagePuller(runtime, clock, this.#imageSharing),
+      fencing: options.fencing,
       probes: new ProbeManager({
         runtime,
         clock,
@@ -208,6 +213,7 @@ class NodeAgent implements Agent {
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,
       statusIntervalMs: options.statusIntervalMs ?? 10_000,
+      fencing: options.fencing,
       status: (old) => this.#status(old),
       onStatus: (before, after) => {
         for (const { type, reason, message } of nodeEvents(options.nodeName, before, after))
@@ -256,6 +262,7 @@ class NodeAgent implements Agent {
       "Starting",
       "Starting kubelet.",
     );
+    await this.#attachFencing();
     this.#registration.start();
     this.#keepLogsSmall();
     void this.#workers.follow(this.#pods);
@@ -264,6 +271,7 @@ class NodeAgent implements Agent {
 
   async close(): Promise<void> {
     this.#closed = true;
+    await this.#options.fencing?.detach();
     this.#logTimer?.cancel();
     this.#pods.stop();
     this.#services.stop();
@@ -276,6 +284,23 @@ class NodeAgent implements Agent {
     await this.#imageSharing?.close();
     await recorder.flush();
     runtime.close();
+  }
+
+  async #attachFencing(): Promise<void> {
+    const { client, fencing, nodeName, leaseDurationSeconds, leaseRenewMs } = this.#options;
+    await fencing?.attach({
+      client,
+      nodeName,
+      leaseDurationSeconds,
+      leaseRenewMs,
+      node: () => this.#registration.watchedNode,
+      pods: () => (this.#workers.isFollowing ? this.pods() : undefined),
+      stop: async (uid, graceSeconds) => {
+        const worker = this.#workers.get(uid);
+        if (worker) await stopWithin(this.#context, worker.pod, graceSeconds);
+      },
+      onPermit: () => this.#workers.pokeAll(),
+    });
   }
 
   #weigh(claims: readonly Claim[]): void {

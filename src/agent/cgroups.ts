@@ -4,9 +4,10 @@
  * Works with cgroup v1 (one tree per controller) and v2 (one tree). Containers' cgroups below
  * are the runtime's.
  */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { sendSignal } from "#client/host-processes.ts";
 import type { Pod } from "./types.ts";
 import { claimed } from "./plan/admission.ts";
 import type { Claim } from "./plan/admission.ts";
@@ -15,6 +16,7 @@ import { cpuPeriodUs, cpuShares, cpuWeight, podLimits } from "./plan/resources.t
 import { Semaphore } from "./semaphore.ts";
 
 const controllers = ["cpu", "memory", "pids"];
+const classDirectories = ["", "burstable", "besteffort"];
 
 export class Cgroups {
   readonly version: 1 | 2;
@@ -42,6 +44,17 @@ export class Cgroups {
     const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
     const text = await readFile(join(tree, this.podPath(pod), id, "cgroup.procs"), "utf8").catch(() => "");
     return text.split("\n").filter(Boolean).map(Number);
+  }
+
+  /** Sends SIGKILL to all processes of a pod, and returns their number. Waits for nothing, not even for the thread pool. */
+  kill(uid: string): number {
+    const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
+    const pids = classDirectories.flatMap((middle) =>
+      processesBelow(join(tree, this.#parent, middle, `pod${uid}`)),
+    );
+    // A process of another PID namespace is listed as 0.
+    for (const pid of pids) if (pid > 0) sendSignal(pid, "SIGKILL");
+    return pids.length;
   }
 
   /** Makes the pod's cgroup with its limits. Idempotent. */
@@ -82,8 +95,7 @@ export class Cgroups {
   /** Removes the cgroups of a pod that has stopped, in whichever class they are. */
   async remove(uid: string): Promise<void> {
     for (const tree of await this.#trees())
-      for (const middle of ["", "burstable", "besteffort"])
-        await removeTree(join(tree, this.#parent, middle, `pod${uid}`));
+      for (const middle of classDirectories) await removeTree(join(tree, this.#parent, middle, `pod${uid}`));
   }
 
   /** Removes the agent's whole part of the tree, where it is empty of processes. */
@@ -128,6 +140,18 @@ export class Cgroups {
 
   #write(path: string, file: string, value: string | number): Promise<void> {
     return writeFile(join(this.#root, path, file), String(value));
+  }
+}
+
+function processesBelow(path: string): number[] {
+  try {
+    const own = readFileSync(join(path, "cgroup.procs"), "utf8").split("\n").filter(Boolean).map(Number);
+    const children = readdirSync(path, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    return [...own, ...children.flatMap(({ name }) => processesBelow(join(path, name)))];
+  } catch (error) {
+    // Gone, or a threaded cgroup, whose processes its parent lists.
+    if (["ENOENT", "ENODEV", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) return [];
+    throw error;
   }
 }
 

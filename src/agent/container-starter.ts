@@ -17,6 +17,7 @@ import { latest } from "./plan/runtime-view.ts";
 import type { PodView } from "./plan/runtime-view.ts";
 import { containerSecurity } from "./plan/security.ts";
 import type { StartStep } from "./plan/sync-plan.ts";
+import { heldByFencing } from "./plan/sync-plan.ts";
 import type { Pod } from "./types.ts";
 import { containerMounts } from "./volumes/container-mounts.ts";
 
@@ -63,6 +64,9 @@ export async function startContainer(context: AgentContext, input: StartInput): 
   });
   const id = await context.startLimit.use(async () => {
     const created = await create(context, input, config, event);
+    // Nothing may be awaited between this and the start.
+    if (context.fencing?.permit(pod) === false)
+      throw new StartError(heldByFencing.reason, heldByFencing.message, 0);
     try {
       await context.runtime.startContainer(created);
     } catch (error) {

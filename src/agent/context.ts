@@ -5,6 +5,7 @@ import type { EventRecorder } from "#client/event-recorder.ts";
 import type { Cgroups } from "./cgroups.ts";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
+import type { NodeFencing } from "./fencing/node-fencing.ts";
 import type { ImagePuller } from "./image-puller.ts";
 import type { AgentPaths } from "./paths.ts";
 import type { ClusterDns, DnsConfig } from "./plan/dns-config.ts";
@@ -25,6 +26,7 @@ export interface AgentContext {
   runtime: RuntimeClient;
   cache: RuntimeCache;
   admission: Admission;
+  fencing?: NodeFencing | undefined;
   images: ImagePuller;
   probes: ProbeManager;
   volumes: VolumeManager;

@@ -35,6 +35,8 @@ export interface Hooks {
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
   /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
   checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport>;
+  /** Ends the pods that a node which no longer runs has promised to end, and stops its watchdog. */
+  standDown(dataDir: string, report: (detail: string) => void): Promise<void>;
   /** Ends the pods of a stopped node, and its containerd. */
   stopPods(dataDir: string, graceSecondsMax: number, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */

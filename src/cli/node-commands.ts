@@ -27,6 +27,16 @@ export async function startCommand(
 }
 
 export async function stopCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
+  await stopProcess(context, flags);
+  await standDownCommand(context, flags);
+}
+
+export async function standDownCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
+  if (findNode(flags.dataDir) !== undefined) throw new Error('the node runs: "trivet stop" stops it');
+  await context.hooks.standDown(flags.dataDir, (detail) => context.progress.line(detail));
+}
+
+async function stopProcess(context: CommandContext, flags: { dataDir: string }): Promise<void> {
   requireRoot("stop");
   // A node whose files are broken can be stopped all the same.
   if (!isStarted(flags.dataDir) && !hasUnit(flags.dataDir)) requireNode(flags.dataDir);
@@ -49,7 +59,7 @@ export async function restartCommand(
   context: CommandContext,
   flags: MoveFlags & { timeout: string },
 ): Promise<void> {
-  await stopCommand(context, flags);
+  await stopProcess(context, flags);
   await startCommand(context, flags);
 }
 

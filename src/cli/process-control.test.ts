@@ -92,6 +92,15 @@ test("a node with a broken data directory is not started again", async (t) => {
   assert.match(silenceReason(dataDir), /it failed \(exit code 73\)/);
 });
 
+test("a node under fencing that is not started again is stood down", async (t) => {
+  const program = '#!/bin/sh\n[ "$1" = stand-down ] || exit 73\nrm "$3/fencing"\n';
+  const { dataDir, launcher } = background(t, program);
+  writeFileSync(join(dataDir, "fencing"), "");
+  startNode(dataDir, launcher, supervisor);
+  await until(() => !isStarted(dataDir), "the supervisor's end");
+  assert.throws(() => readFileSync(join(dataDir, "fencing")), { code: "ENOENT" });
+});
+
 test("the reason of an end is found among the lines around it", () => {
   const next = ["supervisor: the node ended", '{"level":30,"msg":"starting"}'];
   assert.equal(

@@ -35,6 +35,9 @@ export function createProgram(context: CommandContext): Command {
   dataDir(
     program.command("stop-pods").description("end the pods of a stopped node, as at a shutdown"),
   ).action(async (flags) => (await import("./node-commands.ts")).stopPodsCommand(context, flags));
+  dataDir(program.command("stand-down", { hidden: true })).action(async (flags) =>
+    (await import("./node-commands.ts")).standDownCommand(context, flags),
+  );
   dataDir(program.command("restart").description("stop and start the node"))
     .option("--timeout <seconds>", "how long to wait", "120")
     .option("--address <ip>", "the address that this node has moved to")

@@ -8,6 +8,7 @@
 #     supervise.sh --pause DATA     for systemd, before each start (it has growing pauses only from version 254 on)
 set -u
 data=$2
+launcher=$(dirname "$0")/../../trivet
 bad_data_dir=73
 ends=0
 pause=0
@@ -24,6 +25,10 @@ note_end() {
   # A full disk must not keep the node from being started again.
   echo "{\"ends\":$ends,\"code\":$code,\"atSeconds\":$(date +%s),\"pauseSeconds\":$pause}" >"$data/restarts.new" &&
     mv "$data/restarts.new" "$data/restarts"
+  # With fencing, the watchdog would reset the machine before the next start.
+  if [ -e "$data/fencing" ] && { [ "$pause" -ge 8 ] || [ "$code" = $bad_data_dir ]; }; then
+    /bin/sh "$launcher" stand-down --data-dir "$data"
+  fi
 }
 
 # Reads the last end, and how long ago the start after it was $due.
@@ -65,12 +70,13 @@ await() {
 }
 
 supervise() {
+  launcher=$1
   child=
   stopping=
   trap 'stopping=1; [ -z "$child" ] || kill -TERM "$child" 2>/dev/null' TERM INT HUP
   while [ -z "$stopping" ]; do
     IFS=. read -r began _ </proc/uptime
-    await "$1" serve --data-dir "$data" --no-create
+    await "$launcher" serve --data-dir "$data" --no-create
     [ -z "$stopping" ] && [ "$code" != 0 ] || break
     IFS=. read -r now _ </proc/uptime
     note_end $((now - began))

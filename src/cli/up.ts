@@ -173,6 +173,7 @@ export async function startAndWait(
       ]);
     } finally {
       stopWatching.abort();
+      if (!isStarted(flags.dataDir)) await context.hooks.standDown(flags.dataDir, report);
     }
     return "Ready";
   });

@@ -47,3 +47,6 @@ function isProgram(path: string): boolean {
     return false;
   }
 }
+
+/** On a host of the lab, the pipe that stands for a watchdog device. */
+export const labWatchdogPath = "/run/trivet-lab-watchdog";

@@ -22,6 +22,7 @@ import { mountDisk } from "./disk.ts";
 import { childrenOf, execute, identify, isAlive, signal, waitUntil } from "./processes.ts";
 import type { CommandResult, ProcessId } from "./processes.ts";
 import type { HostState, LabState, ServiceState } from "./state.ts";
+import { makeWatchdogPipe, startWatchdog } from "./watchdog.ts";
 
 /**
  * Directories of the machine that every host has its own of. `/run` comes on top, in memory. /var/lib is
@@ -83,6 +84,7 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
   await makeLeaves(lab.id, host.name);
   const init = identify(pid);
   if (init === undefined) throw new Error(`host ${host.name} ended at once: ${complaints.trim()}`);
+  await startWatchdog(lab.dir, host.name, init);
   return init;
 }
 
@@ -112,6 +114,7 @@ function bootScript(host: HostState, disk: string): string {
     `mount --bind '${disk}/etc/hosts' /etc/hosts`,
     "resolver=$(readlink -m /etc/resolv.conf)",
     "mount -t tmpfs -o mode=755 tmpfs /run",
+    makeWatchdogPipe,
     "mkdir -p /run/lock",
     // With systemd-resolved or NetworkManager it is a link into /run.
     'case $resolver in /run/*) install -D /dev/null "$resolver" ;; esac',

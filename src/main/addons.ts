@@ -1,5 +1,6 @@
 /** Composes the add-ons: the list of them, and what each control-plane node runs to switch them. */
 import { dashboardAddon } from "#addons/dashboard.ts";
+import { fencingAddon } from "#addons/fencing.ts";
 import { AddonHost } from "#addons/host.ts";
 import { imageSharingAddon } from "#addons/image-sharing.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
@@ -12,6 +13,7 @@ import type { ApiClient } from "#client/types.ts";
 
 const catalogue = [
   dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
+  fencingAddon,
   imageSharingAddon(async ({ client, clock }) =>
     (await import("#agent/image-sharing/catalogue-route.ts")).catalogueRoute(client, clock),
   ),

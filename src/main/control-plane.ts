@@ -2,6 +2,7 @@
  * A control-plane node over its datastore: the API server, and (unless it is the API
  * alone) the manager and what every node has. The rooms find each other here and nowhere else.
  */
+import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import type { Logger } from "#base/ports.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { policyTypeWarnings } from "#api/admission/policy-types.ts";
@@ -49,6 +50,7 @@ interface ServingApi extends ApiServer {
 }
 
 export interface ControlPlaneOptions {
+  fencing: NodeFencing;
   apiOnly: boolean;
   apiPort?: number;
 }
@@ -111,6 +113,7 @@ export async function startControlPlane(
       const components = await startNodeComponents({
         identity,
         paths,
+        fencing: options.fencing,
         agentClient: as(
           { name: `system:node:${identity.name}`, groups: ["system:nodes", "system:authenticated"] },
           "kubelet",

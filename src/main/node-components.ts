@@ -3,6 +3,7 @@ import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { startAgent } from "#agent/agent.ts";
 import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
+import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { readHostDns } from "#agent/host-dns.ts";
 import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
 import type { Client } from "#client/types.ts";
@@ -31,6 +32,7 @@ export interface NodeComponentsOptions {
   systemApi: HttpHandler;
   agentCertificate: KeyAndCertificate;
   authorityCertificate: string;
+  fencing: NodeFencing;
   labels: Record<string, string>;
   /** Peers notice sooner than by the node's lease that it has died: the lease need not be renewed often. */
   isSeenByPeers: boolean;
@@ -89,6 +91,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     },
     clusterDns: [dnsServiceIP],
     clusterDomain: settings.clusterDomain,
+    fencing: options.fencing,
     staticLabels: options.labels,
     version: kubernetesVersion,
     ...(options.isSeenByPeers ? leaseTimes.seenByPeers : leaseTimes.alone),

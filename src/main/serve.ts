@@ -1,5 +1,6 @@
 /** `trivet serve`: runs the node of a data directory in the foreground until it is asked to stop. */
 import { mkdirSync } from "node:fs";
+import { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { FatalError } from "#base/errors.ts";
 import type { ServeOptions } from "#cli/context.ts";
 import { datastoreSetting } from "#cli/datastore.ts";
@@ -43,12 +44,15 @@ export async function serve(options: ServeOptions): Promise<void> {
   process.on(renewalSignal, () => undefined);
   writePidFile(options.dataDir);
   const stop = whenAskedToStop();
+  // Before all that may wait: a watchdog may be running.
+  const fencing = await NodeFencing.resume(options.dataDir, logger);
   collectWhenIdle();
   try {
     // A start may wait long for a leader, and can be asked to stop meanwhile as a crash may end it.
-    const running = await Promise.race([start(options, identity, components, logger), stop]);
+    const running = await Promise.race([start(options, identity, components, logger, fencing), stop]);
     logger.info("stopping", { reason: await stop });
     if (typeof running !== "string") await running.close();
+    await fencing.close();
     logger.info("stopped");
   } catch (error) {
     // The threads and listeners of a start that failed half-way would keep it alive. The error is told first.
@@ -66,10 +70,11 @@ async function start(
   identity: NodeIdentity,
   components: string,
   logger: ReturnType<typeof createLogger>,
+  fencing: NodeFencing,
 ): Promise<Running> {
   if (identity.role === "worker") {
     const { startWorker } = await import("./worker.ts");
-    return startWorker(options.dataDir, identity, logger);
+    return startWorker(options.dataDir, identity, logger, fencing);
   }
   if (identity.role === "witness") {
     const { startWitness } = await import("./witness.ts");
@@ -84,7 +89,7 @@ async function start(
     options.dataDir,
     identity,
     logger,
-    { apiOnly, ...(port === undefined ? {} : { apiPort: port }) },
+    { apiOnly, fencing, ...(port === undefined ? {} : { apiPort: port }) },
     { pki, replica },
   );
 }

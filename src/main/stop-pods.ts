@@ -18,6 +18,7 @@ import { startContainerRuntime } from "./container-runtime.ts";
 import { createLogger } from "./logger.ts";
 import type { NodePaths } from "./paths.ts";
 import { nodePaths } from "./paths.ts";
+import { standDown } from "./stand-down.ts";
 
 type Report = (detail: string) => void;
 
@@ -27,6 +28,7 @@ const teardownMs = 20_000;
 /** Each container gets its pod's grace period, but no more than `graceSecondsMax`. */
 export async function stopPods(dataDir: string, graceSecondsMax: number, report: Report): Promise<void> {
   const paths = nodePaths(dataDir);
+  await standDown(dataDir, report);
   if (findShims(paths.containerdSocket).length > 0)
     await stopInOrder(paths, graceSecondsMax, report).catch((error: unknown) =>
       report(`pods are ended by force: ${errorText(error)}`),

@@ -18,6 +18,7 @@ const context: CommandContext = {
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
     checkResilience: async (kubeconfig, isFencing) =>
       (await import("./resilience.ts")).checkResilience(kubeconfig, isFencing),
+    standDown: async (dataDir, report) => (await import("./stand-down.ts")).standDown(dataDir, report),
     stopPods: async (dataDir, graceSecondsMax, report) =>
       (await import("./stop-pods.ts")).stopPods(dataDir, graceSecondsMax, report),
     cleanUp: async (dataDir, report) => (await import("./clean-up.ts")).cleanUp(dataDir, report),

@@ -16,6 +16,8 @@ await Promise.all([
   import("./worker.ts"),
   import("./witness.ts"),
   import("./clean-up.ts"),
+  import("./stand-down.ts"),
+  import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),
   import("./images.ts"),
   import("#agent/image-sharing/member.ts"),

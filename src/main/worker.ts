@@ -1,4 +1,5 @@
 /** A worker: the node's own components, speaking with the control-plane nodes over HTTPS. */
+import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import type { HttpHandler, HttpResponse } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { createClient } from "#client/client.ts";
@@ -21,7 +22,12 @@ import { version } from "#base/version.ts";
 
 const renewalTimeoutMs = 30_000;
 
-export async function startWorker(dataDir: string, identity: NodeIdentity, logger: Logger): Promise<Running> {
+export async function startWorker(
+  dataDir: string,
+  identity: NodeIdentity,
+  logger: Logger,
+  fencing: NodeFencing,
+): Promise<Running> {
   let { endpoints } = identity;
   let pki = readWorkerPki(dataDir);
   const machines = new KnownMachines(systemClock, logger);
@@ -39,6 +45,7 @@ export async function startWorker(dataDir: string, identity: NodeIdentity, logge
   const components = await startNodeComponents({
     identity,
     paths: nodePaths(dataDir),
+    fencing,
     agentClient: client,
     systemClient: client,
     systemApi: transport.handler,

@@ -15,6 +15,8 @@ import { endpointSliceController } from "#controllers/services/endpoint-slice.ts
 import { endpointsController } from "#controllers/services/endpoints.ts";
 import { ephemeralVolumeController } from "#controllers/volumes/ephemeral-volume.ts";
 import { eventExpiryController } from "#controllers/event-expiry.ts";
+import { fencingController } from "#controllers/fencing/fencing.ts";
+import { fencingRequestController } from "#controllers/fencing/request.ts";
 import { flowSchemaController } from "#controllers/flow-schema.ts";
 import { garbageCollector } from "#controllers/garbage-collector.ts";
 import { horizontalAutoscalerController } from "#controllers/scaling/horizontal-autoscaler.ts";
@@ -83,6 +85,8 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
     nodeTtlController(),
     taintEvictionController(),
     podGarbageCollector(),
+    fencingRequestController,
+    fencingController(signs),
     ...(options.certificates === undefined
       ? []
       : [certificateApprovingController, certificateSigningController]),

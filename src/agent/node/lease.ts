@@ -14,11 +14,11 @@ export interface LeaseOptions {
   leaseDurationSeconds: number;
 }
 
-interface Lease extends KubeObject {
+export interface Lease extends KubeObject {
   spec?: { holderIdentity?: string; leaseDurationSeconds?: number; renewTime?: string };
 }
 
-const namespace = "kube-node-lease";
+export const leaseNamespace = "kube-node-lease";
 
 export class NodeLease {
   readonly #options: LeaseOptions;
@@ -37,27 +37,34 @@ export class NodeLease {
       this.#written = undefined;
       try {
         const isCurrent = known?.metadata.ownerReferences?.[0]?.uid === nodeUid;
-        const lease = isCurrent ? known : await client.get<Lease>(leases, namespace, name);
-        this.#written = await client.update(leases, this.#renewed(lease, nodeUid));
+        const lease = isCurrent ? known : await client.get<Lease>(leases, leaseNamespace, name);
+        this.#written = await client.update(leases, renewedLease(lease, nodeUid, this.#options));
       } catch (error) {
         if (!(error instanceof StatusError && error.code === 404)) throw error;
-        const lease = { apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata: { name, namespace } };
-        this.#written = await client.create(leases, this.#renewed(lease, nodeUid));
+        this.#written = await client.create(leases, renewedLease(newLease(name), nodeUid, this.#options));
       }
     });
   }
+}
 
-  #renewed(lease: Lease, uid: string): Lease {
-    const { clock, nodeName: name, leaseDurationSeconds } = this.#options;
-    return {
-      ...lease,
-      metadata: { ...lease.metadata, ownerReferences: [{ apiVersion: "v1", kind: "Node", name, uid }] },
-      spec: {
-        ...lease.spec,
-        holderIdentity: name,
-        leaseDurationSeconds,
-        renewTime: microTimestamp(clock.nowMs()),
-      },
-    };
-  }
+export function newLease(name: string): Lease {
+  return {
+    apiVersion: "coordination.k8s.io/v1",
+    kind: "Lease",
+    metadata: { name, namespace: leaseNamespace },
+  };
+}
+
+export function renewedLease(lease: Lease, uid: string, options: LeaseOptions): Lease {
+  const { clock, nodeName: name, leaseDurationSeconds } = options;
+  return {
+    ...lease,
+    metadata: { ...lease.metadata, ownerReferences: [{ apiVersion: "v1", kind: "Node", name, uid }] },
+    spec: {
+      ...lease.spec,
+      holderIdentity: name,
+      leaseDurationSeconds,
+      renewTime: microTimestamp(clock.nowMs()),
+    },
+  };
 }

@@ -19,6 +19,8 @@ export interface RegistrationOptions extends LeaseOptions {
   taints: readonly Taint[];
   leaseRenewMs: number;
   statusIntervalMs: number;
+  /** Is shown the Node, and renews the lease itself while it is bound. */
+  fencing?: { readonly isBound: boolean; observe(node: Node): void } | undefined;
   /** The status as it is now. */
   status(old: NodeStatus | undefined): Promise<NodeStatus>;
   /** The API has a new status. `before`: what it had, undefined for a new node. */
@@ -53,6 +55,11 @@ export class Registration {
     return this.#node;
   }
 
+  /** As the watch shows it, which no late answer to a write sets back. */
+  get watchedNode(): Node | undefined {
+    return this.#informer?.get(this.#options.nodeName);
+  }
+
   /** Begins; registers as soon as the API answers. */
   start(): void {
     const { client, clock, logger, nodeName } = this.#options;
@@ -63,7 +70,10 @@ export class Registration {
       clock,
       logger,
     });
-    this.#informer.onChange((node) => this.#observe(node));
+    this.#informer.onChange((node) => {
+      this.#observe(node);
+      if (node) this.#options.fencing?.observe(node);
+    });
     this.#repeat(
       "status",
       () => this.#statusPause(),
@@ -197,7 +207,7 @@ export class Registration {
   }
 
   async #renew(): Promise<void> {
-    if (this.uid !== undefined) await this.#lease.renew(this.uid);
+    if (this.uid !== undefined && !this.#options.fencing?.isBound) await this.#lease.renew(this.uid);
   }
 }
 

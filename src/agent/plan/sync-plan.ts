@@ -46,6 +46,11 @@ export interface WaitingReason {
   message: string;
 }
 
+export const heldByFencing: WaitingReason = {
+  reason: "WaitingForFencing",
+  message: "the pod must be unique, and the node can't vouch for that yet",
+};
+
 export interface SyncPlan {
   /** Stop everything of the pod, sandbox included, before anything else. */
   stopPod: boolean;

@@ -5,11 +5,12 @@ import { nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { findContainer } from "../plan/containers.ts";
 import { fullImageName } from "../plan/image-policy.ts";
-import { planPodSync } from "../plan/sync-plan.ts";
+import { heldByFencing, planPodSync } from "../plan/sync-plan.ts";
 import type { StartStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
 import { gracePeriodSeconds } from "../plan/termination.ts";
 import { collectGarbage } from "./clean-up.ts";
 import { recordContainerEvent } from "./events.ts";
+import { mayStart } from "./fencing.ts";
 import type { PodReporter } from "./reporter.ts";
 import { prepareSandbox, prepareVolumes } from "./sandbox.ts";
 import type { PreparedSandbox } from "./sandbox.ts";
@@ -24,6 +25,7 @@ interface Attempts {
 
 /** Tokens in projected volumes are renewed in time when they are looked at this often. */
 const tokenLookMs = 60_000;
+const fencingLookMs = 1_000;
 
 export class PodRunner {
   readonly #context: AgentContext;
@@ -55,6 +57,10 @@ export class PodRunner {
     if (plan.stopPod && plan.createSandbox === undefined) return "over";
     this.#holdBack(plan.waiting);
     this.#reporter.report();
+    if (plan.start.length > 0 && !mayStart(context, pod)) {
+      for (const { container } of plan.start) this.#reporter.waiting.set(container.name, heldByFencing);
+      return fencingLookMs;
+    }
     if (plan.stopPod) {
       recordPodEvent(
         context,

@@ -12,10 +12,20 @@ import { PodWorker } from "./worker.ts";
 export class PodWorkers {
   readonly #context: AgentContext;
   readonly #workers = new Map<string, PodWorker>();
+  #isFollowing = false;
   #closed = false;
 
   constructor(context: AgentContext) {
     this.#context = context;
+  }
+
+  /** Every pod of the node has its worker. */
+  get isFollowing(): boolean {
+    return this.#isFollowing;
+  }
+
+  pokeAll(): void {
+    for (const worker of this.#workers.values()) worker.poke();
   }
 
   get(uid: string): PodWorker | undefined {
@@ -53,6 +63,7 @@ export class PodWorkers {
       for (const uid of uids) this.get(uid)?.poke();
     });
     this.#removeOrphans();
+    this.#isFollowing = true;
     await this.#removeLeftovers().catch((error: unknown) => {
       logger.warn("leftovers of pods could not be removed", { error: String(error) });
     });

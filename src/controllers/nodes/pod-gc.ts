@@ -3,6 +3,7 @@
  * node, and finished ones when there are too many.
  */
 import { StatusError } from "#base/errors.ts";
+import { isFencingTaint } from "#kinds/coordination/fencing.ts";
 import { comesOrGoes, get, keyOf, on, patch, remove, requeueAfter, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
@@ -91,7 +92,7 @@ function* nodeExists(name: string): Plan<boolean> {
 }
 
 /** Nobody else will tell how it ended; a finalizer may keep it until that is known, as a Job's does. */
-function* failAndRemove(pod: Pod, conditions?: readonly object[]): Plan {
+export function* failAndRemove(pod: Pod, conditions?: readonly object[]): Plan {
   if (!isPodFinished(pod)) {
     const status = { phase: "Failed", ...(conditions === undefined ? {} : { conditions }) };
     yield* ignoringGone(
@@ -114,9 +115,10 @@ function* removeOldest(finished: Pod[], count: number): Plan {
   for (const pod of finished.slice(0, count)) yield* force(pod);
 }
 
-/** Somebody has said that the machine is off: nobody will end its pods. */
+/** Somebody has said that the machine is off: nobody will end its pods. Fencing says less: some of them may still run. */
 function isOutOfService(node: Node | undefined): boolean {
-  if (node?.spec.taints?.some(({ key }) => key === outOfService) !== true) return false;
+  if (node?.spec.taints?.some((each) => each.key === outOfService && !isFencingTaint(each)) !== true)
+    return false;
   return !(node.status.conditions ?? []).some(({ type, status }) => type === "Ready" && status === "True");
 }
 

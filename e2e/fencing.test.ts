@@ -1,0 +1,62 @@
+/** Fencing with real containers: a worker is cut off while its pods run. They are counted from outside, by their processes. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { demoImage } from "#cli/demo.ts";
+import { processesOf } from "#lab/cgroups.ts";
+import { openLab } from "#lab/lab.ts";
+import { programName } from "#lab/processes.ts";
+import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
+
+/** Its process bears its name, and ignores SIGTERM. */
+function statefulSet(name: string, nodeSelector = {}): unknown {
+  const labels = { app: name };
+  const command = ["sh", "-c", `printf ${name} > /proc/1/comm; sleep 3600 & wait`];
+  const spec = { nodeSelector, containers: [{ name, image: demoImage, command }] };
+  return {
+    apiVersion: "apps/v1",
+    kind: "StatefulSet",
+    metadata: { name },
+    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  };
+}
+
+test(
+  "a StatefulSet leaves a node that is cut off and never runs twice; a pinned one goes on",
+  { skip },
+  async (t) => {
+    t.after(() => TestLab.down());
+    const lab = await TestLab.up(1, 1);
+    const { id, dir } = await openLab();
+    const hostsOf = (name: string) =>
+      ["n1", "n2"].filter((host) => processesOf(id, host).some((pid) => programName(pid) === name)).join();
+    const taints = () => lab.kubectl.ok(["get", "node", "n2", "-o", "jsonpath={.spec.taints[*].key}"]);
+    await lab.kubectl.ok(["cordon", "n1"]);
+    await lab.kubectl.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
+    await waitFor("both pods", () => hostsOf("db") === "n2" && hostsOf("pinned") === "n2");
+    await lab.kubectl.ok(["uncordon", "n1"]);
+    assert.equal((await lab.exec("n1", "enable", "fencing")).code, 0);
+    await lab.kubectl.ok(["wait", "node", "--all", "--for=condition=FencingReady", "--timeout=180s"]);
+
+    const places = ["n2"];
+    const census = setInterval(() => {
+      const place = hostsOf("db");
+      if (place !== places.at(-1)) places.push(place);
+    }, 200);
+    t.after(() => clearInterval(census));
+    await lab.do("partition", "n2");
+    await waitFor("the pod on the other node", () => places.at(-1)?.includes("n1"));
+    assert.match(await taints(), /node\.kubernetes\.io\/out-of-service/);
+    assert.equal(hostsOf("pinned"), "n2");
+    assert.equal(await lab.kubectl.ok(["get", "pod", "pinned-0", "-o", "jsonpath={.spec.nodeName}"]), "n2");
+
+    await lab.do("heal", "n2");
+    await waitFor("the node back in service", async () => !(await taints()).includes("out-of-service"));
+    assert.deepEqual(places, ["n2", "", "n1"]);
+    assert.equal(readFileSync(`${dir}/watchdog.log`, "utf8"), "", "no machine was reset");
+  },
+);

@@ -1,0 +1,38 @@
+/** Fencing on a real machine: the guard and the promiser with their real ports. Loaded only where fencing is in use. */
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { uptime } from "node:os";
+import type { Clock, Logger } from "#base/ports.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { Cgroups } from "../cgroups.ts";
+import { dutyFiles } from "./duty-files.ts";
+import { Guard } from "./guard.ts";
+import { Promiser } from "./promiser.ts";
+import type { PromiserOptions } from "./promiser.ts";
+import { MachineWatchdog } from "./watchdog.ts";
+
+export type FencedAgent = Omit<PromiserOptions, "clock" | "guard" | "logger">;
+
+/** CLOCK_BOOTTIME: the same for all processes, and it counts the time that the machine is suspended. */
+const clock: Clock = { ...systemClock, monotonicMs: () => uptime() * 1000 };
+
+export function startGuard(marker: string, logger: Logger): Guard {
+  const cgroups = new Cgroups("/kubepods");
+  // Twice: a container may have been started in a place that the first look had passed, while its sandbox still lived.
+  const kill = (uid: string) => cgroups.kill(uid) + cgroups.kill(uid) === 0;
+  return new Guard({ clock, logger, watchdog: new MachineWatchdog(), memory: dutyFiles(marker), kill });
+}
+
+export function startPromiser(agent: FencedAgent, guard: Guard, logger: Logger): Promiser {
+  return new Promiser({ ...agent, clock, guard, logger });
+}
+
+export async function isShuttingDown(): Promise<boolean> {
+  if (!existsSync("/run/systemd/system")) return false;
+  return new Promise((resolve) => {
+    // Its exit code is 0 only for "running".
+    execFile("systemctl", ["is-system-running"], { timeout: 3000 }, (_error, state) =>
+      resolve(state.trim() === "stopping"),
+    );
+  });
+}

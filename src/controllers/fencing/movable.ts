@@ -1,0 +1,67 @@
+/** Which pods fencing is for: those that must be unique and could run on another node. To end any other gains nothing. */
+import { fencingTaint } from "#kinds/coordination/fencing.ts";
+import { podWantsNode, selectsNode, tolerates } from "#kinds/core/node-selector.ts";
+import type { View } from "../controller.ts";
+import {
+  jobs,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  replicaSets,
+  replicationControllers,
+  statefulSets,
+} from "../kubernetes.ts";
+import type { Node, PersistentVolumeClaim, Pod, Resource } from "../kubernetes.ts";
+import { controllerOf } from "../owner.ts";
+
+/** Their templates say where a pod's replacement may run. */
+export const podOwners: readonly Resource[] = [statefulSets, replicaSets, replicationControllers, jobs];
+
+export function isMovedByFencing(view: View, pod: Pod): boolean {
+  const claims = claimsOf(view, pod);
+  const isUnique = controllerOf(pod)?.kind === statefulSets.kind || claims.some(isExclusive);
+  if (!isUnique || isPinned(view, pod)) return false;
+  const reaches = claims.flatMap(
+    ({ spec }) =>
+      view.get(persistentVolumes, undefined, spec.volumeName ?? "")?.spec.nodeAffinity?.required ?? [],
+  );
+  return view
+    .list(nodes)
+    .some((node) => couldMoveTo(pod, node) && reaches.every((each) => selectsNode(each, node)));
+}
+
+/** Not those of Kubernetes itself, which tell of a passing state: the node may be back, or uncordoned, when it is needed. */
+export function lastingTaints(node: Node | undefined): NonNullable<Node["spec"]["taints"]> {
+  return (node?.spec.taints ?? []).filter(
+    ({ key, effect }) => effect !== "PreferNoSchedule" && !key.startsWith("node.kubernetes.io/"),
+  );
+}
+
+function claimsOf(view: View, { metadata, spec }: Pod): PersistentVolumeClaim[] {
+  return (spec.volumes ?? []).flatMap(
+    ({ persistentVolumeClaim: source }) =>
+      (source && view.get(persistentVolumeClaims, metadata.namespace, source.claimName)) ?? [],
+  );
+}
+
+function isExclusive({ spec }: PersistentVolumeClaim): boolean {
+  return (spec.accessModes ?? []).some((mode) => mode === "ReadWriteOnce" || mode === "ReadWriteOncePod");
+}
+
+function isPinned(view: View, pod: Pod): boolean {
+  const forGood = pod.spec.tolerations?.filter((each) => each.tolerationSeconds === undefined);
+  if (tolerates(forGood, { ...fencingTaint, effect: "NoExecute" })) return true;
+  const { kind, name = "" } = controllerOf(pod) ?? {};
+  const resource = podOwners.find((each) => each.kind === kind);
+  const owner = resource && view.get(resource, pod.metadata.namespace, name);
+  const spec = owner?.["spec"] as { template?: Partial<Pod> } | undefined;
+  return kind === "DaemonSet" || spec?.template?.spec?.nodeName === pod.spec.nodeName;
+}
+
+function couldMoveTo(pod: Pod, node: Node): boolean {
+  return (
+    node.metadata.name !== pod.spec.nodeName &&
+    podWantsNode(pod, node) &&
+    lastingTaints(node).every((taint) => tolerates(pod.spec.tolerations, taint))
+  );
+}

@@ -1,0 +1,68 @@
+/**
+ * Tells each node, on its Node, whether fencing is enabled and which of its pods to spare: a node may read neither the
+ * add-ons nor the workloads. Safety does not depend on it, only on what the node then promises.
+ */
+import { fencingAnnotation, mayBeUnique } from "#kinds/coordination/fencing.ts";
+import { keyOf, on, patch, self } from "../controller.ts";
+import type { Controller, View } from "../controller.ts";
+import { equal } from "../equality.ts";
+import { configMaps, nodes, persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
+import type { Node, Pod } from "../kubernetes.ts";
+import { isMovedByFencing, lastingTaints, podOwners } from "./movable.ts";
+
+/** Changes that concern all nodes are taken together. */
+const gatherMs = 1000;
+
+export const fencingRequestController: Controller = {
+  name: "fencing-request-controller",
+  triggers: [
+    on(configMaps, (each, view) =>
+      keyOf(each) === "kube-system/trivet-addons" ? view.list(nodes).map(keyOf) : [],
+    ),
+    on(nodes, self, (node, old) => old === undefined || requestOn(node) !== requestOn(old)),
+    on(pods, nodeOfUniquePod),
+    ...[
+      on(nodes, allNodes, (node, old) => !equal(placeOf(node), placeOf(old))),
+      on(persistentVolumeClaims, allNodes),
+      on(persistentVolumes, allNodes),
+    ].map((trigger) => ({ ...trigger, delayMs: gatherMs })),
+  ],
+  reads: podOwners,
+  writes: [nodes],
+  *plan(view, key) {
+    const node = view.get(nodes, undefined, key);
+    const wanted = isFencingEnabled(view) ? podsToSpare(view, key).join() : undefined;
+    if (node === undefined || requestOn(node) === wanted) return;
+    yield* patch(nodes, node, "merge", {
+      metadata: { annotations: { [fencingAnnotation]: wanted ?? null } },
+    });
+  },
+};
+
+export function isFencingEnabled(view: View): boolean {
+  return view.get(configMaps, "kube-system", "trivet-addons")?.data?.["fencing"] === "enabled";
+}
+
+export function nodeOfUniquePod(pod: Pod, view: View): string[] {
+  return pod.spec.nodeName && mayBeUnique(pod) && isFencingEnabled(view) ? [pod.spec.nodeName] : [];
+}
+
+function podsToSpare(view: View, nodeName: string): string[] {
+  return view
+    .byIndex(pods, "node", nodeName)
+    .filter((pod) => mayBeUnique(pod) && !isMovedByFencing(view, pod))
+    .map(({ metadata }) => metadata.uid ?? "")
+    .sort();
+}
+
+function allNodes(_changed: unknown, view: View): string[] {
+  return isFencingEnabled(view) ? view.list(nodes).map(keyOf) : [];
+}
+
+function requestOn(node: Node | undefined): string | undefined {
+  return node?.metadata.annotations?.[fencingAnnotation];
+}
+
+function placeOf(node: Node | undefined): unknown {
+  return node && [node.metadata.labels, lastingTaints(node)];
+}

@@ -1,0 +1,8 @@
+/** Boots a host again that its watchdog has reset: `watchdog-process.ts LAB_DIRECTORY HOST`. */
+import { openLab } from "./lab.ts";
+
+const [dir, name = ""] = process.argv.slice(2);
+const lab = await openLab(dir);
+await lab.switchOn(name);
+await lab.start(name);
+process.stdout.write(`${new Date().toISOString()} ${name} was reset by its watchdog\n`);
