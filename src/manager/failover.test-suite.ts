@@ -179,6 +179,7 @@ export class Site {
       .map(([name, { heardAtMs }]) => ({
         name,
         online: this.world.nowMs - Math.max(heardAtMs, this.#termBeganMs) < 3000,
+        lagEntries: heardAtMs >= this.#termBeganMs ? 0 : -1,
         isLeader: name === this.#leader,
       }));
     this.#onPeers?.({ ready: this.#leader !== undefined, term: this.#term, members });

@@ -203,3 +203,18 @@ test("the pods of a full node are probed in turns", () => {
   assert.equal(site.probes, 1 + 32);
   assert.equal(site.secondsUntil("web-98", "evicted"), 15);
 });
+
+test("a busy leader that is told late of a missing replica does not take it for having been back", () => {
+  const site = new Site({ n2: healthy, n3: neverSeen });
+  site.world.nowMs += 7000;
+  site.pass(240);
+  assert.equal(site.pod("n3"), "not ready");
+});
+
+test("a node hangs before a new leader has seen it renew its Lease", () => {
+  const site = running(["n2", "n3"], "n2");
+  site.elect("n1");
+  site.pass(2);
+  site.set("n3", hung);
+  assert.equal(site.secondsUntil("n3", "evicted"), 15);
+});

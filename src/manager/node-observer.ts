@@ -34,6 +34,7 @@ export class NodeObserver implements NodeSigns {
   readonly #subscriptions: ((() => void) | undefined)[];
   #replicas = new Map<string, NonNullable<Signs["replica"]>>();
   #term = 0;
+  #leader: string | undefined;
   #leaderlessSinceMs: number | undefined;
   #listeningSinceMs: number;
   #outageEndMs: number;
@@ -120,19 +121,20 @@ export class NodeObserver implements NodeSigns {
     const nowMs = this.#now();
     const before = this.#replicas;
     this.#replicas = new Map();
-    for (const { name, online, isLeader } of ready ? members : []) {
+    for (const { name, online, isLeader, lagEntries = -1 } of ready ? members : []) {
       const old = term === this.#term ? before.get(name) : undefined;
       this.#replicas.set(name, old?.online === online ? old : { online, sinceMs: nowMs });
       if (isLeader && old === undefined) this.#noteAlive(name, nowMs);
+      // A new leader calls everybody online at first. Only a known lag proves that there was an answer.
+      if (old?.online === true && !online && lagEntries >= 0)
+        this.#noteAlive(name, Math.max(old.sinceMs, nowMs - noticeMs));
     }
+    if (this.#leader !== undefined) this.#noteAlive(this.#leader, nowMs - noticeMs);
+    this.#leader = ready ? members.find(({ isLeader }) => isLeader)?.name : undefined;
     this.#term = term;
     this.#leaderlessSinceMs = ready ? undefined : (this.#leaderlessSinceMs ?? nowMs);
     for (const name of new Set([...before.keys(), ...this.#replicas.keys()])) {
-      const old = before.get(name);
-      if (old === this.#replicas.get(name)) continue;
-      // A new leader calls everybody online at first, so a short time online proves nothing.
-      if (old?.online === true && nowMs - old.sinceMs > noticeMs) this.#noteAlive(name, nowMs - noticeMs);
-      this.#tell(name);
+      if (before.get(name) !== this.#replicas.get(name)) this.#tell(name);
     }
   }
 

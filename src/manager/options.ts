@@ -38,7 +38,8 @@ export interface PeerStatus {
   /** Somebody leads, and so knows who is there. */
   ready: boolean;
   term: number;
-  members: readonly { name: string; online: boolean; isLeader: boolean }[];
+  /** An offline member's `lagEntries` is -1 or absent unless it has answered this leader. */
+  members: readonly { name: string; online: boolean; isLeader: boolean; lagEntries?: number }[];
 }
 
 export interface CertificateSigner {
