@@ -160,7 +160,11 @@ class EndpointPool {
       throw new Error(`${endpoint} does not work`);
     };
     const choices = this.#ordered([present.endpoint, ...others]);
-    const best = await firstToSucceed(choices, { headStartMs, attempt, discard }).catch(() => present);
+    // A change restarts every watch, which a server that is merely busy is not worth.
+    const leadMs = choices[0] === present.endpoint ? overdueMs : headStartMs;
+    const best = await firstToSucceed(choices, { headStartMs: leadMs, attempt, discard }).catch(
+      () => present,
+    );
     this.#isReconsidering = false;
     // A session that has ended meanwhile is replaced in the usual way.
     if (best === present || !present.usable) return discard(best);
