@@ -7,6 +7,7 @@ import { nodes, persistentVolumes, pods } from "#controllers/kubernetes.ts";
 import type { Node, Pod } from "#controllers/kubernetes.ts";
 import { controllerOf } from "#controllers/owner.ts";
 import { isPodActive, isPodFinished } from "#controllers/pod.ts";
+import { fencingCondition, isFencingTaint } from "#kinds/coordination/fencing.ts";
 import type { Snapshot } from "#scheduler/types.ts";
 import { examine, nodesOf, storageAdvice } from "./findings.ts";
 import type { Cluster, Finding } from "./findings.ts";
@@ -52,9 +53,9 @@ export function findRisks(
 /** For a cluster in which fencing is enabled. */
 export function unfencedNodes(all: readonly Node[]): UnfencedNode[] {
   return all.flatMap(({ metadata: { name: node = "" }, spec, status }) => {
-    if (spec.taints?.some(({ value }) => value === "trivet-fencing") === true)
+    if (spec.taints?.some(isFencingTaint) === true)
       return [{ node, reason: "Fenced", message: "fenced, and out of service until it is back" }];
-    const condition = findCondition(status.conditions, "FencingReady");
+    const condition = findCondition(status.conditions, fencingCondition);
     if (condition?.status === "True") return [];
     const {
       reason = "NotReported",
