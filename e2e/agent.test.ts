@@ -469,6 +469,24 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     await remove("kept");
   });
 
+  test("a restarted agent holds a request for logs until it knows its pods", async (t) => {
+    await run("asked", { terminationGracePeriodSeconds: 1, containers: [sleeper()] });
+    await untilPod("asked", "ready", isReady);
+    await agent.close();
+    const api = Promise.withResolvers<void>();
+    t.after(() => api.resolve());
+    const list = client.list.bind(client);
+    t.mock.method(client, "list", (...args: Parameters<typeof list>) =>
+      api.promise.then(() => list(...args)),
+    );
+    agent = await launch();
+    const logs = get("/containerLogs/default/asked/main");
+    assert.equal((await get("/healthz")).status, 200);
+    api.resolve();
+    assert.equal((await logs).status, 200);
+    await remove("asked");
+  });
+
   test("a failed liveness probe restarts the container; a missing image waits", async () => {
     await run("sick", {
       terminationGracePeriodSeconds: 1,

@@ -53,26 +53,6 @@ describe("a worker", { skip }, () => {
     assert.match(await lab.kubectl.ok(["exec", "first", "--", "echo", "still here"]), /still here/);
   });
 
-  test("is restarted without a trace: logs wait for it, and neither pod nor Node changes", async () => {
-    const conditions = () =>
-      lab.kubectl.ok([
-        "get",
-        "pod/first",
-        `node/${worker}`,
-        "-o",
-        'jsonpath={.items[*].status.conditions[?(@.type=="Ready")].lastTransitionTime}',
-      ]);
-    const earlier = await conditions();
-    await lab.do("kill", worker, "--keep-pods");
-    const [echo] = await Promise.all([
-      lab.kubectl.ok(["exec", "first", "--", "echo", "back"]),
-      lab.kubectl.ok(["logs", "first"]),
-      lab.do("start", worker),
-    ]);
-    assert.match(echo, /back/);
-    assert.equal(await conditions(), earlier);
-  });
-
   test("goes on when the control-plane node it talks to is killed", async (t) => {
     // The first of its endpoints, which is asked first.
     await lab.do("kill", "n1");

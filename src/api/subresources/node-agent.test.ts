@@ -6,16 +6,20 @@ import { connect } from "node:net";
 import type { AddressInfo } from "node:net";
 import { networkInterfaces } from "node:os";
 import { test } from "node:test";
+import { freePort } from "#base/free-port.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import { text } from "node:stream/consumers";
 import { createAuthority } from "#cluster/certificates.ts";
 import { jsonClient, testServer } from "../server.test-suite.ts";
 
-test("an agent reads what clients of any language write for true", async (t) => {
+test("an agent that restarts is waited for, and reads what clients of any language write for true", async (t) => {
   const agent = http.createServer((request, response) => response.end(request.url)).listen(0, "127.0.0.1");
   await once(agent, "listening");
   const { port } = agent.address() as AddressInfo;
-  const dial = async () => ({ socket: connect(port, "127.0.0.1"), host: "agent" });
+  // It dies with the request in hand, and then refuses.
+  agent.once("connection", (socket) => socket.destroy());
+  const ports = [port, await freePort()];
+  const dial = async () => ({ socket: connect(ports.shift() ?? port, "127.0.0.1"), host: "agent" });
   const api = testServer({ agentDialer: { dial } });
   t.after(async () => {
     await api.close();
