@@ -8,7 +8,8 @@ import type { Lab } from "#lab/lab.ts";
 import { execute, waitUntil } from "#lab/processes.ts";
 import { patienceMs, skipUnlessRoot } from "./harness.ts";
 
-const dir = "/tmp/trivet-lab-faults";
+/** Not in /tmp, which the hosts of two test runs share. */
+const dir = "/var/lib/trivet-lab-faults";
 const options = { skip: skipUnlessRoot };
 let lab: Lab;
 

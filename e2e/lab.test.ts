@@ -11,7 +11,8 @@ import type { Lab } from "#lab/lab.ts";
 import { execute, identify, isAlive, waitUntil } from "#lab/processes.ts";
 import { patienceMs } from "./harness.ts";
 
-const dir = "/tmp/trivet-lab-e2e";
+/** Not in /tmp, which the hosts of two test runs share. */
+const dir = "/var/lib/trivet-lab-e2e";
 const echo = [process.execPath, `${import.meta.dirname}/network/echo.ts`];
 let lab: Lab;
 
@@ -67,6 +68,13 @@ test("lost frames slow a host down, but don't cut it off", async () => {
   assert.ok(await waitUntil(() => hears("n1", "n2"), patienceMs));
   await assert.rejects(lab.lose("n2", 120), /impossible/);
   await lab.heal("n2");
+});
+
+test("a host that loses all frames is not heard until it is healed", async () => {
+  await lab.lose("n2", 100);
+  assert.ok(!(await hears("n1", "n2")));
+  await lab.heal("n2");
+  assert.ok(await waitUntil(() => hears("n1", "n2"), patienceMs));
 });
 
 test("a paused host is silent and then goes on", async () => {

@@ -1,6 +1,7 @@
 /**
  * Every fault but the plain power loss, against real applications with fencing on. In each story the StatefulSet's
  * process must never run twice. Faults have to outlast real leases here, so this takes a quarter of an hour.
+ * It needs a machine on which a killed node is back before its watchdog runs out.
  *
  *     [TRIVET_RELEASE=/checkout/of/the/last/release] npm run faults [-- --test-name-pattern=clock]
  */
@@ -39,15 +40,17 @@ describe("three nodes and a worker", { skip: skipUnlessRoot }, () => {
     test(`the process of ${who} alone is killed: its pods keep their traffic and stay`, async (t) => {
       const victim = who === "a worker" ? worker : leading;
       await play(t, victim, bystander, async (scene) => {
-        await lab("kill", victim, "--keep-pods");
+        const hosts = await openLab();
+        await hosts.kill(victim, { keepPods: true });
         await scene.lasts(2);
-        await lab("start", victim);
+        await hosts.start(victim);
         await scene.lasts(longSeconds);
         scene.assertPodsAlwaysAnswered();
         await scene.assertNothingMoved();
       });
     });
 
+  // The lab's watchdog runs on while its machine is paused, which a VM's does not: see docs/fencing.md, Limits.
   for (const [title, verb, ...flags] of [
     ["a paused machine", "pause", "--machine"],
     ["a node that is cut off", "partition"],

@@ -127,8 +127,11 @@ export function compileFaults(hosts: readonly HostState[], faults: FaultState): 
   const lines = ["add table bridge faults", "delete table bridge faults", "table bridge faults {"];
   lines.push("  chain forward {", "    type filter hook forward priority 0; policy accept;");
   for (const [from, to] of faults.cuts) lines.push(`    iifname "${port(from)}" oifname "${port(to)}" drop`);
-  for (const [from, percent] of Object.entries(faults.loss))
-    lines.push(`    iifname "${port(from)}" numgen random mod 100 < ${percent} drop`);
+  for (const [from, percent] of Object.entries(faults.loss)) {
+    // nft refuses to compare with a number that numgen can't give.
+    const chance = percent < 100 ? ` numgen random mod 100 < ${percent}` : "";
+    lines.push(`    iifname "${port(from)}"${chance} drop`);
+  }
   lines.push("  }", "}", "");
   return lines.join("\n");
 }

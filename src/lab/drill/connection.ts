@@ -11,10 +11,11 @@ const patienceMs = 900;
 /** Its result says whether the first SYN was answered; undefined if this process was held up for too long to tell. */
 export function connector({ host, port, nameServer }: Destination): () => Promise<boolean | undefined> {
   if (nameServer === undefined) return () => connect(host, port);
-  const resolver = new Resolver({ timeout: patienceMs, tries: 1 });
-  resolver.setServers([nameServer]);
   let turn = 0;
   return async () => {
+    // A resolver that is kept shortens its timeout to what earlier answers took.
+    const resolver = new Resolver({ timeout: patienceMs, tries: 1 });
+    resolver.setServers([nameServer]);
     const addresses = await resolver.resolve4(host).catch((): string[] => []);
     const address = addresses.toSorted()[turn++ % addresses.length];
     return address !== undefined && connect(address, port);

@@ -95,6 +95,6 @@ function ofTolerant({ metadata: { name }, spec }: Pod): Diagnosis {
     return { cause: `${cause} without a limit`, remedy: "Set tolerationSeconds in its toleration." };
   return {
     cause: `${cause} for ${toleration.tolerationSeconds} s`,
-    remedy: "Shorten its own toleration or the cluster's (`trivet pod-failover`), or raise --timeout.",
+    remedy: "Raise --timeout, or shorten the toleration: `trivet pod-failover` sets that of new pods.",
   };
 }

@@ -3,17 +3,17 @@
  * Service. However the drill ends, the node gets its power back.
  */
 import type { Lab } from "../lab.ts";
-import { monotonicMs } from "../processes.ts";
+import { monotonicMs, waitUntil } from "../processes.ts";
 import { castOf } from "./cast.ts";
 import type { Cast } from "./cast.ts";
 import { DrillClient } from "./client.ts";
-import { readClusterStatus, readSnapshot, withApi } from "./cluster.ts";
+import { isReady, readClusterStatus, readSnapshot, withApi } from "./cluster.ts";
 import type { Snapshot } from "./cluster.ts";
 import { diagnose } from "./diagnosis.ts";
 import { countFailed, intervalMs, isDecided, isWell, outageOf } from "./outages.ts";
 import type { DrillReport, ServiceReport } from "./report.ts";
 import { deploySamples } from "./samples.ts";
-import { chooseTargets, obstacleOf } from "./targets.ts";
+import { chooseTargets, obstacleOf, podsOf } from "./targets.ts";
 import type { Target, Unmeasured } from "./targets.ts";
 
 export interface DrillOptions {
@@ -36,6 +36,7 @@ export interface DrillOptions {
 const trialsInRow = 20;
 const trialsMax = 60;
 const readyTimeoutSeconds = 180;
+const podsTimeoutMs = 20_000;
 
 export async function drill(lab: Lab, options: DrillOptions): Promise<DrillReport> {
   const { signal, progress } = options;
@@ -58,7 +59,7 @@ export async function drill(lab: Lab, options: DrillOptions): Promise<DrillRepor
       () => restorePower(lab, victim, signal),
     );
     progress?.(`${victim} has power again`);
-    const { isReady, failed } = await watchReturn(lab, victim, client, steady, options);
+    const { readyAgain, failed } = await watchReturn(lab, victim, client, steady, options);
     for (const [index, service] of services.entries())
       if (service.outageMs !== null) service.failedOnReturn = failed[index]!;
     return {
@@ -67,7 +68,7 @@ export async function drill(lab: Lab, options: DrillOptions): Promise<DrillRepor
       client: cast.client,
       offMs,
       interrupted,
-      readyAgain: isReady,
+      readyAgain,
       services,
       unmeasured,
     };
@@ -165,13 +166,23 @@ async function watchReturn(
   client: DrillClient,
   targets: readonly Target[],
   { launcher, signal }: DrillOptions,
-): Promise<{ isReady: boolean; failed: number[] }> {
+): Promise<{ readyAgain: boolean; failed: number[] }> {
   const fromMs = client.knownUntilMs;
   const waitReady = [launcher, "status", "--wait-ready", "--timeout", String(readyTimeoutSeconds)];
-  const isReady =
+  const readyAgain =
     signal?.aborted !== true &&
     (await lab.run(victim, waitReady, { timeoutMs: 2000 * readyTimeoutSeconds })).code === 0;
+  if (readyAgain)
+    await waitUntil(() => signal?.aborted === true || arePodsReady(lab, targets), podsTimeoutMs);
   const untilMs = monotonicMs() + trialsInRow * intervalMs;
   await client.until(() => client.knownUntilMs >= untilMs, signal);
-  return { isReady, failed: targets.map((target) => countFailed(client.attempts(target, fromMs))) };
+  return { readyAgain, failed: targets.map((target) => countFailed(client.attempts(target, fromMs))) };
+}
+
+/** Not while the API gives no answer, which is no reason to lose what was measured. */
+function arePodsReady(lab: Lab, targets: readonly Target[]): Promise<boolean> {
+  return withApi(lab, readSnapshot).then(
+    (cluster) => targets.every(({ service }) => podsOf(cluster, service).every(isReady)),
+    () => false,
+  );
 }

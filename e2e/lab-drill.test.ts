@@ -1,0 +1,87 @@
+/** `trivet lab drill` in one lab of three: what comes back when the leader loses power. How soon, a benchmark measures. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { after, before, describe, test } from "node:test";
+import { labStatus } from "#lab/commands.ts";
+import type { DrillReport } from "#lab/drill/report.ts";
+import { launcher, patienceMs, run, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import { untilWhole } from "./survival/scene.ts";
+import { UniquenessWatch } from "./survival/uniqueness.ts";
+
+describe("a drill for applications", { skip: skipUnlessRoot }, () => {
+  let lab: TestLab;
+  before(async () => {
+    lab = await TestLab.up(3);
+  });
+  after(() => TestLab.down());
+
+  test("every kind of Service comes back without the leader, and the StatefulSet never runs twice", async (t) => {
+    await lab.do("exec", "n1", launcher, "enable", "fencing");
+    await untilWhole();
+    await lab.kubectl.ok(["create", "namespace", "samples"]);
+    await lab.kubectl.apply(
+      service("headless", { clusterIP: "None", ports: [{ port: 80, targetPort: 8080 }] }),
+      service("wrong-port", { ports: [{ port: 81 }] }),
+    );
+    const uniqueness = new UniquenessWatch();
+    t.after(() => uniqueness.stop());
+
+    const flags = ["--samples", "--timeout", String(patienceMs / 1000), "--format", "json"];
+    const { code, stdout, stderr } = await run(launcher, ["lab", "drill", ...flags], {
+      timeoutMs: 3 * patienceMs,
+    });
+    assert.equal(code, 0, stdout + stderr);
+    t.diagnostic(stdout);
+    const { node, client, services, unmeasured } = JSON.parse(stdout) as DrillReport;
+    const all = ["n1", "n2", "n3"];
+    assert.notEqual(client, node);
+    assert.deepEqual(Object.fromEntries(services.map(({ name, endpoints }) => [name, endpoints])), {
+      "default/kubernetes": all,
+      "samples/web": all,
+      "samples/headless": all,
+      "samples/app": [node],
+      "samples/db": [node],
+    });
+    for (const { name, outageMs, failed, endpoints } of services) {
+      assert.notEqual(outageMs, null, name);
+      if (endpoints.length === 1) assert.ok(failed > 0, `${name} was seen to fail`);
+    }
+    assert.deepEqual(
+      unmeasured.map(({ name }) => name),
+      ["samples/wrong-port"],
+    );
+    assert.deepEqual(uniqueness.overlaps, []);
+    assert.ok(uniqueness.seen.has(node) && uniqueness.seen.size > 1, "its process was seen before and after");
+    await lab.kubectl.ok(["delete", "service", "-n", "samples", "wrong-port"]);
+    await untilWhole();
+  });
+
+  test("a node that is off is refused, and Ctrl-C gives it its power back", async (t) => {
+    const drill = spawn(launcher, ["lab", "drill", "n3", "--watch", "3600"], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    t.after(() => drill.kill("SIGKILL"));
+    const ended = Promise.all([once(drill, "exit"), text(drill.stdout)]);
+    const stateOfVictim = async () => (await labStatus())[2]?.state;
+    await waitFor("n3 is off", async () => (await stateOfVictim()) === "off");
+    await assert.rejects(lab.do("drill", "n3"), /n3 is off: `lab start n3` first/);
+
+    drill.kill("SIGINT");
+    const [[code], output] = await ended;
+    assert.equal(code, 130);
+    assert.match(output, /Interrupted after .* n3 is starting again/);
+    assert.equal(await stateOfVictim(), "running");
+  });
+});
+
+function service(name: string, spec: object): object {
+  return {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name, namespace: "samples" },
+    spec: { selector: { sample: "web" }, ...spec },
+  };
+}
