@@ -17,6 +17,7 @@ import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
+import { leaseTimes } from "./lease-times.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 import { kubernetesVersion } from "#base/version.ts";
@@ -40,14 +41,6 @@ export interface NodeComponentsOptions {
   logger: Logger;
 }
 
-/**
- * A renewal is a flush of every disk of the datastore. The duration is upstream's where something else tells of a death
- * within seconds, and half of it is soon enough: a renewal that fails is tried again every second.
- */
-const leaseTimes = {
-  seenByPeers: { leaseDurationSeconds: 40, leaseRenewMs: 20_000 },
-  alone: { leaseDurationSeconds: 12, leaseRenewMs: 4_000 },
-};
 /** Index of the DNS Service's address in the service block. */
 const dnsServiceIndex = 10;
 

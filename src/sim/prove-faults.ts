@@ -1,6 +1,7 @@
 /** `npm run sim -- --faults`: each deliberate mistake is made in one seed after another until it is found. */
 
 import assert from "node:assert/strict";
+import { findMachineFault, machineFaults } from "./control-plane/machines/deliberate-faults.ts";
 import { CoreSimulation } from "./core-simulation.ts";
 import { coreFaults } from "./deliberate-faults.ts";
 import { replicaFaults } from "./replica-faults.ts";
@@ -8,7 +9,7 @@ import type { ReplicaFault } from "./replica-faults.ts";
 import { ReplicaSimulation } from "./replica-simulation.ts";
 
 /** A mistake that is not found within so many seeds is not found. */
-const limits = { core: 100, replica: 40 };
+const limits = { core: 100, replica: 40, machines: 20 };
 
 export interface Finding {
   seed: number;
@@ -39,7 +40,11 @@ function searches(): [string, Search][] {
     `replica: ${name}`,
     () => findReplicaFault(fault, limits.replica),
   ]);
-  return [...inCore, ...inReplicas];
+  const onMachines = Object.entries(machineFaults).map(([name, fault]): [string, Search] => [
+    `machines: ${name}`,
+    () => findMachineFault(fault, limits.machines),
+  ]);
+  return [...inCore, ...inReplicas, ...onMachines];
 }
 
 /** The first seed, counted from 1, in which a promise is broken. */

@@ -4,6 +4,8 @@
  * own beside the code.
  */
 
+import type { MachinesOptions } from "./control-plane/machines/simulation.ts";
+
 interface Regression {
   seed: number;
   story: string;
@@ -46,3 +48,17 @@ export const regressions: Record<"core" | "replica", Regression[]> = {
     { seed: 5041, story: "the simulation's watches could not be told that a state is damaged" },
   ],
 };
+
+export const machineRegressions: (Omit<Regression, "steps"> & MachinesOptions)[] = [
+  {
+    seed: 2,
+    only: ["workersSwitchRestart"],
+    story: "half of the nodes were fenced while their switch restarted",
+  },
+  {
+    seed: 1,
+    only: ["siteBoot"],
+    layout: { voters: 3, workers: 2, fencing: true, mixed: false, podFailover: false },
+    story: "the last node of a booting site was fenced: for being late, or in the moment of its return",
+  },
+];

@@ -1,7 +1,8 @@
 /**
  * `npm run sim -- --seed N` replays one seed, with `--trace` in every detail; `npm run sim -- --seeds N [--from M]`
  * runs many on all processors. `--kind replica` (default) runs the real replicas, `--kind core` the bare
- * consensus core; `--faults` shows that each deliberate mistake is found. Exits with 1 if a promise was broken.
+ * consensus core, `--kind control-plane` the control loops, `--kind machines` pod failover and fencing.
+ * `--faults` shows that each deliberate mistake is found. Exits with 1 if a promise was broken.
  */
 
 import { availableParallelism } from "node:os";

@@ -1,16 +1,17 @@
 /** One seed of one of the simulations, as plain data in and out: so that threads can be given it. */
 
+import { simulateMachines } from "./control-plane/machines/simulation.ts";
 import { ControlPlaneSimulation } from "./control-plane/simulation.ts";
 import { CoreSimulation } from "./core-simulation.ts";
 import { ReplicaSimulation } from "./replica-simulation.ts";
 
 export interface SeedRun {
   seed: number;
-  /** "replica", "core" or "control-plane". */
+  /** "replica", "core", "control-plane" or "machines". */
   kind: string;
   /** After so many the faults end ("replica"). */
   steps?: number;
-  /** The kinds of faults that there may be ("replica"). */
+  /** The kinds of faults that there may be ("replica", "machines"). */
   only?: string[];
 }
 
@@ -29,7 +30,9 @@ export async function simulate(run: SeedRun, trace?: (line: string) => void): Pr
   if (kind === "core") return new CoreSimulation(seed, trace === undefined ? {} : { trace }).run();
   if (kind === "control-plane")
     return new ControlPlaneSimulation(seed, trace === undefined ? {} : { trace }).run();
-  if (kind !== "replica") throw new Error(`unknown kind ${kind}; there are: core, replica, control-plane`);
+  if (kind === "machines") return simulateMachines(seed, { trace, only });
+  if (kind !== "replica")
+    throw new Error(`unknown kind ${kind}; there are: core, replica, control-plane, machines`);
   return new ReplicaSimulation(seed, {
     ...(steps === undefined ? {} : { faultySteps: steps }),
     ...(only === undefined ? {} : { faults: only }),

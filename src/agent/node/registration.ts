@@ -3,7 +3,7 @@
  */
 import { crc32 } from "node:zlib";
 import { StatusError } from "#base/errors.ts";
-import type { Logger, Timer } from "#base/ports.ts";
+import type { Logger, Random, Timer } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import type { NodeStatus, Taint } from "kubernetes-types/core/v1.js";
@@ -15,6 +15,7 @@ import type { LeaseOptions } from "./lease.ts";
 
 export interface RegistrationOptions extends LeaseOptions {
   logger: Logger;
+  random?: Random;
   labels: Readonly<Record<string, string>>;
   taints: readonly Taint[];
   leaseRenewMs: number;
@@ -62,13 +63,14 @@ export class Registration {
 
   /** Begins; registers as soon as the API answers. */
   start(): void {
-    const { client, clock, logger, nodeName } = this.#options;
+    const { client, clock, logger, nodeName, random } = this.#options;
     this.#informer = createInformer<Node>({
       client,
       resource: nodes,
       fieldSelector: `metadata.name=${nodeName}`,
       clock,
       logger,
+      ...(random && { random }),
     });
     this.#informer.onChange((node) => {
       this.#observe(node);

@@ -16,9 +16,13 @@ const untouched = { state: "promised", taints: [], pods: ["db-0", "kept-0", "web
 const fenced = { state: "fenced", taints: [fencingTaint.value], pods: ["kept-0", "web"] };
 
 /** n1 has promised to end db-0, and has these taints. */
-function scene(taints: Taint[] = [unreachable], isAwaited = false) {
+function scene(taints: Taint[] = [unreachable], isAwaited = false, ready = "Unknown") {
   const world = fencedCluster();
-  world.put(nodes, { metadata: { name: "n1" }, spec: { taints }, status: {} });
+  world.put(nodes, {
+    metadata: { name: "n1" },
+    spec: { taints },
+    status: { conditions: [{ type: "Ready", status: ready }] },
+  });
   putPod(world, "db-0", "StatefulSet");
   putPod(world, "kept-0", "StatefulSet");
   putPod(world, "web", "ReplicaSet");
@@ -101,6 +105,11 @@ test("a node that is late after an outage of the site has five minutes", () => {
   const { after } = scene([unreachable], true);
   assert.deepEqual(after(299_999), untouched);
   assert.deepEqual(after(1), fenced);
+});
+
+test("a node that has just reported is not fenced, though it still has its taint and an old promise", () => {
+  for (const ready of ["True", "False"])
+    assert.deepEqual(scene([unreachable], false, ready).after(fencedMs), untouched);
 });
 
 test("an administrator's own taint stays", () => {

@@ -17,6 +17,7 @@ import { on, record, requeueAfter, self, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { configMaps, leases, nodes, persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
+import { readiness } from "../nodes/node-conditions.ts";
 import type { NodeSigns } from "../nodes/node-signs.ts";
 import { failAndRemove } from "../nodes/pod-gc.ts";
 import { podCondition, timestamp } from "../pod.ts";
@@ -73,9 +74,15 @@ export function fencingController(signs?: Pick<NodeSigns, "isAwaited" | "onChang
   };
 }
 
-/** Whatever the effect: `NoExecute` is withheld while the node's other pods answer. */
-function isUnreachable({ spec }: Node): boolean {
-  return (spec.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unreachable");
+/**
+ * Whatever the taint's effect: `NoExecute` is withheld while the node's other pods answer. A node that has just reported
+ * still has the taint, and an old promise.
+ */
+function isUnreachable(node: Node): boolean {
+  return (
+    readiness(node) === "Unknown" &&
+    (node.spec.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unreachable")
+  );
 }
 
 function podsToMove(view: View, nodeName: string, { spared }: FencingPromise): Pod[] {

@@ -10,6 +10,7 @@ import { statefulSetController } from "#controllers/workloads/stateful-set.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { SharedView } from "#manager/shared-view.ts";
 import type { FaultKind } from "./adversary.ts";
+import { replaceMethod } from "./replace-method.ts";
 import { ControlPlaneSimulation } from "./simulation.ts";
 
 export interface ControlPlaneFault {
@@ -157,25 +158,20 @@ function wronged(action: Action, change: (status: Fields) => void): Action {
 }
 
 function forgetOwnWrites(): () => void {
-  const right = Object.getOwnPropertyDescriptor(SharedView.prototype, "apply")!;
-  Object.defineProperty(SharedView.prototype, "apply", { ...right, value: () => undefined });
-  return () => {
-    Object.defineProperty(SharedView.prototype, "apply", right);
-  };
+  return replaceMethod(SharedView, "apply", () => () => undefined);
 }
 
 function countTwice(): () => void {
-  const right = Object.getOwnPropertyDescriptor(JobState.prototype, "countResults")!;
-  const count = right.value as (this: JobState) => void;
-  const value = function (this: JobState): void {
-    const { succeeded = 0 } = this.status;
-    count.call(this);
-    if ((this.status.succeeded ?? 0) > succeeded) this.status.succeeded!++;
-  };
-  Object.defineProperty(JobState.prototype, "countResults", { ...right, value });
-  return () => {
-    Object.defineProperty(JobState.prototype, "countResults", right);
-  };
+  return replaceMethod(
+    JobState,
+    "countResults",
+    (count) =>
+      function (this: JobState) {
+        const { succeeded = 0 } = this.status;
+        count.call(this);
+        if ((this.status.succeeded ?? 0) > succeeded) this.status.succeeded!++;
+      },
+  );
 }
 
 function collectNothing(): () => void {

@@ -7,7 +7,8 @@ import { StatusError } from "#base/errors.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import type { SimulatedClock } from "./simulated-clock.ts";
-import { WatchPipe } from "./watch-pipe.ts";
+import { pipedWatch } from "./watch-pipe.ts";
+import type { WatchPipe } from "./watch-pipe.ts";
 
 export interface TransportRates {
   /** Of all requests: refused before they reach the API (503). */
@@ -56,7 +57,7 @@ export class FaultyTransport {
     if (random.chance(rates.refused)) return refusal(503, "ServiceUnavailable", "simulated: not now");
     if (isWatch) {
       if (random.chance(rates.expired)) return refusal(410, "Expired", "simulated: too old resource version");
-      return await this.#watch(request);
+      return await pipedWatch(api, request, clock, this.watches);
     }
     const isWrite = request.method !== "GET";
     const isEvent = request.path.endsWith("/events");
@@ -77,21 +78,6 @@ export class FaultyTransport {
     this.dead = true;
     for (const watch of this.watches) watch.abandon();
     this.watches.clear();
-  }
-
-  async #watch(request: HttpRequest): Promise<HttpResponse> {
-    const upstream = new AbortController();
-    const response = await this.#options.api({ ...request, signal: upstream.signal });
-    if (response.status !== 200 || response.body instanceof Uint8Array) return response;
-    const pipe = new WatchPipe(request.path, this.#options.clock, () => {
-      upstream.abort();
-      this.watches.delete(pipe);
-    });
-    if (request.signal.aborted) pipe.abandon();
-    else request.signal.addEventListener("abort", () => pipe.abandon(), { once: true });
-    this.watches.add(pipe);
-    void pipe.follow(response.body);
-    return { ...response, body: pipe };
   }
 
   #latencyMs(): number {

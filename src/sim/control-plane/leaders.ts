@@ -34,14 +34,9 @@ export class Leaders {
   readonly #former = new Set<Leader>();
   #current: Leader | undefined;
   #rates: TransportRates = perfect;
-  #requests = 0;
 
   constructor(options: LeadersOptions) {
     this.#options = options;
-  }
-
-  get requests(): number {
-    return this.#requests;
   }
 
   set rates(rates: TransportRates) {
@@ -102,10 +97,7 @@ export class Leaders {
     const { api, clock, seed, logger, onLostAnswer, trace } = this.#options;
     const random = new SeededRandom(seed, `leader ${term}`);
     const transport = new FaultyTransport({
-      api: (request) => {
-        this.#requests++;
-        return api(request);
-      },
+      api,
       clock,
       random: new SeededRandom(seed, `transport ${term}`),
       onLostAnswer,

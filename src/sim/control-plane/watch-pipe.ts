@@ -1,6 +1,28 @@
 /** The body of one watch on its way: it may be held up for a while, and ended in the middle. */
 
+import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import type { SimulatedClock } from "./simulated-clock.ts";
+
+/** Begins a watch whose body is a pipe, which is among `watches` until it ends. */
+export async function pipedWatch(
+  api: HttpHandler,
+  request: HttpRequest,
+  clock: SimulatedClock,
+  watches: Set<WatchPipe>,
+): Promise<HttpResponse> {
+  const upstream = new AbortController();
+  const response = await api({ ...request, signal: upstream.signal });
+  if (response.status !== 200 || response.body instanceof Uint8Array) return response;
+  const pipe = new WatchPipe(request.path, clock, () => {
+    upstream.abort();
+    watches.delete(pipe);
+  });
+  if (request.signal.aborted) pipe.abandon();
+  else request.signal.addEventListener("abort", () => pipe.abandon(), { once: true });
+  watches.add(pipe);
+  void pipe.follow(response.body);
+  return { ...response, body: pipe };
+}
 
 export class WatchPipe implements AsyncIterable<Uint8Array> {
   readonly path: string;

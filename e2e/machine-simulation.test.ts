@@ -1,0 +1,23 @@
+/** The simulation of failing machines. It needs nothing of the host, only more time than the gate has. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { findMachineFault, machineFaults } from "#sim/control-plane/machines/deliberate-faults.ts";
+import { outages } from "#sim/control-plane/machines/outages.ts";
+import { simulateMachines } from "#sim/control-plane/machines/simulation.ts";
+import { machineRegressions } from "#sim/regressions.ts";
+
+for (const [seed, outage] of Object.keys(outages).entries())
+  test(`no pod runs twice or is evicted without cause: ${outage}`, async () => {
+    await assert.doesNotReject(
+      simulateMachines(seed, { only: [outage] }),
+      `replay with npm run sim -- --kind machines --only ${outage} --seed ${seed} --trace`,
+    );
+  });
+
+for (const { seed, story, ...options } of machineRegressions)
+  test(`regression: ${story}`, () => assert.doesNotReject(simulateMachines(seed, options)));
+
+for (const [name, fault] of Object.entries(machineFaults))
+  test(`a deliberate fault is found: ${name}`, async () => {
+    assert.notEqual(await findMachineFault(fault, 20), undefined);
+  });

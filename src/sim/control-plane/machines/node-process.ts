@@ -1,0 +1,171 @@
+/** Trivet's process on one machine: the real registration, fencing and manager, wired as `main` does to simulated ports. */
+
+import { Guard } from "#agent/fencing/guard.ts";
+import { Promiser } from "#agent/fencing/promiser.ts";
+import { Registration } from "#agent/node/registration.ts";
+import type { Logger } from "#base/ports.ts";
+import { createClient } from "#client/client.ts";
+import type { ApiClient } from "#client/types.ts";
+import { nodeObject } from "#lab/hollow/plan.ts";
+import { leaseTimes } from "#main/lease-times.ts";
+import { startManager } from "#manager/manager.ts";
+import type { NodeStatus } from "kubernetes-types/core/v1.js";
+import { ApiLink } from "./api-link.ts";
+import type { Machine } from "./machine.ts";
+import { PodRunner } from "./pod-runner.ts";
+import { connect } from "./ports.ts";
+import { Probes } from "./probes.ts";
+import type { ProcessClock } from "./process-clock.ts";
+import type { Site } from "./site.ts";
+
+const lookMs = 200;
+
+export class NodeProcess {
+  readonly clock: ProcessClock;
+  readonly link: ApiLink;
+  hasAgent = false;
+  readonly #site: Site;
+  readonly #machine: Machine;
+  readonly #client: ApiClient;
+  readonly #logger: Logger;
+  readonly #probes: Probes;
+  readonly #guard: Guard | undefined;
+  #promiser: Promiser | undefined;
+
+  constructor(site: Site, machine: Machine, clock: ProcessClock) {
+    this.clock = clock;
+    this.#site = site;
+    this.#machine = machine;
+    this.#logger = site.world.loggerOf(`${machine.name}: `);
+    this.#probes = new Probes(site, machine, clock);
+    this.link = new ApiLink(site, machine, clock);
+    const user = { name: "system:admin", groups: ["system:masters"] };
+    this.#client = createClient({ transport: this.link.handler, userAgent: "trivet", user, clock });
+    if (!machine.isOld)
+      this.#guard = new Guard({
+        clock,
+        logger: this.#logger,
+        watchdog: machine.watchdog,
+        memory: { load: () => machine.duty, save: (duty) => (machine.duty = duty) },
+        kill: (uid) => machine.end(uid),
+      });
+    void this.#start();
+  }
+
+  /** As on SIGTERM. */
+  async stop(): Promise<void> {
+    await this.clock.sleep(0);
+    await this.#promiser?.close();
+    await this.#guard?.close();
+    this.#machine.killProcess();
+  }
+
+  kill(): void {
+    this.clock.kill();
+    this.link.cutWatches();
+  }
+
+  async #start(): Promise<void> {
+    if (!this.#machine.isWorker) {
+      while (!this.link.isOpen) await this.clock.sleep(lookMs);
+      if (!this.#machine.isOld) this.#startManager();
+    }
+    await this.clock.sleep(this.#site.random.between(300, 2000));
+    this.#probes.start();
+    this.#startAgent();
+  }
+
+  #startManager(): void {
+    const { quorum, random, world } = this.#site;
+    const machine = this.#machine;
+    startManager({
+      client: this.#client,
+      clock: this.clock,
+      random,
+      logger: this.#logger,
+      nodeName: machine.name,
+      clusterCidr: "10.42.0.0/16",
+      serviceCidr: "10.43.0.0/16",
+      rootCa: "simulated",
+      machines: this.#probes,
+      onPeers: this.#feed(() => quorum.statusFor(machine)),
+      onLeadership: this.#feed(() => ({ leading: quorum.elected === machine, term: world.backend.term })),
+      probePort: async (address) => {
+        const { answer, afterMs } = connect(this.#site, machine, address);
+        await this.clock.sleep(afterMs);
+        return answer;
+      },
+    });
+  }
+
+  #startAgent(): void {
+    const [machine, guard, clock] = [this.#machine, this.#guard, this.clock];
+    const common = {
+      client: this.#client,
+      clock,
+      random: this.#site.random,
+      logger: this.#logger,
+      nodeName: machine.name,
+      ...(machine.isWorker ? leaseTimes.alone : leaseTimes.seenByPeers),
+    };
+    const runner = new PodRunner({
+      ...common,
+      machine,
+      permit: (pod) => this.#promiser?.permit(pod) ?? true,
+    });
+    const registration = new Registration({
+      ...common,
+      labels: {
+        "kubernetes.io/hostname": machine.name,
+        ...(machine.isWorker ? {} : { "node-role.kubernetes.io/control-plane": "" }),
+      },
+      taints: [],
+      statusIntervalMs: 10_000,
+      fencing: guard && {
+        get isBound() {
+          return guard.isBound;
+        },
+        observe: () => this.#promiser?.poke(),
+      },
+      status: async (old) => healthyStatus(machine, old),
+      onStatus: () => undefined,
+    });
+    if (guard !== undefined)
+      this.#promiser = new Promiser({
+        ...common,
+        guard,
+        node: () => registration.watchedNode,
+        pods: () => runner.pods(),
+        stop: (uid, graceSeconds) => runner.stop(uid, graceSeconds),
+        onPermit: () => runner.sync(),
+      });
+    registration.start();
+    this.hasAgent = true;
+  }
+
+  /** Tells a subscriber the value now, and each change a moment late, as the replica's thread does. */
+  #feed<T>(read: () => T): (callback: (value: T) => void) => () => void {
+    return (callback) => {
+      let told = "";
+      const look = (): void => {
+        const value = read();
+        const text = JSON.stringify(value);
+        if (text !== told) callback(value);
+        told = text;
+      };
+      look();
+      this.clock.every(lookMs, look);
+      return () => undefined;
+    };
+  }
+}
+
+/** A condition keeps the time of its transition, or every look at the status would be a heartbeat. */
+function healthyStatus(machine: Machine, old: NodeStatus | undefined): NodeStatus {
+  const status = nodeObject(machine, machine.nowMs())["status"] as NodeStatus;
+  for (const each of status.conditions ?? []) {
+    const same = old?.conditions?.find((other) => other.type === each.type && other.status === each.status);
+    if (same?.lastTransitionTime !== undefined) each.lastTransitionTime = same.lastTransitionTime;
+  }
+  return { ...status, daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } } };
+}

@@ -1,0 +1,104 @@
+/**
+ * Stands in for the agent's pod workers. Like them it knows pods only from its own watch, however stale, and starts
+ * again whatever should run by that and does not.
+ */
+
+import { pods } from "#agent/types.ts";
+import type { Pod } from "#agent/types.ts";
+import type { Logger } from "#base/ports.ts";
+import { createInformer } from "#client/informer.ts";
+import type { Client, Informer } from "#client/types.ts";
+import { around, hostIp, runningStatus } from "#lab/hollow/plan.ts";
+import type { HollowPod } from "#lab/hollow/plan.ts";
+import type { SeededRandom } from "../../seeded-random.ts";
+import { holds, isActive } from "../shapes.ts";
+import type { PodObject } from "../shapes.ts";
+import type { Machine } from "./machine.ts";
+import { podIp } from "./ports.ts";
+import type { ProcessClock } from "./process-clock.ts";
+
+export interface PodRunnerOptions {
+  machine: Machine;
+  client: Client;
+  clock: ProcessClock;
+  logger: Logger;
+  random: SeededRandom;
+  permit(pod: Pod): boolean;
+}
+
+const relistMs = 1000;
+const startMs = 500;
+
+export class PodRunner {
+  readonly #options: PodRunnerOptions;
+  readonly #informer: Informer<Pod>;
+  /** Uids of the pods for which a step is under way. */
+  readonly #busy = new Set<string>();
+
+  constructor(options: PodRunnerOptions) {
+    this.#options = options;
+    const fieldSelector = `spec.nodeName=${options.machine.name}`;
+    this.#informer = createInformer<Pod>({ ...options, resource: pods, fieldSelector });
+    this.#informer.onChange(() => this.sync());
+    options.clock.every(relistMs, () => this.sync());
+  }
+
+  /** Those that the API shows and those that only run. Undefined before the first list. */
+  pods(): Pod[] | undefined {
+    if (!this.#informer.synced) return undefined;
+    const listed = this.#informer.list().map((pod) => [pod.metadata.uid, pod] as const);
+    return [...new Map([...listed, ...this.#options.machine.running]).values()];
+  }
+
+  sync(): void {
+    for (const { metadata } of this.pods() ?? []) {
+      const { uid = "" } = metadata;
+      if (this.#busy.has(uid)) continue;
+      this.#busy.add(uid);
+      void this.#step(uid)
+        .catch(({ message }: Error) => this.#options.logger.debug(`${metadata.name}: ${message}`))
+        .finally(() => this.#busy.delete(uid));
+    }
+  }
+
+  /** Some pods take all of their grace period. */
+  async stop(uid: string, graceSeconds: number): Promise<void> {
+    const { clock, machine, random } = this.#options;
+    await clock.sleep(random.chance(0.5) ? graceSeconds * 1000 : 100);
+    machine.end(uid);
+  }
+
+  async #step(uid: string): Promise<void> {
+    const { client, clock, machine } = this.#options;
+    const pod = this.#informer.list().find(({ metadata }) => metadata.uid === uid);
+    if (pod === undefined) return await this.stop(uid, 2);
+    const { namespace, name = "", deletionGracePeriodSeconds = 0 } = pod.metadata;
+    const runs = machine.running.has(uid);
+    if (!isActive(pod as PodObject)) {
+      if (runs) await this.stop(uid, deletionGracePeriodSeconds);
+      else await client.delete(pods, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
+    } else if (!runs) await this.#start(pod);
+    else if (!holds(pod, "Ready")) {
+      const status = runningStatus(
+        pod as HollowPod,
+        podIp(machine, uid),
+        hostIp(machine.index),
+        clock.nowMs(),
+      );
+      await client.patch(
+        pods,
+        namespace,
+        name,
+        "strategic",
+        { metadata: { uid }, status },
+        { subresource: "status" },
+      );
+    }
+  }
+
+  async #start(pod: Pod): Promise<void> {
+    const { clock, machine, random } = this.#options;
+    await clock.sleep(around(startMs, random));
+    if (this.#options.permit(pod)) machine.run(pod);
+  }
+}

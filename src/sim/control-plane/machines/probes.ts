@@ -1,0 +1,58 @@
+/** What one node learns of the other machines by pinging their kernels, itself and through its neighbours. */
+
+import type { Machines, Reach } from "#base/machines.ts";
+import type { Machine } from "./machine.ts";
+import type { ProcessClock } from "./process-clock.ts";
+import type { Site } from "./site.ts";
+
+const roundMs = 300;
+const silentRounds = 5;
+
+export class Probes implements Machines {
+  readonly #site: Site;
+  readonly #self: Machine;
+  readonly #clock: ProcessClock;
+  readonly #known = new Map<string, { reach: Reach; missed: number }>();
+  readonly #listeners = new Set<(nodeName: string) => void>();
+
+  constructor(site: Site, self: Machine, clock: ProcessClock) {
+    this.#site = site;
+    this.#self = self;
+    this.#clock = clock;
+  }
+
+  start(): void {
+    this.#clock.every(roundMs, () => {
+      for (const other of this.#site.machines)
+        if (other !== this.#self) this.#note(other.name, this.#ask(other));
+    });
+  }
+
+  reachOf(nodeName: string): Reach | undefined {
+    return this.#known.get(nodeName)?.reach;
+  }
+
+  onChange(callback: (nodeName: string) => void): () => void {
+    this.#listeners.add(callback);
+    return () => this.#listeners.delete(callback);
+  }
+
+  #ask(target: Machine): Reach {
+    const { network, machines } = this.#site;
+    if (network.ping(this.#self, target)) return "direct";
+    const neighbours = machines.filter((each) => each !== this.#self && each !== target);
+    const isHeard = neighbours.some(
+      (each) => each.isServing && !each.isOld && network.ping(this.#self, each) && network.ping(each, target),
+    );
+    return isHeard ? "indirect" : "silent";
+  }
+
+  #note(name: string, answer: Reach): void {
+    const before = this.#known.get(name);
+    if (before === undefined && answer === "silent") return;
+    const missed = answer === "silent" ? (before?.missed ?? 0) + 1 : 0;
+    const reach = before !== undefined && missed > 0 && missed < silentRounds ? before.reach : answer;
+    this.#known.set(name, { reach, missed });
+    if (reach !== before?.reach) for (const listener of this.#listeners) listener(name);
+  }
+}

@@ -1,0 +1,73 @@
+/** The machines of one cluster, with what connects them and what watches over them. */
+
+import type { SeededRandom } from "../../seeded-random.ts";
+import type { World } from "../world.ts";
+import { Invariants } from "./invariants.ts";
+import { Machine } from "./machine.ts";
+import { Network } from "./network.ts";
+import { Quorum } from "./quorum.ts";
+
+export interface Layout {
+  voters: number;
+  workers: number;
+  fencing: boolean;
+  /** False: pods have upstream's tolerations, as in a cluster that the last release made. */
+  podFailover: boolean;
+  /** The second node has the last release, and the third no watchdog. */
+  mixed: boolean;
+}
+
+const tickMs = 100;
+
+export class Site {
+  readonly world: World;
+  readonly layout: Layout;
+  readonly random: SeededRandom;
+  readonly machines: readonly Machine[];
+  readonly network: Network;
+  readonly quorum: Quorum;
+  readonly invariants: Invariants;
+
+  constructor(world: World, layout: Layout) {
+    const { voters, workers, mixed } = layout;
+    this.world = world;
+    this.layout = layout;
+    this.random = world.stream("machines");
+    this.machines = Array.from(
+      { length: voters + workers },
+      (_, index) =>
+        new Machine(this, {
+          index,
+          isWorker: index >= voters,
+          isOld: mixed && index === 1,
+          hasWatchdog: !mixed || index !== 2,
+        }),
+    );
+    this.network = new Network(world.stream("network"));
+    this.quorum = new Quorum(world, this.network, this.machines.slice(0, voters));
+    this.invariants = new Invariants(this);
+    this.#tick();
+  }
+
+  /** Whether the machine's unique pods are to move when it dies. */
+  fences(machine: Machine): boolean {
+    return this.layout.fencing && !machine.isOld && machine.watchdog.exists;
+  }
+
+  #tick(): void {
+    this.quorum.tick();
+    this.invariants.tick();
+    this.world.clock.setTimer(tickMs, () => this.#tick());
+  }
+}
+
+export function drawLayout(random: SeededRandom): Layout {
+  const voters = random.chance(0.85) ? 3 : 1;
+  return {
+    voters,
+    workers: 3 - voters + random.integer(3),
+    fencing: random.chance(0.7),
+    mixed: random.chance(0.25),
+    podFailover: random.chance(0.75),
+  };
+}
