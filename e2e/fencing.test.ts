@@ -21,7 +21,7 @@ function statefulSet(name: string, nodeSelector = {}): unknown {
     apiVersion: "apps/v1",
     kind: "StatefulSet",
     metadata: { name },
-    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    spec: { serviceName: name, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
   };
 }
 

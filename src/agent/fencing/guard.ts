@@ -22,8 +22,8 @@ const killAgainMs = 100;
 const closeLimitMs = 5000;
 
 export class Guard {
-  /** Called once for each lapse, with the pods that are going to be killed. */
-  onLapse: (uids: readonly string[]) => void = () => undefined;
+  /** Called once for each lapse, with the pods that are going to be killed. Undefined: they are killed at once. */
+  onLapse: ((uids: readonly string[]) => void) | undefined;
   readonly #options: GuardOptions;
   #duty: Duty | undefined;
   /** Undefined: none was found yet, or it has failed. */
@@ -136,12 +136,12 @@ export class Guard {
     this.#timer?.cancel();
     const { covered, hasLapsed } = this;
     if (covered.length === 0) return;
-    const leftMs = fencingTimes.killMs - this.#ageMs();
+    const leftMs = (this.onLapse ? fencingTimes.killMs : fencingTimes.lapseMs) - this.#ageMs();
     this.#timer = clock.setTimer(Math.min(Math.max(leftMs, killAgainMs), lookMs), () => this.#look());
     this.#feed();
     if (hasLapsed && !this.#hasToldLapse) {
       logger.warn("the fencing lease is not renewed: pods that must be unique are ended", { pods: covered });
-      this.onLapse(covered);
+      this.onLapse?.(covered);
     }
     this.#hasToldLapse = hasLapsed;
     if (leftMs <= 0) this.#killAll();

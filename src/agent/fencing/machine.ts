@@ -16,10 +16,12 @@ export type FencedAgent = Omit<PromiserOptions, "clock" | "guard" | "logger">;
 /** CLOCK_BOOTTIME: the same for all processes, and it counts the time that the machine is suspended. */
 const clock: Clock = { ...systemClock, monotonicMs: () => uptime() * 1000 };
 
+const killWaitMs = 300;
+const killLookMs = 5;
+
 export function startGuard(marker: string, logger: Logger): Guard {
   const cgroups = new Cgroups("/kubepods");
-  // Twice: a container may have been started in a place that the first look had passed, while its sandbox still lived.
-  const kill = (uid: string) => cgroups.kill(uid) + cgroups.kill(uid) === 0;
+  const kill = (uid: string) => killAndWait(cgroups, uid);
   return new Guard({ clock, logger, watchdog: new MachineWatchdog(), memory: dutyFiles(marker), kill });
 }
 
@@ -35,4 +37,15 @@ export async function isShuttingDown(): Promise<boolean> {
       resolve(state.trim() === "stopping"),
     );
   });
+}
+
+/** Blocks for a moment: in a process that is still loading, the next turn may come too late to stop the watchdog. */
+function killAndWait(cgroups: Cgroups, uid: string): boolean {
+  const endMs = clock.monotonicMs() + killWaitMs;
+  // Twice: a container may have been started in a place that the first look had passed, while its sandbox still lived.
+  while (cgroups.kill(uid) + cgroups.kill(uid) > 0) {
+    if (clock.monotonicMs() >= endMs) return false;
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, killLookMs);
+  }
+  return true;
 }

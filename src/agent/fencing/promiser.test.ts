@@ -108,6 +108,16 @@ test("restarts without the cluster don't put the deadline off", async () => {
   await assertUnharmed(machine, ["local-0", "web"]);
 });
 
+test("a process that starts after the lapse kills the pods before it does anything else", async () => {
+  const machine = await working();
+  machine.api.fault = "cut";
+  await machine.pass(lapseMs - 1000);
+  machine.crash();
+  await machine.pass(1000);
+  machine.startProcess();
+  assert.equal(machine.running.has("db-0"), false);
+});
+
 test("after a boot no unique pod starts before the cluster has answered", async () => {
   const machine = await working();
   machine.api.fault = "cut";

@@ -85,14 +85,17 @@ test("nothing is done before the Lease is marked, and the next leader finishes w
   assert.deepEqual(after(0), fenced);
 });
 
-test("a promise that an older release has carried along is none", () => {
+test("a promise that an older release has carried along is none, nor is its condition", () => {
   const { world, after } = scene();
+  const status = { conditions: [{ type: "FencingReady", status: "True" }] };
+  world.put(nodes, { ...world.get(nodes, undefined, "n1")!, status });
   world.put(leases, {
     ...world.get(leases, namespace, "n1")!,
     spec: { renewTime: "2026-01-01T00:00:04.000000Z" },
   });
   after(0);
   assert.deepEqual(after(10 * fencedMs), { ...untouched, state: undefined });
+  assert.deepEqual(world.get(nodes, undefined, "n1")?.status.conditions, []);
 });
 
 test("nobody is fenced once fencing is disabled", () => {

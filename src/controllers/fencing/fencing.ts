@@ -13,7 +13,7 @@ import {
   withPromise,
 } from "#kinds/coordination/fencing.ts";
 import type { FencingPromise } from "#kinds/coordination/fencing.ts";
-import { on, record, requeueAfter, self, update } from "../controller.ts";
+import { on, record, requeueAfter, self, update, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { configMaps, leases, nodes, persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
@@ -47,6 +47,7 @@ export function fencingController(signs?: Pick<NodeSigns, "isAwaited" | "onChang
       const promise = lease && promiseIn(lease);
       if (node === undefined || lease === undefined || promise === undefined) {
         renewals.forget(key);
+        if (node && lease?.metadata.annotations?.[fencingAnnotation]) yield* removeReadiness(node);
         return yield* removeTaint(view, key);
       }
       if (promise.state === "promised") {
@@ -117,6 +118,14 @@ function* removeTaint(view: View, nodeName: string): Plan {
   if (node?.spec.taints?.some(isFencingTaint) !== true) return;
   const taints = node.spec.taints.filter((each) => !isFencingTaint(each));
   yield* update(nodes, { ...node, spec: { ...node.spec, taints } });
+}
+
+/** An older release has taken the node over, and carries the condition along as it does the promise. */
+function* removeReadiness(node: Node): Plan {
+  const { conditions: all = [] } = node.status;
+  const conditions = all.filter(({ type, status }) => type !== fencingCondition || status !== "True");
+  if (conditions.length < all.length)
+    yield* updateStatus(nodes, { ...node, status: { ...node.status, conditions } });
 }
 
 /** A node that was stopped may have come back with an older release. */
