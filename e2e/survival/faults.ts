@@ -69,6 +69,9 @@ describe("three nodes and a worker", { skip: skipUnlessRoot }, () => {
     play(t, follower, bystander, async (scene) => {
       await lab("partition", follower, "--from", leading);
       await scene.lasts(longSeconds);
+      await lab("heal", follower);
+      await scene.lasts(longSeconds / 2);
+      await untilWhole();
       scene.assertPodsAlwaysAnswered();
       await scene.assertNothingMoved();
     }));

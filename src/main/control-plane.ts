@@ -25,8 +25,10 @@ import { probePort } from "#manager/probe-port.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
+import { ApiDetour } from "./api-detour.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
+import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
 import { apiChain, renewNode } from "./renewal.ts";
 import type { NodeRenewalOptions, PresentPki } from "./renewal.ts";
@@ -71,12 +73,11 @@ export async function startControlPlane(
     const serving: ServingNode = {};
     const api = await startApi(identity, present, replica, logger, { ...options, machines }, serving);
     running.push({ close: () => api.close() });
-    // The program's name is the manager of the fields that it writes: there clients look for upstream's names.
-    const as = (user: HttpUser, program = "trivet"): ApiClient =>
-      createClient({
-        transport: (request) => api.handler({ ...request, user }),
-        userAgent: `${program}/${version}`,
-      });
+    const handlerFor =
+      (user: HttpUser): HttpHandler =>
+      (request) =>
+        api.handler({ ...request, user });
+    const as = (user: HttpUser, program?: string): ApiClient => clientOver(handlerFor(user), program);
     // From here on the node says what it waits for: a joined node for its copy, a restarted one for a leader.
     const apiUrl = `https://${identity.address}:${api.port}`;
     const renewal: NodeRenewalOptions = {
@@ -109,19 +110,25 @@ export async function startControlPlane(
       running.push(
         await startControllers(identity, pki, replica, api, controllersClient, { machines, logger }),
       );
+      const ca = pki.authorities.cluster.certificate;
+      const detour = new ApiDetour({
+        onStatus: (callback) => replica.onStatus(callback),
+        connect: (endpoints) => nodeTransport({ endpoints, machines, ca }, () => present.pki.agent),
+        machines,
+        logger,
+      });
+      running.push(detour);
+      const node = { name: `system:node:${identity.name}`, groups: ["system:nodes", "system:authenticated"] };
       const { startNodeComponents } = await import("./node-components.ts");
       const components = await startNodeComponents({
         identity,
         paths,
         fencing: options.fencing,
-        agentClient: as(
-          { name: `system:node:${identity.name}`, groups: ["system:nodes", "system:authenticated"] },
-          "kubelet",
-        ),
-        systemClient: as(masters),
-        systemApi: (request) => api.handler({ ...request, user: masters }),
+        agentClient: clientOver(detour.around(handlerFor(node)), "kubelet"),
+        systemClient: clientOver(detour.around(handlerFor(masters))),
+        systemApi: handlerFor(masters),
         agentCertificate: pki.agent,
-        authorityCertificate: pki.authorities.cluster.certificate,
+        authorityCertificate: ca,
         labels: { "node-role.kubernetes.io/control-plane": "" },
         isSeenByPeers: isOwn,
         machines,
@@ -140,6 +147,11 @@ export async function startControlPlane(
     throw error;
   }
   return { close: () => closeAll(running) };
+}
+
+/** The program's name is the manager of the fields that it writes: there clients look for upstream's names. */
+function clientOver(transport: HttpHandler, program = "trivet"): ApiClient {
+  return createClient({ transport, userAgent: `${program}/${version}` });
 }
 
 /** In the reverse order of their start: whatever uses a room ends before it. */

@@ -3,7 +3,6 @@ import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import type { HttpHandler, HttpResponse } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { createClient } from "#client/client.ts";
-import { httpsTransport } from "#client/https-transport.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { renewalSignal } from "#cli/process-control.ts";
 import type { AgentCertificateAnswer, AgentCertificateRequest } from "#cluster/agent-certificates.ts";
@@ -16,6 +15,7 @@ import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { followApiEndpoints } from "./api-endpoints.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { startNodeComponents } from "./node-components.ts";
+import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 import { version } from "#base/version.ts";
@@ -31,16 +31,10 @@ export async function startWorker(
   let { endpoints } = identity;
   let pki = readWorkerPki(dataDir);
   const machines = new KnownMachines(systemClock, logger);
-  const transport = httpsTransport({
-    endpoints: () => endpoints,
-    // Every node may read it, and only a server in touch with a majority answers.
-    probePath: "/api/v1/namespaces/default/services/kubernetes",
-    machines,
-    ca: pki.authorityCertificate,
-    cert: () => pki.agent.certificate,
-    key: () => pki.agent.key,
-    serverName: "kubernetes",
-  });
+  const transport = nodeTransport(
+    { endpoints: () => endpoints, machines, ca: pki.authorityCertificate },
+    () => pki.agent,
+  );
   const client = createClient({ transport: transport.handler, userAgent: `kubelet/${version}` });
   const components = await startNodeComponents({
     identity,

@@ -49,7 +49,6 @@ for (const [name, overdueSeconds] of [
     "is stopped": stopped,
     "hangs while its pod answers": { ...hung, pod: "answered" },
     "runs, but can't write": { ...healthy, isHeard: false },
-    "is cut off from the leader alone": { ...dead, reach: "indirect" },
   }))
     test(`the kubelet of ${name} ${what}: its pod stays ready for five minutes`, () => {
       const site = running();
@@ -58,6 +57,16 @@ for (const [name, overdueSeconds] of [
       assert.deepEqual([site.node(name), site.pod(name)], ["Unknown", "ready"]);
       assert.equal(site.secondsUntil(name, "evicted"), 1);
     });
+
+  test(`${name} is cut off from the leader alone: it has its whole Lease to write through another node`, () => {
+    const site = running();
+    site.set(name, { ...dead, reach: "indirect" });
+    site.pass((name === "n3" ? 40 : 12) - 1);
+    assert.equal(site.node(name), "True");
+    site.pass(300);
+    assert.deepEqual([site.node(name), site.pod(name)], ["Unknown", "ready"]);
+    assert.equal(site.secondsUntil(name, "evicted"), 1);
+  });
 
   test(`a new leader spares the stopped ${name} too, until its machine dies`, () => {
     const site = running();

@@ -34,7 +34,11 @@ export function overdueAtMs(contact: Contact, signs: Signs | undefined, leaseMs:
   const { replica, silentSinceMs, listeningSinceMs } = signs;
   const seenAtMs = Math.max(contact.seenAtMs, listeningSinceMs);
   const times = [seenAtMs + leaseMs];
-  if (replica?.online === false)
+  // A kubelet whose replica is cut off from the leader alone writes through another node.
+  const isDetoured =
+    signs.reach === "indirect" ||
+    (contact.wasHeard && contact.seenAtMs > (replica?.sinceMs ?? 0) + silenceMs);
+  if (replica?.online === false && !isDetoured)
     times.push(Math.max(replica.sinceMs + silenceMs, seenAtMs + kubeletSilenceMs));
   // A machine that is silent while its processes are heard has a broken overlay, and no more.
   const isHeard = replica?.online === true || (contact.wasHeard && contact.seenAtMs > (silentSinceMs ?? 0));

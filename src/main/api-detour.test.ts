@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Reach } from "#base/machines.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { createFakeApi } from "#client/fake-api.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { ReplicaStatus } from "#replica/types.ts";
+import { ApiDetour } from "./api-detour.ts";
+
+const nodes = { group: "", version: "v1", plural: "nodes" };
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+test("cut off from the leader alone, a node watches and reads through another, until it is back", async (t) => {
+  const { client, remote, open, tell } = scene({ leader: "indirect", other: "direct" });
+  const informer = createInformer({ client, resource: nodes, clock: systemClock, logger });
+  t.after(() => informer.stop());
+  await informer.whenSynced();
+  tell(false);
+  assert.deepEqual(open, ["other:16443"]);
+  remote.put("/api/v1/nodes", "news", { metadata: { name: "news" } });
+  await until(() => informer.get("news") !== undefined, "the watch has moved");
+
+  await client.create(nodes, { metadata: { name: "removed" } });
+  await assert.rejects(client.get(nodes, undefined, "removed"), { code: 404 });
+
+  tell(true);
+  assert.deepEqual(open, []);
+  await assert.rejects(client.get(nodes, undefined, "news"), { code: 404 });
+});
+
+test("an election, a lost majority and a cut between followers are no reason for it", () => {
+  for (const [ready, leader, other] of [
+    [false, "silent", "direct"],
+    [false, "silent", "silent"],
+    [true, "direct", "indirect"],
+  ] as const) {
+    const { open, tell } = scene({ leader, other });
+    tell(ready);
+    assert.deepEqual(open, []);
+  }
+});
+
+function scene(reaches: Record<string, Reach>) {
+  const remote = createFakeApi();
+  const open: string[] = [];
+  const listeners = new Set<(status: ReplicaStatus) => void>();
+  const detour = new ApiDetour({
+    onStatus(callback) {
+      listeners.add(callback);
+      return () => listeners.delete(callback);
+    },
+    machines: { reachOf: (name) => reaches[name], onChange: () => () => {} },
+    connect(endpoints) {
+      open.push(...endpoints);
+      return {
+        handler: remote.handler,
+        current: () => open[0],
+        close: () => Promise.resolve(void open.splice(0)),
+      };
+    },
+    logger,
+  });
+  const members = ["self", "leader", "other"].map((name) => ({ name, apiAddress: `${name}:16443` }));
+  const tell = (ready: boolean) => listeners.forEach((each) => each({ ready, members } as ReplicaStatus));
+  const client = createClient({ transport: detour.around(createFakeApi().handler), userAgent: "test" });
+  return { client, remote, open, tell };
+}
