@@ -2,6 +2,7 @@
 import type { View } from "#controllers/controller.ts";
 import { deployments, nodes, pods, replicaSets, statefulSets } from "#controllers/kubernetes.ts";
 import type { Deployment, Pod, StatefulSet } from "#controllers/kubernetes.ts";
+import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
 import { isPodActive, isPodFinished, isPodReady } from "#controllers/pod.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { withPods } from "#scheduler/node-info.ts";
@@ -10,7 +11,7 @@ import type { NodeInfo, Snapshot } from "#scheduler/types.ts";
 import { importedImages, lacksImage } from "./images.ts";
 import { hasLocalData, isExclusive, volumesOf } from "./volumes.ts";
 import { replacementOf, terminating, withNode } from "./what-if.ts";
-import { isNodeReady, namesItsNode, nodeOf } from "./workloads.ts";
+import { namesItsNode, nodeOf } from "./workloads.ts";
 import type { WorkloadName } from "./workloads.ts";
 
 const optOutAnnotation = "trivet.dev/rebalance";

@@ -9,9 +9,9 @@ import type { Plan, View } from "#controllers/controller.ts";
 import { equal } from "#controllers/equality.ts";
 import { configMaps, nodes, pods } from "#controllers/kubernetes.ts";
 import type { Node, Pod, Taint } from "#controllers/kubernetes.ts";
+import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
 import { controllerOf } from "#controllers/owner.ts";
 import { timestamp } from "#controllers/pod.ts";
-import { isNodeReady } from "./workloads.ts";
 import type { WorkloadName } from "./workloads.ts";
 
 const ledgerName = "trivet-rebalance";

@@ -4,6 +4,7 @@
  * node failed, and there is no loop: wherever the replacement lands, it is too young to be moved for that outage.
  */
 import { StatusError } from "#base/errors.ts";
+import { isAddonEnabled } from "#controllers/addons.ts";
 import { findCondition } from "#controllers/conditions.ts";
 import { on, record, requeueAfter } from "#controllers/controller.ts";
 import type { Controller, Plan, View } from "#controllers/controller.ts";
@@ -53,8 +54,7 @@ export function rebalanceController(scheduling: Scheduling): Controller {
     restMs: 200,
     *plan(view, _key, nowMs) {
       leadsSinceMs = Math.min(leadsSinceMs, nowMs);
-      if (view.get(configMaps, "kube-system", "trivet-addons")?.data?.["rebalance"] !== "enabled")
-        return yield* writeLedger(view, { outages: [] });
+      if (!isAddonEnabled(view, "rebalance")) return yield* writeLedger(view, { outages: [] });
       const known = readLedger(view);
       // The clock may have been set back.
       if (known.lastMove !== undefined) known.lastMove.atMs = Math.min(known.lastMove.atMs, nowMs);

@@ -5,6 +5,7 @@ import { findCondition } from "#controllers/conditions.ts";
 import type { View } from "#controllers/controller.ts";
 import { nodes, persistentVolumes, pods } from "#controllers/kubernetes.ts";
 import type { Node, Pod } from "#controllers/kubernetes.ts";
+import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
 import { controllerOf } from "#controllers/owner.ts";
 import { isPodActive, isPodFinished } from "#controllers/pod.ts";
 import { fencingCondition, isFencingTaint } from "#kinds/coordination/fencing.ts";
@@ -15,7 +16,7 @@ import { noRoom } from "./no-room.ts";
 import { shortagesWithout } from "./room.ts";
 import type { Shortage } from "./room.ts";
 import { isLocal, onlyNodeOf, volumesOf } from "./volumes.ts";
-import { isNodeReady, nodeOf, workloadsOf } from "./workloads.ts";
+import { nodeOf, workloadsOf } from "./workloads.ts";
 import type { Workload } from "./workloads.ts";
 
 /** `mayGoOn` is asked before each node's failure is played through, which is what takes time. */

@@ -1,8 +1,7 @@
 /** Pods as their users think of them: grouped by the Deployment, StatefulSet or other owner at the top. */
-import { findCondition } from "#controllers/conditions.ts";
 import type { View } from "#controllers/controller.ts";
 import { jobs, replicaSets, replicationControllers, statefulSets } from "#controllers/kubernetes.ts";
-import type { Node, Pod, PodSpec } from "#controllers/kubernetes.ts";
+import type { Pod, PodSpec } from "#controllers/kubernetes.ts";
 import { controllerOf } from "#controllers/owner.ts";
 
 export interface WorkloadName {
@@ -64,8 +63,4 @@ export function namesItsNode(view: View, pod: Pod): boolean {
 
 export function nodeOf(pod: Pod): string {
   return pod.spec.nodeName ?? "";
-}
-
-export function isNodeReady(node: Node | undefined): boolean {
-  return findCondition(node?.status.conditions, "Ready")?.status === "True";
 }

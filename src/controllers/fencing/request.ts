@@ -3,6 +3,7 @@
  * add-ons nor the workloads. Safety does not depend on it, only on what the node then promises.
  */
 import { fencingAnnotation, mayBeUnique } from "#kinds/coordination/fencing.ts";
+import { isAddonEnabled } from "../addons.ts";
 import { keyOf, on, patch, self } from "../controller.ts";
 import type { Controller, View } from "../controller.ts";
 import { equal } from "../equality.ts";
@@ -40,7 +41,7 @@ export const fencingRequestController: Controller = {
 };
 
 export function isFencingEnabled(view: View): boolean {
-  return view.get(configMaps, "kube-system", "trivet-addons")?.data?.["fencing"] === "enabled";
+  return isAddonEnabled(view, "fencing");
 }
 
 export function nodeOfUniquePod(pod: Pod, view: View): string[] {

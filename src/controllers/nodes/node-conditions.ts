@@ -13,6 +13,10 @@ export function readiness(node: Node | undefined): string | undefined {
   return findCondition(node?.status.conditions as Condition[] | undefined, "Ready")?.status;
 }
 
+export function isNodeReady(node: Node | undefined): boolean {
+  return readiness(node) === "True";
+}
+
 /** Nobody knows how the node is: all that its agent reports becomes Unknown. */
 export function* loseContact(node: Node, nowMs: number): Plan<Node> {
   const conditions = [...((node.status.conditions ?? []) as Condition[])];

@@ -7,7 +7,8 @@ import { equal } from "../equality.ts";
 import { nodes } from "../kubernetes.ts";
 import type { Node, Taint } from "../kubernetes.ts";
 import { timestamp } from "../pod.ts";
-import { disruptionOf, isEverythingLost, isReady, zoneOf } from "./node-zones.ts";
+import { isNodeReady } from "./node-conditions.ts";
+import { disruptionOf, isEverythingLost, zoneOf } from "./node-zones.ts";
 
 export const unreachableTaint: Taint = { key: "node.kubernetes.io/unreachable", effect: "NoExecute" };
 
@@ -45,7 +46,7 @@ export function* mayEvict(view: View, node: Node, givenUp: GivenUp, monotonicMs:
   if (pauseMs === Infinity) return false;
   const last = givenUp.get(zone);
   // A node that has come back holds up no other.
-  const isBack = all.some((each) => each.metadata.name === last?.nodeName && isReady(each));
+  const isBack = all.some((each) => each.metadata.name === last?.nodeName && isNodeReady(each));
   const nodeName = node.metadata.name ?? "";
   const leftMs =
     last === undefined || isBack || last.nodeName === nodeName ? 0 : last.atMs + pauseMs - monotonicMs;
