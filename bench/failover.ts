@@ -5,7 +5,7 @@
  *
  *     npm run bench -- failover [--quick] [--rounds 15]
  */
-import type { Cluster } from "./datastore/cluster.ts";
+import type { Cluster } from "./datastore/side.ts";
 import { whileBoth } from "./datastore/cluster.ts";
 import { countLost, interrupt } from "./datastore/interrupt.ts";
 import { benchOptions, note } from "./datastore/options.ts";

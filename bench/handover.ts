@@ -4,7 +4,7 @@
  *
  *     npm run bench -- handover [--quick] [--rounds 10]
  */
-import type { Cluster } from "./datastore/cluster.ts";
+import type { Cluster } from "./datastore/side.ts";
 import { whileBoth } from "./datastore/cluster.ts";
 import { countLost, interrupt } from "./datastore/interrupt.ts";
 import { benchOptions, note } from "./datastore/options.ts";

@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Client, credentials } from "@grpc/grpc-js";
-import { TestCluster } from "#replica/cluster.fixture.ts";
+import { TestCluster } from "#replica/cluster.test-suite.ts";
 import { ByteWriter } from "#store/bytes.ts";
 
 const { values: options } = parseArgs({

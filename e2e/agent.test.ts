@@ -17,7 +17,7 @@ import { Cgroups } from "#agent/cgroups.ts";
 import type { Containerd } from "#agent/containerd.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { demoImageName } from "#agent/images/images.ts";
-import { MemoryClient } from "#agent/memory-client.test-support.ts";
+import { MemoryClient } from "#agent/memory-client.test-suite.ts";
 import { configMaps, nodes, pods, secrets } from "#agent/types.ts";
 import type { Pod } from "#agent/types.ts";
 import { SpdyConnection } from "#agent/stream/spdy-client.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TestCluster } from "#replica/cluster.fixture.ts";
+import { TestCluster } from "#replica/cluster.test-suite.ts";
 import { defaultTiming } from "#replica/replica-config.ts";
 
 test("the main thread is blocked for ten seconds: same leader, same term, writes go on", async () => {

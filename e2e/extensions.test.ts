@@ -11,7 +11,7 @@ import { needs } from "#base/needs.test-suite.ts";
 import { CoreV1Api, CustomObjectsApi, KubeConfig, Watch } from "@kubernetes/client-node";
 import type { KubeObject } from "#kinds/object.ts";
 import { startExtensionServer } from "#api/aggregation/extension-server.test-suite.ts";
-import { patching, startHookServer } from "#api/webhooks/hook-server.test-suite.ts";
+import { patching, startHookServer } from "#admission/webhooks/hook-server.test-suite.ts";
 import { startControlPlane } from "../scripts/serve-control-plane.ts";
 import type { ControlPlane } from "../scripts/serve-control-plane.ts";
 import { hasKubectl, Kubectl, waitFor } from "./harness.ts";

@@ -7,7 +7,7 @@
 import { readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { WireReader } from "#api/wire/protobuf-reader.ts";
+import { WireReader } from "#wire/protobuf-reader.ts";
 import { findSchema } from "#kinds/schemas.ts";
 
 interface Message {

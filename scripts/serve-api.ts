@@ -16,9 +16,9 @@ import { MemoryBackend } from "#base/memory-backend.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
-import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { createFrontProxy } from "#cluster/front-proxy.ts";
 import { allKinds } from "#kinds/all.ts";
+import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { administratorsKubeconfig } from "./kubeconfig.ts";
 import { servingFlags, servingOptions } from "./serving.ts";
 

@@ -11,12 +11,12 @@ import { parseArgs } from "node:util";
 import type { Logger } from "#base/ports.ts";
 import type { AgentDialer } from "#api/options.ts";
 import type { ApiServer } from "#api/server.ts";
-import { policyTypeWarnings } from "#api/admission/policy-types.ts";
+import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createClient } from "#client/client.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
-import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { startManager } from "#manager/manager.ts";
+import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { startApiOnly } from "./serve-api.ts";
 import { servingFlags, servingOptions } from "./serving.ts";
 

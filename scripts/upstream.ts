@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { freePort } from "#base/free-port.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
-import type { KeyAndCertificate } from "#cluster/certificates.ts";
+import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { administratorsKubeconfig } from "./kubeconfig.ts";
 import { hasLoopbackAlone, keepToLoopback } from "./loopback.ts";
 import { programsOf, startProgram } from "./programs.ts";

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync, openSync, closeSync } from "nod
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { findProgram } from "#cli/system.ts";
-import type { Cluster, Issuer } from "./cluster.ts";
+import type { Cluster, Issuer } from "./side.ts";
 import { GrpcClient } from "./grpc-client.ts";
 import type { Scratch } from "./scratch.ts";
 import { end, freePorts } from "./scratch.ts";

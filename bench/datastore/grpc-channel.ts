@@ -4,7 +4,6 @@
  */
 import { connect } from "node:tls";
 import type { TLSSocket } from "node:tls";
-import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import {
   firstWindowBytes,
   flags,
@@ -20,6 +19,7 @@ import {
 import { HeaderDecoder } from "#http2/header-decoder.ts";
 import { errorCodes } from "#http2/error.ts";
 import { framed, MessageReader } from "#etcd/grpc/message-reader.ts";
+import type { KeyAndCertificate } from "#cluster/signing.ts";
 
 export interface Credentials extends KeyAndCertificate {
   /** Certificate of the authority, PEM. */

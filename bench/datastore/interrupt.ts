@@ -1,7 +1,7 @@
 /** Something happens to the leader while clients of another member write. */
 import { setTimeout as delay } from "node:timers/promises";
 import { monotonicMs } from "#lab/processes.ts";
-import type { Cluster } from "./cluster.ts";
+import type { Cluster } from "./side.ts";
 import type { Acknowledged } from "./steady-writes.ts";
 import { steadyPrefix } from "./steady-writes.ts";
 

@@ -1,6 +1,6 @@
 /** How much processor time a process has used: what an operation costs stays nearly the same on a busy machine. */
 import { readFileSync, readdirSync } from "node:fs";
-import type { Cluster } from "./cluster.ts";
+import type { Cluster } from "./side.ts";
 
 /** As Linux tells it: hundredths of a second. */
 const tickMs = 10;

@@ -5,7 +5,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { JoinGrant, ReplicaOptions, ReplicaStatus } from "#replica/types.ts";
-import type { Cluster, Issuer } from "./cluster.ts";
+import type { Cluster, Issuer } from "./side.ts";
 import { GrpcClient } from "./grpc-client.ts";
 import type { Answer, MemberSettings, Order } from "./member.ts";
 import type { Scratch } from "./scratch.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { removeTree } from "#agent/files/remove-tree.ts";
 import { AgentPaths } from "#agent/paths.ts";
-import { podOf } from "#agent/plan/pod-fixture.test-support.ts";
+import { podOf } from "#agent/plan/pod-fixture.test-suite.ts";
 import type { Pod } from "#agent/types.ts";
 import { containerMounts } from "#agent/volumes/container-mounts.ts";
 import { mountTmpfs, mountsBelow } from "#agent/volumes/mounts.ts";

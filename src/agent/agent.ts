@@ -21,7 +21,6 @@ import type { NodeFencing } from "./fencing/node-fencing.ts";
 import { readHostDns } from "./host-dns.ts";
 import { ImagePuller } from "./image-puller.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
-import type { SharingOptions } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
@@ -45,6 +44,7 @@ import { Tokens } from "./tokens.ts";
 import { nodes, pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
 import { VolumeManager } from "./volumes/volume-manager.ts";
+import type { SharingOptions } from "./image-sharing/context.ts";
 
 export interface AgentOptions {
   client: Client;

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { removeLog, rotateLogs } from "./container-logs.ts";
-import { scene } from "./files/scene.test-support.ts";
+import { scene } from "./files/scene.test-suite.ts";
 import { AgentPaths } from "./paths.ts";
-import { instance, sandbox } from "./plan/pod-fixture.test-support.ts";
+import { instance, sandbox } from "./plan/pod-fixture.test-suite.ts";
 
 test("a large log is turned over, the oldest files go", async () => {
   const dir = await mkdtemp(join(tmpdir(), "rotate-"));

@@ -3,14 +3,15 @@
  * runtime writes them; reading is `stream/logs.ts`'s, their place `log-directories.ts`'s. A log's path is
  * POD/CONTAINER/RESTARTS.log in the agent's `logDir`.
  */
-import { lstat, mkdir, readdir, readlink, rename } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { lstat, rename } from "node:fs/promises";
+import { basename, join } from "node:path";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
-import { Pinned, ignoring } from "./files/pinned.ts";
+import { ignoring } from "./files/pinned.ts";
 import { removeEntry } from "./files/remove-tree.ts";
 import { containerLogPath } from "./paths.ts";
 import type { AgentPaths } from "./paths.ts";
+import { logDirectory, logFiles } from "./log-files.ts";
 
 /** Upstream's defaults: containerLogMaxSize and containerLogMaxFiles. */
 export const logLimits = { maximumBytes: 10 * 1024 * 1024, maximumFiles: 5 };
@@ -39,24 +40,6 @@ export async function removeLog(path: string): Promise<void> {
   await using directory = await logDirectory(path).catch(ignoring("ENOENT", "ENOTDIR"));
   if (!directory) return;
   for (const name of await logFiles(directory, basename(path))) await removeEntry(directory, name);
-}
-
-/** The directory of a log, made if so asked. Of links it follows only the agent's own, to the pod's directory. */
-export async function logDirectory(path: string, ifMissing: "make" | "reject" = "reject"): Promise<Pinned> {
-  const own = dirname(dirname(path));
-  const pod = (await readlink(own).catch(ignoring("EINVAL", "ENOENT"))) ?? own;
-  if (ifMissing === "make") await mkdir(dirname(pod), { recursive: true, mode: 0o755 });
-  await using pods = await Pinned.trusted(dirname(pod));
-  return await pods.descend(join(basename(pod), basename(dirname(path))), (from, name) =>
-    ifMissing === "make" ? from.ensureDirectory(name, 0o755) : from.directory(name),
-  );
-}
-
-/** The names of the files that a log has, oldest first: those that were turned over, then `name` itself. */
-export async function logFiles(directory: Pinned, name: string): Promise<string[]> {
-  const names = await readdir(directory.path);
-  const rotated = names.filter((each) => each.startsWith(`${name}.`)).sort();
-  return names.includes(name) ? [...rotated, name] : rotated;
 }
 
 async function rotate(

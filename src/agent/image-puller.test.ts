@@ -3,7 +3,7 @@ import { beforeEach, describe, test } from "node:test";
 import { until } from "#base/until.test-suite.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
 import { ImageError, ImagePuller, pullCredentials } from "./image-puller.ts";
-import { container, podOf } from "./plan/pod-fixture.test-support.ts";
+import { container, podOf } from "./plan/pod-fixture.test-suite.ts";
 
 /** A registry and a node's images, as much of them as a pull sees. */
 class FakeImages {

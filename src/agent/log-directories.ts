@@ -11,7 +11,7 @@
  */
 import { lstat, mkdir, readdir, readlink, symlink, unlink } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
-import { logDirectory, removeLog } from "./container-logs.ts";
+import { removeLog } from "./container-logs.ts";
 import type { RuntimePod } from "./cri/runtime-cache.ts";
 import { ignoring } from "./files/pinned.ts";
 import { removeEntry, removeTree } from "./files/remove-tree.ts";
@@ -19,6 +19,7 @@ import { containerLogPath, nameBytesMax } from "./paths.ts";
 import type { AgentPaths } from "./paths.ts";
 import type { ContainerView } from "./plan/runtime-view.ts";
 import type { Pod } from "./types.ts";
+import { logDirectory } from "./log-files.ts";
 
 type Instance = Pick<ContainerView, "id" | "name" | "restartCount">;
 type NamedPod = Pick<Pod, "metadata">;

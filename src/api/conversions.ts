@@ -6,7 +6,7 @@ import { autoscalerFromV2, autoscalerToV2 } from "./autoscaler-conversion.ts";
 import { normalizeObject } from "#kinds/decode.ts";
 import type { AnyKind, Column } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { VersionConversion } from "./registry.ts";
+import type { VersionConversion } from "#resources/registry.ts";
 
 export interface ConvertedKind {
   /** group/version/plural of the kind whose form is stored. */

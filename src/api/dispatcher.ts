@@ -6,25 +6,23 @@ import { Readable } from "node:stream";
 import { createGzip, gzip } from "node:zlib";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse, HttpRoute } from "#base/http.ts";
-import { timestamp } from "./api-core.ts";
 import type { Aggregator } from "./aggregation/aggregator.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "./api-core.ts";
-import { attributesOf, forbidden } from "./auth/authorizer.ts";
-import type { Authenticator, Peer } from "./auth/authenticate.ts";
-import { ImpersonationError, impersonate } from "./auth/impersonation.ts";
-import { ByteStream } from "./cache/byte-stream.ts";
+import { attributesOf, forbidden } from "#auth/authorizer.ts";
+import type { Authenticator, Peer } from "#auth/authenticate.ts";
+import { ImpersonationError, impersonate } from "#auth/impersonation.ts";
+import { ByteStream } from "./rest/byte-stream.ts";
 import { isHealthPath } from "./discovery/health.ts";
 import { notFoundPage } from "./discovery/pages.ts";
 import type { DiscoveryPages } from "./discovery/pages.ts";
-import type { Resource } from "./registry.ts";
-import { parseRequestInfo } from "./request-info.ts";
-import type { RequestInfo } from "./request-info.ts";
+import type { Resource } from "#resources/registry.ts";
+import { parseRequestInfo } from "#auth/request-info.ts";
+import type { RequestInfo } from "#auth/request-info.ts";
 import { answeredWithin, isLongRunning, requestedTimeoutMs } from "./request-timeout.ts";
 import { deleteCollection, deleteObject } from "./rest/delete.ts";
 import { extensionHandler } from "./rest/extension.ts";
 import { patchFormat, patchObject } from "./rest/patch.ts";
 import { getObject, listObjects } from "./rest/read.ts";
-import { servedAnswer } from "./rest/versions.ts";
 import { watchObjects } from "./rest/watch.ts";
 import { createObject, updateObject } from "./rest/write.ts";
 import {
@@ -34,13 +32,15 @@ import {
   noSuchResource,
   notFoundError,
   tooManyRequests,
-} from "./status.ts";
+} from "#base/status.ts";
 import type { SpecialHandler, SpecialHandlers } from "./subresources/special.ts";
-import { encodeAnswer, finish } from "./wire/encode.ts";
-import { LongList } from "./wire/list-body.ts";
-import { hasProtobufForm } from "./wire/protobuf-object.ts";
-import { negotiate, negotiateForError } from "./wire/negotiate.ts";
-import { warningHeaders } from "./wire/warnings.ts";
+import { encodeAnswer, finish } from "#wire/encode.ts";
+import { LongList } from "#wire/list-body.ts";
+import { hasProtobufForm } from "#wire/protobuf-object.ts";
+import { negotiate, negotiateForError } from "#wire/negotiate.ts";
+import { warningHeaders } from "#wire/warnings.ts";
+import { timestamp } from "#resources/generated.ts";
+import { servedAnswer } from "#wire/answer.ts";
 
 export interface DispatcherOptions {
   core: ApiCore;

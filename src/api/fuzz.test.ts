@@ -8,8 +8,8 @@ import fc from "fast-check";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import type { ApiServer } from "./server.ts";
 import { testServer } from "./server.test-suite.ts";
-import { encodeProtobuf, hasProtobufForm } from "./wire/protobuf-object.ts";
-import { toYaml } from "./wire/yaml/write.ts";
+import { encodeProtobuf, hasProtobufForm } from "#wire/protobuf-object.ts";
+import { toYaml } from "#wire/yaml/write.ts";
 import { validRequests } from "./valid-requests.test-suite.ts";
 
 const runs = Number(process.env["FUZZ_RUNS"] ?? 60);

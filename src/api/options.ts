@@ -5,8 +5,8 @@ import type { Backend } from "#base/backend.ts";
 import type { HttpRoute, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { AnyKind } from "#kinds/kind.ts";
-import type { TokenAuthenticator } from "./auth/authenticate.ts";
-import type { ServiceAccountKeys } from "./auth/service-account-tokens.ts";
+import type { TokenAuthenticator } from "#auth/authenticate.ts";
+import type { ServiceAccountKeys } from "#auth/service-account-tokens.ts";
 
 /** How to reach the agent of a node, for logs, exec, attach, port-forward and proxying. */
 export interface AgentDialer {

@@ -4,8 +4,8 @@
  */
 import type { Clock } from "#base/ports.ts";
 import { parseDuration } from "#kinds/time.ts";
-import type { RequestInfo } from "./request-info.ts";
-import { badRequest, requestTimedOut } from "./status.ts";
+import type { RequestInfo } from "#auth/request-info.ts";
+import { badRequest, requestTimedOut } from "#base/status.ts";
 
 /** Upstream's limit for any request: a longer one, or none, is asked for in vain. */
 const maxMs = 60_000;

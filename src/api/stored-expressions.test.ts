@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { allKinds } from "#kinds/all.ts";
-import { withExpressionErrors } from "./admission/expression-kinds.ts";
-import { verdictsOf } from "./admission/policy-evaluation.ts";
-import { withDefinitionDefaults } from "./custom/definition-strategy.ts";
-import { validateDefinitionUpdate } from "./custom/validate-definition.ts";
+import { withExpressionErrors } from "#admission/expression-kinds.ts";
+import { verdictsOf } from "#admission/policy-evaluation.ts";
+import { withDefinitionDefaults } from "#crd/definition-strategy.ts";
+import { validateDefinitionUpdate } from "#crd/validate-definition.ts";
 
 const later = "[1].all(i, v, v > i)";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { ApiServer } from "./server.ts";
 import { testServer } from "./server.test-suite.ts";
-import { applyMergePatch } from "./patch/merge-patch.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
 import { valid } from "./valid-objects.test-suite.ts";
 import { coreMistakes } from "./validation-core.test-suite.ts";
 import { otherMistakes } from "./validation-others.test-suite.ts";

@@ -5,8 +5,8 @@ import { drillRefusal } from "#cluster/drill.ts";
 import { confirmed } from "./ask.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement } from "./management-client.ts";
-import type { NodeStatus } from "./status.ts";
 import { readStatus, table } from "./status.ts";
+import type { NodeStatus } from "./node-status.ts";
 
 export interface DrillReport {
   kind: "outage" | "handover";

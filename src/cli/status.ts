@@ -8,54 +8,11 @@ import { callManagement, kubeconfigPath, NotRunningError } from "./management-cl
 import { findNode, managerOf } from "./process-control.ts";
 import { resilienceLines } from "./resilience-status.ts";
 import type { Resilience } from "./resilience-status.ts";
-import type { RestartsSeen } from "./restarts.ts";
 import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
 import { workerNotReadyReason } from "./worker-status.ts";
 import { parseTimeoutMs } from "./system.ts";
-
-export interface NodeStatus {
-  ready: boolean;
-  node: string;
-  version: string;
-  /** Why it is not ready; empty when it is. */
-  reason: string;
-  highAvailability: {
-    enabled: boolean;
-    leader: string;
-    term: number;
-    revision: number;
-    /** -1: writes have stopped. */
-    failuresToQuorumLoss: number;
-    members: {
-      name: string;
-      id: string;
-      address: string;
-      /** host:port of its API server; empty for a witness. */
-      apiAddress: string;
-      role: string;
-      online: boolean;
-      lagEntries: number;
-      failureDomain: string;
-      witness: boolean;
-    }[];
-    /** Where an etcd of the owner's is the datastore: how its members are, as this node reaches them. */
-    external?: { endpoints: string[]; members: number; alive: number; led: boolean; failures: string[] };
-    /** How many voters there are to be, where there are nodes enough. */
-    voterTarget: number;
-    /** The latest decisions on roles, oldest first. */
-    decisions: { time: string; reason?: string; text: string }[];
-  };
-  addons: { enabled: string[]; disabled: string[] };
-  /** Address of this node's etcd API, where it is served. */
-  etcdApi?: string;
-  /** What will need its owner's hand. */
-  warnings?: string[];
-  /** The node has ended by itself, and was started again or will be. */
-  restarts?: RestartsSeen;
-  /** Added by the command: the status route tells nothing of workloads. */
-  resilience?: Resilience;
-}
+import type { NodeStatus } from "./node-status.ts";
 
 export type StatusFormat = "pretty" | "json" | "yaml" | "short";
 

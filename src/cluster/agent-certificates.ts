@@ -5,9 +5,9 @@
 import { isIP } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import type { HttpUser } from "#base/http.ts";
-import type { KeyAndCertificate } from "./certificates.ts";
 import { signRequest } from "./certificates.ts";
 import { leafDays } from "./pki.ts";
+import type { KeyAndCertificate } from "./signing.ts";
 
 export interface AgentCertificateRequest {
   /** IP address of the worker. */

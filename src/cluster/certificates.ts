@@ -8,31 +8,7 @@
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { inSigningProcess } from "./signing-process.ts";
-
-export interface KeyAndCertificate {
-  /** PKCS#8 PEM. */
-  key: string;
-  /** PEM. */
-  certificate: string;
-}
-
-export interface CertificateRequest {
-  commonName: string;
-  organizations?: readonly string[];
-  /** DNS names and IP addresses; an empty list makes a client certificate. */
-  hosts: readonly string[];
-  usages: readonly ("server" | "client")[];
-  validDays: number;
-}
-
-export interface RequestedSubject {
-  commonName: string;
-  organizations: string[];
-  dnsNames: string[];
-  ipAddresses: string[];
-  emailAddresses: string[];
-  uris: string[];
-}
+import type { KeyAndCertificate } from "./signing.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** A certificate is renewed when fewer days than this are left. */

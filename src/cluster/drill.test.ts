@@ -5,7 +5,7 @@ import type { Backend, Transaction } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { until } from "#base/until.test-suite.ts";
-import { TestCluster } from "#replica/cluster.fixture.ts";
+import { TestCluster } from "#replica/cluster.test-suite.ts";
 import type { DrillView } from "./drill.ts";
 import { drillPrefix, drillRefusal, measureWrites, runDrillCall } from "./drill.ts";
 

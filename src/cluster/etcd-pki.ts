@@ -6,10 +6,10 @@
 import { join } from "node:path";
 import { assert } from "#base/assert.ts";
 import type { Backend } from "#base/backend.ts";
-import type { KeyAndCertificate } from "./certificates.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 import { leafDays } from "./pki.ts";
+import type { KeyAndCertificate } from "./signing.ts";
 
 /** Where the authority is kept: beside the Kubernetes objects, out of the API's reach. */
 const authorityKey = "/trivet/etcd-authority";

@@ -6,7 +6,7 @@
  */
 import { createECDH, createPrivateKey, hkdfSync, X509Certificate } from "node:crypto";
 import { createAuthority, daysLeft, issue } from "./certificates.ts";
-import type { KeyAndCertificate } from "./certificates.ts";
+import type { KeyAndCertificate } from "./signing.ts";
 
 const name = "front-proxy-client";
 const authorityDays = 3650;

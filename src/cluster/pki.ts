@@ -6,11 +6,11 @@
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
-import type { KeyAndCertificate } from "./certificates.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 import type { NodeIdentity } from "./identity.ts";
 import { addressInBlock } from "./identity.ts";
+import type { KeyAndCertificate } from "./signing.ts";
 
 const authorityDays = 3650;
 export const leafDays = 365;

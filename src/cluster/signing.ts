@@ -8,7 +8,6 @@ import { createPrivateKey, createPublicKey, randomBytes, webcrypto, X509Certific
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { StatusError } from "#base/errors.ts";
-import type { CertificateRequest, KeyAndCertificate, RequestedSubject } from "./certificates.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const dayMs = 24 * 60 * 60 * 1000;
@@ -239,4 +238,29 @@ async function importKeys(key: string): Promise<webcrypto.CryptoKeyPair> {
 function signingKeyOf({ key }: KeyAndCertificate): Promise<webcrypto.CryptoKey> {
   const der = createPrivateKey(key).export({ format: "der", type: "pkcs8" });
   return webcrypto.subtle.importKey("pkcs8", der, algorithm, false, ["sign"]);
+}
+
+export interface KeyAndCertificate {
+  /** PKCS#8 PEM. */
+  key: string;
+  /** PEM. */
+  certificate: string;
+}
+
+export interface CertificateRequest {
+  commonName: string;
+  organizations?: readonly string[];
+  /** DNS names and IP addresses; an empty list makes a client certificate. */
+  hosts: readonly string[];
+  usages: readonly ("server" | "client")[];
+  validDays: number;
+}
+
+export interface RequestedSubject {
+  commonName: string;
+  organizations: string[];
+  dnsNames: string[];
+  ipAddresses: string[];
+  emailAddresses: string[];
+  uris: string[];
 }

@@ -5,9 +5,9 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { StatusError } from "#base/errors.ts";
-import type { KeyAndCertificate } from "./certificates.ts";
 import { holdsKeyOf, signRequest } from "./certificates.ts";
 import { leafDays } from "./pki.ts";
+import type { KeyAndCertificate } from "./signing.ts";
 
 export interface WitnessCertificateRequest {
   /** IP address of the witness. */

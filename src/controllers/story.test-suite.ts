@@ -20,7 +20,7 @@ import { createHash, createHmac } from "node:crypto";
 import { parse, parseAllDocuments, stringify } from "yaml";
 import { StatusError } from "#base/errors.ts";
 import type { StatusReason } from "#base/errors.ts";
-import { applyMergePatch } from "#api/patch/merge-patch.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
 import type { StrategyContext } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Action, Controller } from "./controller.ts";

@@ -2,8 +2,8 @@
  * Runs plans over objects in memory, for tests: actions change the objects as the API would in the simple
  * cases, and each leaves lines in a transcript, which tests compare as text.
  */
-import { applyMergePatch } from "#api/patch/merge-patch.ts";
-import { applyStrategicMergePatch } from "#api/patch/strategic.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
+import { applyStrategicMergePatch } from "#patch/strategic.ts";
 import { StatusError } from "#base/errors.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Action, Controller, View } from "./controller.ts";

@@ -4,7 +4,7 @@ import { after, afterEach, before, describe, test } from "node:test";
 import { backendConformance, Recording } from "#base/backend-conformance.test-suite.ts";
 import { until } from "#base/until.test-suite.ts";
 import { EtcdBackend } from "./client-backend.ts";
-import { RealEtcd, skipWithoutEtcd } from "./etcd-server.fixture.ts";
+import { RealEtcd, skipWithoutEtcd } from "./etcd-server.test-suite.ts";
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { EtcdConnection } from "./client-connection.ts";
-import { serveApi } from "./etcd-api.fixture.ts";
+import { serveApi } from "./etcd-api.test-suite.ts";
 
 for (const [host, answers] of [
   ["127.0.0.1", true],

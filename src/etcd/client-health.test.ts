@@ -5,7 +5,7 @@ import { until } from "#base/until.test-suite.ts";
 import { EtcdConnection } from "./client-connection.ts";
 import { failureReason, unreachableError } from "./client-errors.ts";
 import { HealthWatch, failuresToQuorumLoss, versionRefusal } from "./client-health.ts";
-import { RealEtcd, skipWithoutEtcd } from "./etcd-server.fixture.ts";
+import { RealEtcd, skipWithoutEtcd } from "./etcd-server.test-suite.ts";
 
 test("a member that is killed and comes back is seen as it is", { skip: skipWithoutEtcd }, async (t) => {
   const etcd = await RealEtcd.start();

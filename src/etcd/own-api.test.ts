@@ -2,7 +2,7 @@
 import { backendConformance } from "#base/backend-conformance.test-suite.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { EtcdBackend } from "./client-backend.ts";
-import { serveApi, silent } from "./etcd-api.fixture.ts";
+import { serveApi, silent } from "./etcd-api.test-suite.ts";
 import { issueTls } from "./tls.test-suite.ts";
 
 backendConformance("Trivet's etcd API as an external etcd", async () => {

@@ -7,9 +7,9 @@ import { get } from "node:https";
 import { join } from "node:path";
 import { needs } from "#base/needs.test-suite.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
-import { fakeBackup, hasEtcdctl, serveApi } from "./etcd-api.fixture.ts";
+import { fakeBackup, hasEtcdctl, serveApi } from "./etcd-api.test-suite.ts";
 import { issueTls } from "./tls.test-suite.ts";
-import type { ServedApi } from "./etcd-api.fixture.ts";
+import type { ServedApi } from "./etcd-api.test-suite.ts";
 
 const skip = hasEtcdctl ? false : needs.debianPackages;
 const environment = { ...process.env, ETCDCTL_API: "3" };

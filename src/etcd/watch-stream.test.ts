@@ -6,9 +6,9 @@ import type { Backend } from "#base/backend.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { until } from "#base/until.test-suite.ts";
 import { EtcdConnection } from "./client-connection.ts";
-import { serveApi } from "./etcd-api.fixture.ts";
+import { serveApi } from "./etcd-api.test-suite.ts";
 import { issueTls } from "./tls.test-suite.ts";
-import type { ServedApi } from "./etcd-api.fixture.ts";
+import type { ServedApi } from "./etcd-api.test-suite.ts";
 import { splitEvents } from "./watch-fragments.ts";
 
 interface Answer {

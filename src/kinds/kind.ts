@@ -9,7 +9,6 @@
  * They may change the object that they are given (it is the server's own copy) and never `old`.
  */
 import type { FieldError } from "./field-error.ts";
-import type { MetadataCheck } from "./metadata.ts";
 import type { KubeObject } from "./object.ts";
 
 /** Verbs of discovery, in its order. */
@@ -163,3 +162,6 @@ export type AnyKind = KindDefinition<any>;
 export function defineKind<T extends KubeObject>(definition: KindDefinition<T>): AnyKind {
   return definition;
 }
+
+/** As those of a new object, or as a change of an old one. */
+export type MetadataCheck = "new" | "change";

@@ -90,9 +90,6 @@ function domainErrors({ finalizers = [] }: ObjectMeta, kind: NamedKind, path: st
     : finalizers.flatMap((each, index) => standardFinalizerErrors(each, `${path}.finalizers[${index}]`));
 }
 
-/** As those of a new object, or as a change of an old one. */
-export type MetadataCheck = "new" | "change";
-
 /** Everything that is wrong with the metadata of an update, as often as upstream says it. */
 export function validateMetadataUpdate(
   object: KubeObject,

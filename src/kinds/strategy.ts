@@ -5,8 +5,7 @@
 import { zeroOf } from "./go/zero-values.ts";
 import { deepEqual } from "./equality.ts";
 import type { FieldError } from "./field-error.ts";
-import type { StrategyContext, Subresource, Verb } from "./kind.ts";
-import type { MetadataCheck } from "./metadata.ts";
+import type { StrategyContext, Subresource, Verb, MetadataCheck } from "./kind.ts";
 import type { KubeObject } from "./object.ts";
 import { referencedName, schemaOf } from "./schemas.ts";
 

@@ -5,7 +5,7 @@
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import type { Logger } from "#base/ports.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
-import { policyTypeWarnings } from "#api/admission/policy-types.ts";
+import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createApiServer } from "#api/server.ts";
 import type { ApiServer } from "#api/server.ts";
 import { createClient } from "#client/client.ts";

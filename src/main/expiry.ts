@@ -1,6 +1,6 @@
 /** What ends and can't be renewed by the node itself: said in the status long before. */
-import type { NodeStatus } from "#cli/status.ts";
 import { daysLeft } from "#cluster/certificates.ts";
+import type { NodeStatus } from "#cli/node-status.ts";
 
 const warnDays = 365;
 

@@ -1,7 +1,7 @@
 /** Composes what `trivet status` shows from the replica's status and the node's own Node object. */
-import type { NodeStatus } from "#cli/status.ts";
 import type { ReplicaStatus } from "#replica/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import type { NodeStatus } from "#cli/node-status.ts";
 
 interface NodeObject extends KubeObject {
   status?: { conditions?: { type: string; status: string; reason?: string; message?: string }[] };

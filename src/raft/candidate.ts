@@ -3,11 +3,11 @@
 import { campaign } from "./election.ts";
 import { handleAppend, handleHeartbeat, handleSnapshot } from "./follower.ts";
 import { broadcastAppend } from "./replication.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import { ProposalDroppedError } from "./types.ts";
 import type { Message } from "./types.ts";
 
-export function stepCandidate(raft: Raft, message: Message): void {
+export function stepCandidate(raft: RaftState, message: Message): void {
   switch (message.type) {
     case "propose":
       throw new ProposalDroppedError(`no leader at term ${raft.term}`);
@@ -35,7 +35,7 @@ export function stepCandidate(raft: Raft, message: Message): void {
   }
 }
 
-function countVote(raft: Raft, message: Message): void {
+function countVote(raft: RaftState, message: Message): void {
   const granted = message.reject !== true;
   raft.trace(
     `received ${granted ? "grant" : "rejection"} of ${message.from.toString(16)} at term ${raft.term}`,

@@ -3,7 +3,7 @@
  * without pre-vote is what `transferLeader` and clusters without `preVote` use.
  */
 
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import type { Message } from "./types.ts";
 
 /** Marks the vote requests of a leadership transfer, which are answered even while a leader is heard. */
@@ -12,7 +12,7 @@ export const transferContext = "transfer";
 export type CampaignType = "preVote" | "election" | "transfer";
 
 /** Begins a campaign, unless this member leads, may not lead, or doesn't know the newest configuration. */
-export function startElection(raft: Raft, type: CampaignType): void {
+export function startElection(raft: RaftState, type: CampaignType): void {
   if (raft.role === "leader") return;
   if (!raft.isPromotable) {
     raft.trace("is unpromotable and can not campaign");
@@ -29,7 +29,7 @@ export function startElection(raft: Raft, type: CampaignType): void {
 }
 
 /** Asks all voters. Its own vote, too, counts only once it is durable. */
-export function campaign(raft: Raft, type: CampaignType): void {
+export function campaign(raft: RaftState, type: CampaignType): void {
   if (type === "preVote") raft.becomePreCandidate();
   else raft.becomeCandidate();
   const request = type === "preVote" ? "preVote" : "vote";
@@ -57,7 +57,7 @@ export function campaign(raft: Raft, type: CampaignType): void {
  * Grants or refuses a vote. Learners grant votes too: a candidate that knows a newer configuration, in
  * which they are voters, may need theirs (etcd-io/etcd#10998).
  */
-export function handleVoteRequest(raft: Raft, message: Message): void {
+export function handleVoteRequest(raft: RaftState, message: Message): void {
   const { from } = message;
   const term = message.term ?? 0;
   const isRepeated = raft.vote === from;
@@ -93,7 +93,7 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
  * deadlock: a leader applies its own removal or demotion, and stops before it could tell that the change
  * is committed. The others still need its vote, its log is longer than theirs, and it may not campaign.
  */
-export function learnCommit(raft: Raft, message: Message): void {
+export function learnCommit(raft: RaftState, message: Message): void {
   const isRefusal = message.type === "voteResponse" || message.type === "preVoteResponse";
   if (!isRefusal || message.index === undefined || raft.role === "leader") return;
   // A fact, whatever the terms of the two are.
@@ -103,13 +103,9 @@ export function learnCommit(raft: Raft, message: Message): void {
   if (raft.role !== "follower" && hasUnappliedConfChanges(raft)) raft.becomeFollower(raft.term, 0);
 }
 
-export function isVoteRequest(message: Message): boolean {
-  return message.type === "vote" || message.type === "preVote";
-}
-
 const scanBytes = 1 << 20;
 
-function hasUnappliedConfChanges(raft: Raft): boolean {
+function hasUnappliedConfChanges(raft: RaftState): boolean {
   const { log } = raft;
   for (let next = Math.max(log.applied + 1, log.firstIndex()); next <= log.committed;) {
     const page = log.slice(next, log.committed + 1, scanBytes);

@@ -2,11 +2,11 @@
 
 import { startElection } from "./election.ts";
 import { restoreConfiguration } from "./membership.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import { ProposalDroppedError } from "./types.ts";
 import type { Message, Snapshot } from "./types.ts";
 
-export function stepFollower(raft: Raft, message: Message): void {
+export function stepFollower(raft: RaftState, message: Message): void {
   switch (message.type) {
     case "append":
       hearLeader(raft, message);
@@ -47,12 +47,12 @@ export function stepFollower(raft: Raft, message: Message): void {
   }
 }
 
-function hearLeader(raft: Raft, message: Message): void {
+function hearLeader(raft: RaftState, message: Message): void {
   raft.electionElapsed = 0;
   raft.leader = message.from;
 }
 
-function forgetLeader(raft: Raft): void {
+function forgetLeader(raft: RaftState): void {
   // A lease promises the leader that nobody votes before it has run out.
   if (raft.config.readOnlyOption === "lease") {
     raft.trace("does not forget the leader: reads depend on its lease");
@@ -62,7 +62,7 @@ function forgetLeader(raft: Raft): void {
   }
 }
 
-export function handleAppend(raft: Raft, message: Message): void {
+export function handleAppend(raft: RaftState, message: Message): void {
   const { from: to } = message;
   const previous = message.index ?? 0;
   const previousTerm = message.logTerm ?? 0;
@@ -88,7 +88,7 @@ export function handleAppend(raft: Raft, message: Message): void {
   });
 }
 
-export function handleHeartbeat(raft: Raft, message: Message): void {
+export function handleHeartbeat(raft: RaftState, message: Message): void {
   raft.log.commitTo(message.commit ?? 0);
   raft.send({
     type: "heartbeatResponse",
@@ -98,7 +98,7 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
   });
 }
 
-export function handleSnapshot(raft: Raft, message: Message): void {
+export function handleSnapshot(raft: RaftState, message: Message): void {
   const { snapshot } = message;
   const restored = snapshot !== undefined && restoreSnapshot(raft, snapshot);
   const index = restored ? raft.log.lastIndex() : raft.log.committed;
@@ -106,7 +106,7 @@ export function handleSnapshot(raft: Raft, message: Message): void {
 }
 
 /** False when the snapshot is of no use here. */
-function restoreSnapshot(raft: Raft, snapshot: Snapshot): boolean {
+function restoreSnapshot(raft: RaftState, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   if (index <= raft.log.committed) return false;
   // Changes of membership among the entries being applied now would hit the configuration of the snapshot.

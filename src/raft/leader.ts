@@ -2,13 +2,13 @@
 
 import { refusalOf } from "./membership.ts";
 import type { Progress } from "./progress.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import { confirmOwnRound, handleReadIndex, handleRoundAnswer, releaseEarlyReads } from "./reads.ts";
 import { broadcastAppend, broadcastHeartbeat, sendAppend } from "./replication.ts";
 import { ProposalDroppedError } from "./types.ts";
 import type { Entry, Message, NodeId } from "./types.ts";
 
-export function stepLeader(raft: Raft, message: Message): void {
+export function stepLeader(raft: RaftState, message: Message): void {
   switch (message.type) {
     case "beat":
       broadcastHeartbeat(raft);
@@ -54,7 +54,7 @@ export function stepLeader(raft: Raft, message: Message): void {
 }
 
 /** Steps down if no quorum was heard for an election timeout: clients should not wait for a leader that can't lead. */
-function checkQuorum(raft: Raft): void {
+function checkQuorum(raft: RaftState): void {
   if (!raft.tracker.isQuorumActive()) {
     raft.trace("stepped down to follower since quorum is not active");
     raft.becomeFollower(raft.term, 0);
@@ -65,7 +65,7 @@ function checkQuorum(raft: Raft): void {
   }
 }
 
-function handleProposal(raft: Raft, message: Message): void {
+function handleProposal(raft: RaftState, message: Message): void {
   const entries = message.entries ?? [];
   if (entries.length === 0) throw new ProposalDroppedError("it is empty");
   if (!raft.tracker.progress.has(raft.id)) throw new ProposalDroppedError("this leader has been removed");
@@ -92,7 +92,7 @@ function handleProposal(raft: Raft, message: Message): void {
   broadcastAppend(raft);
 }
 
-function handleRejection(raft: Raft, progress: Progress, message: Message): void {
+function handleRejection(raft: RaftState, progress: Progress, message: Message): void {
   const hint = message.rejectHint ?? 0;
   const hintTerm = message.logTerm ?? 0;
   // The follower has nothing newer than `hintTerm` up to `hint`, so entries of newer terms here can't match.
@@ -103,7 +103,7 @@ function handleRejection(raft: Raft, progress: Progress, message: Message): void
 }
 
 /** Comes from followers, and from this leader's own storage. */
-function handleAcknowledgement(raft: Raft, progress: Progress, message: Message): void {
+function handleAcknowledgement(raft: RaftState, progress: Progress, message: Message): void {
   const { from } = message;
   const index = message.index ?? 0;
   if (index > raft.log.lastIndex()) {
@@ -137,7 +137,7 @@ function handleAcknowledgement(raft: Raft, progress: Progress, message: Message)
   if (from === raft.transferTarget && progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, from);
 }
 
-function handleHeartbeatResponse(raft: Raft, progress: Progress, message: Message): void {
+function handleHeartbeatResponse(raft: RaftState, progress: Progress, message: Message): void {
   progress.recentActive = true;
   progress.appendsPaused = false;
   // Also for a probed follower that has everything: its answer brings it back to "replicate".
@@ -156,7 +156,7 @@ function handleSnapshotStatus(progress: Progress, arrived: boolean): void {
   progress.appendsPaused = true;
 }
 
-function handleTransfer(raft: Raft, progress: Progress, target: NodeId): void {
+function handleTransfer(raft: RaftState, progress: Progress, target: NodeId): void {
   if (progress.isLearner || target === raft.transferTarget) return;
   raft.transferTarget = 0;
   if (target === raft.id) return;
@@ -168,6 +168,6 @@ function handleTransfer(raft: Raft, progress: Progress, target: NodeId): void {
   else sendAppend(raft, target, "evenIfEmpty");
 }
 
-function sendTimeoutNow(raft: Raft, to: NodeId): void {
+function sendTimeoutNow(raft: RaftState, to: NodeId): void {
   raft.send({ type: "timeoutNow", to, from: raft.id });
 }

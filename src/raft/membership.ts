@@ -11,18 +11,17 @@ import type { Membership, NewMemberOptions } from "./confchange.ts";
 import { releaseEarlyReads } from "./reads.ts";
 import { broadcastAppend, sendAppend } from "./replication.ts";
 import { describeConfiguration } from "./tracker.ts";
-import type { Raft } from "./raft.ts";
-import { ProposalDroppedError } from "./types.ts";
+import type { RaftState } from "./raft-state.ts";
 import type { ConfChange, ConfState } from "./types.ts";
 
 /** Takes up a committed change. Throws ConfChangeError for one that validation would not have let in. */
-export function applyConfChange(raft: Raft, change: ConfChange): ConfState {
+export function applyConfChange(raft: RaftState, change: ConfChange): ConfState {
   const { configuration, progress } = raft.tracker;
   return switchTo(raft, changeMembership({ configuration, progress }, change, newMemberOptions(raft)));
 }
 
 /** Takes up the configuration of a snapshot or of the durable state. */
-export function restoreConfiguration(raft: Raft, confState: ConfState): void {
+export function restoreConfiguration(raft: RaftState, confState: ConfState): void {
   switchTo(raft, restoreMembership(confState, newMemberOptions(raft)));
 }
 
@@ -30,7 +29,7 @@ export function restoreConfiguration(raft: Raft, confState: ConfState): void {
  * Why this change may not enter the leader's log now, undefined if it may. Also refuses a change that
  * could not be applied: once committed it would stop every member.
  */
-export function refusalOf(raft: Raft, change: ConfChange): string | undefined {
+export function refusalOf(raft: RaftState, change: ConfChange): string | undefined {
   if (raft.config.disableConfChangeValidation) return undefined;
   const { configuration, isJoint } = raft.tracker;
   const leaves = change.changes.length === 0;
@@ -52,20 +51,7 @@ export function refusalOf(raft: Raft, change: ConfChange): string | undefined {
   }
 }
 
-/** The leader has applied an automatic joint change: propose its end. */
-export function proposeLeavingJoint(raft: Raft): void {
-  const confChange: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
-  const entries = [{ index: 0, term: 0, type: "confChange" as const, data: new Uint8Array(0), confChange }];
-  try {
-    raft.step({ type: "propose", to: raft.id, from: raft.id, entries });
-    raft.trace("initiating automatic transition out of joint configuration");
-  } catch (error) {
-    // Dropped during a leadership transfer: either the next leader leaves, or this one at its next apply.
-    if (!(error instanceof ProposalDroppedError)) throw error;
-  }
-}
-
-function switchTo(raft: Raft, { configuration, progress }: Membership): ConfState {
+function switchTo(raft: RaftState, { configuration, progress }: Membership): ConfState {
   const { tracker } = raft;
   tracker.configuration = configuration;
   tracker.progress = progress;
@@ -92,7 +78,7 @@ function switchTo(raft: Raft, { configuration, progress }: Membership): ConfStat
   return tracker.confState();
 }
 
-function newMemberOptions(raft: Raft): NewMemberOptions {
+function newMemberOptions(raft: RaftState): NewMemberOptions {
   const { maxInflightMessages, maxInflightBytes } = raft.config;
   return { lastIndex: raft.log.lastIndex(), maxInflightMessages, maxInflightBytes };
 }

@@ -1,14 +1,14 @@
 /** Linearizable reads on the leader: when which read request is answered, and with what index. */
 
 import { broadcastHeartbeat } from "./replication.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import type { ReadRequest } from "./read-only.ts";
 import type { Message } from "./types.ts";
 
 const maxWaitingReads = 10_000;
 
 /** A request from this member or forwarded by another. It is answered when a quorum has confirmed the leader, or never. */
-export function handleReadIndex(raft: Raft, request: ReadRequest): void {
+export function handleReadIndex(raft: RaftState, request: ReadRequest): void {
   if (raft.readOnly.pendingCount + raft.earlyReads.length >= maxWaitingReads) {
     raft.trace("dropped readIndex: too many are waiting");
     return;
@@ -27,14 +27,14 @@ export function handleReadIndex(raft: Raft, request: ReadRequest): void {
 }
 
 /** The first entry of the term has been committed. */
-export function releaseEarlyReads(raft: Raft): void {
+export function releaseEarlyReads(raft: RaftState): void {
   if (raft.earlyReads.length === 0 || !raft.hasCommittedInTerm) return;
   const early = raft.earlyReads;
   raft.earlyReads = [];
   for (const request of early) handleReadIndex(raft, request);
 }
 
-export function handleRoundAnswer(raft: Raft, message: Message): void {
+export function handleRoundAnswer(raft: RaftState, message: Message): void {
   const round = Number(message.context ?? 0);
   if (raft.config.readOnlyOption !== "safe" || round === 0) return;
   confirm(raft, message.from, round);
@@ -42,7 +42,7 @@ export function handleRoundAnswer(raft: Raft, message: Message): void {
 }
 
 /** Starts the next round when reads wait for one and none is under way. Lost rounds are repeated by the heartbeat. */
-function advanceRound(raft: Raft): void {
+function advanceRound(raft: RaftState): void {
   if (raft.readOnly.isRoundUnderWay || !raft.readOnly.needsRound) return;
   broadcastHeartbeat(raft);
   confirmOwnRound(raft);
@@ -52,16 +52,16 @@ function advanceRound(raft: Raft): void {
  * Alone, a leader is its own quorum, and nobody's answer comes to confirm a round: also of reads that began
  * to wait while there were other voters, who have been removed since.
  */
-export function confirmOwnRound(raft: Raft): void {
+export function confirmOwnRound(raft: RaftState): void {
   if (raft.readOnly.pendingCount > 0) confirm(raft, raft.id, raft.readOnly.currentRound);
 }
 
-function confirm(raft: Raft, from: number, round: number): void {
+function confirm(raft: RaftState, from: number, round: number): void {
   const { voters } = raft.tracker.configuration;
   for (const read of raft.readOnly.acknowledge(from, round, voters)) answer(raft, read, read.index);
 }
 
-function answer(raft: Raft, { from, context }: ReadRequest, index: number): void {
+function answer(raft: RaftState, { from, context }: ReadRequest, index: number): void {
   if (from === raft.id) raft.readStates.push({ index, context });
   else raft.send({ type: "readIndexResponse", to: from, from: raft.id, index, context });
 }

@@ -3,11 +3,11 @@
 import { assert } from "#base/assert.ts";
 import { payloadBytes } from "./entry-size.ts";
 import type { Progress } from "./progress.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftState } from "./raft-state.ts";
 import { CompactedError, SnapshotTemporarilyUnavailableError } from "./types.ts";
 import type { Entry, NodeId, Snapshot } from "./types.ts";
 
-export function broadcastAppend(raft: Raft): void {
+export function broadcastAppend(raft: RaftState): void {
   for (const id of raft.tracker.memberIds()) {
     if (id !== raft.id) sendAppend(raft, id, "evenIfEmpty");
   }
@@ -17,7 +17,7 @@ export function broadcastAppend(raft: Raft): void {
  * Sends the next entries to a follower, if it may be sent any. An append without entries tells the commit
  * index, or probes. True if something was sent.
  */
-export function sendAppend(raft: Raft, to: NodeId, mode: "evenIfEmpty" | "entriesOnly"): boolean {
+export function sendAppend(raft: RaftState, to: NodeId, mode: "evenIfEmpty" | "entriesOnly"): boolean {
   const progress = raft.tracker.progress.get(to);
   assert(progress !== undefined, "appends are sent to members only");
   if (progress.paused) return false;
@@ -34,7 +34,7 @@ export function sendAppend(raft: Raft, to: NodeId, mode: "evenIfEmpty" | "entrie
 }
 
 /** Undefined if they are compacted. */
-function nextEntries(raft: Raft, progress: Progress): Entry[] | undefined {
+function nextEntries(raft: RaftState, progress: Progress): Entry[] | undefined {
   // A full window lets empty appends through. If all that fills it was lost, they are how the follower
   // gets to say so.
   if (progress.state === "replicate" && progress.inflights.full) return [];
@@ -46,7 +46,7 @@ function nextEntries(raft: Raft, progress: Progress): Entry[] | undefined {
   }
 }
 
-function sendSnapshot(raft: Raft, to: NodeId, progress: Progress): boolean {
+function sendSnapshot(raft: RaftState, to: NodeId, progress: Progress): boolean {
   if (!progress.recentActive) {
     raft.trace(`sends no snapshot to ${to.toString(16)}: it is not recently active`);
     return false;
@@ -67,7 +67,7 @@ function sendSnapshot(raft: Raft, to: NodeId, progress: Progress): boolean {
   return true;
 }
 
-function newestSnapshot(raft: Raft): Snapshot | undefined {
+function newestSnapshot(raft: RaftState): Snapshot | undefined {
   try {
     return raft.log.snapshot();
   } catch (error) {
@@ -77,7 +77,7 @@ function newestSnapshot(raft: Raft): Snapshot | undefined {
 }
 
 /** Heartbeats to all, of a new round of read confirmations where reads wait. */
-export function broadcastHeartbeat(raft: Raft): void {
+export function broadcastHeartbeat(raft: RaftState): void {
   const { readOnly } = raft;
   if (readOnly.pendingCount > 0) readOnly.startRound(raft.id);
   const round = readOnly.currentRound;
@@ -86,7 +86,7 @@ export function broadcastHeartbeat(raft: Raft): void {
   }
 }
 
-function sendHeartbeat(raft: Raft, to: NodeId, round: number): void {
+function sendHeartbeat(raft: RaftState, to: NodeId, round: number): void {
   const progress = raft.tracker.progress.get(to);
   assert(progress !== undefined, "heartbeats are sent to members only");
   // Not beyond the match: the follower's log may differ there.

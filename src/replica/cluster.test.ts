@@ -8,8 +8,8 @@ import type { Backend } from "#base/backend.ts";
 import { Recording } from "#base/backend-conformance.test-suite.ts";
 import { StatusError } from "#base/errors.ts";
 import { until } from "#base/until.test-suite.ts";
-import { makePeerTls } from "./peers/certificates.fixture.ts";
-import { TestCluster, testLogger } from "./cluster.fixture.ts";
+import { makePeerTls } from "./peers/certificates.test-suite.ts";
+import { TestCluster, testLogger } from "./cluster.test-suite.ts";
 import { startReplica } from "./start-replica.ts";
 
 const encoder = new TextEncoder();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Recording } from "#base/backend-conformance.test-suite.ts";
-import { ManualWorld } from "./manual-world.fixture.ts";
+import { ManualWorld } from "./manual-world.test-suite.ts";
 
 async function threeVoters(): Promise<ManualWorld> {
   const world = new ManualWorld(11);

@@ -21,7 +21,6 @@ import type { KnownMembers } from "./identity-keeper.ts";
 import { keepIdentity, newestKnown } from "./identity-keeper.ts";
 import { newMemberId, parseMemberId } from "./member-id.ts";
 import { ReplicaMonitor } from "./metrics/monitor.ts";
-import type { Succession } from "./peers/peer-connection.ts";
 import { TlsTransport } from "./peers/peer-transport.ts";
 import { recoverIfAsked, requestRecovery } from "./backup/recover.ts";
 import { realClock, realRandom } from "./real-ports.ts";
@@ -35,6 +34,7 @@ import {
   successionToTell,
 } from "./peers/succession.ts";
 import type { MemberRecord, PeerTls, ReplicaOptions } from "./types.ts";
+import type { Succession } from "./peers/peer-messages.ts";
 
 /** The parts of ReplicaOptions that can be sent to a thread. */
 export type ReplicaSettings = Omit<ReplicaOptions, "logger" | "onFatal">;

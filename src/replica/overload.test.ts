@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
-import { ManualWorld } from "./manual-world.fixture.ts";
+import { ManualWorld } from "./manual-world.test-suite.ts";
 
 const put = (key: string, bytes: number): Transaction => ({
   compare: [],

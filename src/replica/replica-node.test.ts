@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
 import { Recording } from "#base/backend-conformance.test-suite.ts";
 import type { StatusError } from "#base/errors.ts";
-import { ManualWorld } from "./manual-world.fixture.ts";
+import { ManualWorld } from "./manual-world.test-suite.ts";
 import type { ReplicaNodeOptions } from "./replica-node.ts";
 
 const put = (key: string, bytes = 10): Transaction => ({

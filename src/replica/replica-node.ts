@@ -14,7 +14,6 @@ import { BackupSource } from "./backup/backup-source.ts";
 import { ClusterView } from "./roles/cluster-view.ts";
 import { DamagedCopy } from "./damage/damaged-copy.ts";
 import { noLeaderError } from "./errors.ts";
-import type { MemberUpdate, NewMember } from "./roles/governor.ts";
 import { Governor } from "./roles/governor.ts";
 import { Lessor } from "./lessor.ts";
 import { formatMemberId, parseMemberId } from "./member-id.ts";
@@ -26,26 +25,13 @@ import type { ReplicaConfig } from "./replica-config.ts";
 import { defaultConfig } from "./replica-config.ts";
 import { StatusFeed } from "./status-feed.ts";
 import type { JoinGrant, MemberRecord, ReplicaStatus, ReplicaSurvey, RoleTargets } from "./types.ts";
-
-/** What the cluster's members can be asked to do; executed by the leader. */
-export interface AdminCalls {
-  addMember: [NewMember];
-  updateMember: [string, MemberUpdate];
-  removeMember: [string];
-  replaceMember: [string, MemberRecord];
-  transferLeadership: [string?];
-  setVoters: [number];
-}
-
-export type AdminMethod = keyof AdminCalls;
-
-/** A call on its way to the leader. */
-export interface AdminMessage {
-  method: AdminMethod;
-  args: unknown[];
-  /** Already by a member that does not lead: once is enough. */
-  passedOn?: boolean;
-}
+import type {
+  MemberUpdate,
+  NewMember,
+  AdminCalls,
+  AdminMethod,
+  AdminMessage,
+} from "./peers/peer-messages.ts";
 
 export interface ReplicaNodeOptions {
   config: Partial<ReplicaConfig> & { memberId: string };

@@ -6,9 +6,9 @@ import { SnapshotReader } from "#store/snapshot.ts";
 import { supportedFormats } from "#store/format.ts";
 import type { StateDirectory } from "#store/state-directory.ts";
 import { MemoryStateDirectory } from "#store/state-directory.ts";
-import { testLogger } from "./cluster.fixture.ts";
+import { testLogger } from "./cluster.test-suite.ts";
 import { ReplicaLog } from "./log/log.ts";
-import { MemoryDisk } from "./log/memory-disk.fixture.ts";
+import { MemoryDisk } from "./log/memory-disk.test-suite.ts";
 import { ReplicaState } from "./replica-state.ts";
 
 const events = {

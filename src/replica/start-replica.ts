@@ -4,7 +4,7 @@ import { Worker } from "node:worker_threads";
 import { StatusError } from "#base/errors.ts";
 import type { Logger } from "#base/ports.ts";
 import { BackendClient } from "./session/backend-client.ts";
-import type { BackupChunk, BegunBackup } from "./backup/backup-source.ts";
+import type { BackupChunk } from "./backup/backup-source.ts";
 import type { ReplicaSettings } from "./open-replica.ts";
 import type { FromThread, ToThread } from "./thread-messages.ts";
 import { toError } from "./thread-messages.ts";
@@ -16,6 +16,7 @@ import type {
   ReplicaStatus,
   ReplicaSurvey,
 } from "./types.ts";
+import type { BegunBackup } from "./peers/peer-messages.ts";
 
 /**
  * Resolves when the replica listens and its log and state are open; it may take a moment more until a

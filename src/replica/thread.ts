@@ -11,9 +11,9 @@ import { BackendServer } from "./session/backend-server.ts";
 import type { InterruptibleReplica } from "./interruptible-replica.ts";
 import { openInterruptible } from "./open-interruptible.ts";
 import type { ReplicaSettings } from "./open-replica.ts";
-import type { AdminMethod } from "./replica-node.ts";
 import type { FromThread, SentError, ToThread } from "./thread-messages.ts";
 import type { PeerTls } from "./types.ts";
+import type { AdminMethod } from "./peers/peer-messages.ts";
 
 const port = parentPort;
 if (port === null) throw new Error("this file runs in a thread of a Trivet node");

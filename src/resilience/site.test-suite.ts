@@ -9,7 +9,7 @@ import {
   statefulSets,
 } from "#controllers/kubernetes.ts";
 import type { PersistentVolume, Pod, PodSpec, Resource } from "#controllers/kubernetes.ts";
-import { applyMergePatch } from "#api/patch/merge-patch.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
 import { controllerReference } from "#controllers/owner.ts";
 import { timestamp } from "#controllers/pod.ts";
 import { World } from "#controllers/transcript.test-suite.ts";

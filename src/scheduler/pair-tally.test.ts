@@ -22,7 +22,7 @@ test("however nodes come, change and go, the sums are those of the nodes as they
   );
   fc.assert(
     fc.property(fc.array(nodes, { minLength: 1, maxLength: 6 }), (stages) => {
-      const tally = new PairTally();
+      const tally = new PairTally<NodeInfo>();
       let before: NodeInfo[] = [];
       for (const stage of stages) {
         // Unchanged nodes stay the same objects, as in the scheduler's cache.

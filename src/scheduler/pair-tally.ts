@@ -3,7 +3,6 @@
  * pods like or shun. Between two pods only a few nodes change, so a sum is kept and only their parts are
  * exchanged; a thousand nodes need not be looked at for every pod.
  */
-import type { NodeInfo, Snapshot } from "./types.ts";
 
 /** What one node adds: pairs and amounts. Must depend on the node and the question alone. */
 export type Parts = readonly (readonly [key: string, value: string, amount: number])[];
@@ -14,12 +13,9 @@ interface Sum {
   nodes: number;
 }
 
-/** Questions that are remembered; the longest unasked go first. */
-const maxTallies = 256;
-
 const noParts: Parts = [];
 
-export class PairTally {
+export class PairTally<NodeInfo> {
   #nodes: readonly NodeInfo[] = [];
   #parts: Parts[] = [];
   readonly #sums = new Map<string, Map<string, Sum>>();
@@ -104,25 +100,4 @@ export class PairTally {
       if (sums.size === 0) this.#sums.delete(key);
     }
   }
-}
-
-/**
- * The sums for the snapshot's nodes. Equal keys must be equal questions; undefined: a question whose answer
- * depends on more than nodes and pods, asked anew.
- */
-export function tallyOf(
-  snapshot: Snapshot,
-  key: string | undefined,
-  partsOf: (info: NodeInfo) => Parts,
-): PairTally {
-  if (key === undefined) return new PairTally().update(snapshot.nodes, partsOf);
-  const { tallies } = snapshot;
-  const tally = tallies.get(key) ?? new PairTally();
-  tallies.delete(key);
-  tallies.set(key, tally);
-  if (tallies.size > maxTallies) {
-    const [oldest] = tallies.keys();
-    if (oldest !== undefined) tallies.delete(oldest);
-  }
-  return tally.update(snapshot.nodes, partsOf);
 }

@@ -1,14 +1,15 @@
 /** Affinity and anti-affinity between pods: the hard rules as a filter, the soft ones as a score. */
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import { countPods } from "./node-info.ts";
-import { PairTally, tallyOf } from "./pair-tally.ts";
+import { PairTally } from "./pair-tally.ts";
 import type { Parts } from "./pair-tally.ts";
 import type { FilterPlugin, NodeInfo, Pod, PodAffinityTerm, ScorePlugin, Snapshot } from "./types.ts";
+import { tallyOf } from "./tallies.ts";
 
 /** A required affinity of a pod that is already there counts this much for those it likes. */
 const hardAffinityWeight = 1;
 
-const nothing = new PairTally();
+const nothing = new PairTally<NodeInfo>();
 
 export const interPodAffinity: FilterPlugin = {
   name: "InterPodAffinity",
@@ -52,7 +53,11 @@ export const interPodAffinityScore: ScorePlugin = {
 };
 
 /** Where there is a pod that all required affinity terms mean. One that a place is held for may yet go elsewhere. */
-function pairsThatAttract(terms: readonly PodAffinityTerm[], pod: Pod, snapshot: Snapshot): PairTally {
+function pairsThatAttract(
+  terms: readonly PodAffinityTerm[],
+  pod: Pod,
+  snapshot: Snapshot,
+): PairTally<NodeInfo> {
   const countOn = counter(terms, pod, snapshot, { guests: false });
   return tallyOf(snapshot, questionOf("attract", terms, pod), (info) =>
     countOn(info) === 0 ? [] : partsOf(info, terms, 1),
@@ -60,7 +65,7 @@ function pairsThatAttract(terms: readonly PodAffinityTerm[], pod: Pod, snapshot:
 }
 
 /** Where there is a pod that a required anti-affinity term means. */
-function pairsToAvoid(terms: readonly PodAffinityTerm[], pod: Pod, snapshot: Snapshot): PairTally {
+function pairsToAvoid(terms: readonly PodAffinityTerm[], pod: Pod, snapshot: Snapshot): PairTally<NodeInfo> {
   const counters = terms.map((term) => ({ term, countOn: counter([term], pod, snapshot) }));
   return tallyOf(snapshot, questionOf("avoid", terms, pod), (info) =>
     counters.flatMap(({ term, countOn }) => (countOn(info) > 0 ? partsOf(info, [term], 1) : [])),
@@ -68,7 +73,7 @@ function pairsToAvoid(terms: readonly PodAffinityTerm[], pod: Pod, snapshot: Sna
 }
 
 /** Where there is a pod with a required anti-affinity term that means this one. */
-function pairsThatRepel(pod: Pod, snapshot: Snapshot): PairTally {
+function pairsThatRepel(pod: Pod, snapshot: Snapshot): PairTally<NodeInfo> {
   const means = selectsThis(pod, snapshot);
   return tallyOf(snapshot, JSON.stringify(["repel", identityOf(pod, snapshot)]), (info) =>
     info.podsThatRepel.flatMap((other) =>
@@ -80,7 +85,7 @@ function pairsThatRepel(pod: Pod, snapshot: Snapshot): PairTally {
 }
 
 /** How much the pod would like to be near each pair, and how much those who are there would like it. */
-function weightsOfPairs(pod: Pod, wishes: readonly Wish[], snapshot: Snapshot): PairTally {
+function weightsOfPairs(pod: Pod, wishes: readonly Wish[], snapshot: Snapshot): PairTally<NodeInfo> {
   const own = wishes.map(([term, weight]) => ({
     term,
     weight,

@@ -1,8 +1,8 @@
 /** Scores of wishes about the node: its labels, and the images that it has. */
 import { termMatches } from "#kinds/core/node-selector.ts";
-import { tallyOf } from "./pair-tally.ts";
 import type { Parts } from "./pair-tally.ts";
 import type { Node, ScorePlugin } from "./types.ts";
+import { tallyOf } from "./tallies.ts";
 
 const imagesByNode = new WeakMap<Node, Images>();
 const minImageBytes = 23 * 1024 * 1024;

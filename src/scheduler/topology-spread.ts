@@ -1,10 +1,10 @@
 /** Spreading over zones, hosts and other domains: a filter for DoNotSchedule, a score for ScheduleAnyway. */
 import { isEmptySelector, matchesLabelSelector } from "#kinds/label-selector.ts";
 import { countPods } from "./node-info.ts";
-import { tallyOf } from "./pair-tally.ts";
 import type { PairTally } from "./pair-tally.ts";
 import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import type { FilterPlugin, Node, NodeInfo, Pod, ScorePlugin, Snapshot } from "./types.ts";
+import { tallyOf } from "./tallies.ts";
 
 const hostname = "kubernetes.io/hostname";
 const mismatch = "node(s) didn't match pod topology spread constraints";
@@ -103,7 +103,7 @@ function measure(
 }
 
 /** How many pods each domain has, of nodes with all of the keys that the constraint includes. */
-function domainsOf(constraint: Constraint, keys: readonly string[], snapshot: Snapshot): PairTally {
+function domainsOf(constraint: Constraint, keys: readonly string[], snapshot: Snapshot): PairTally<NodeInfo> {
   const { topologyKey } = constraint;
   const question = JSON.stringify([topologyKey, keys, constraint.key, constraint.nodesKey]);
   return tallyOf(snapshot, question, (info) => {

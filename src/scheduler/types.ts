@@ -31,7 +31,7 @@ export interface Snapshot {
   repels: boolean;
   wishes: boolean;
   /** Sums that are kept from one snapshot of the same cluster to the next, see `tallyOf`. */
-  tallies: Map<string, PairTally>;
+  tallies: Map<string, PairTally<NodeInfo>>;
   claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
   volume(name: string): PersistentVolume | undefined;
   /** All volumes of a storage class. */

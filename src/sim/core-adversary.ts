@@ -6,10 +6,21 @@
 
 import { ProposalDroppedError } from "#raft/types.ts";
 import type { ConfChange, NodeId } from "#raft/types.ts";
-import type { CoreMachine } from "./core-machine.ts";
-import type { CoreSimulation } from "./core-simulation.ts";
+import type { CoreMachine, CoreState } from "./core-machine.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import { goodLinks } from "./simulated-links.ts";
+import type { SimulatedLinks } from "./simulated-links.ts";
+import type { SimulatedTime } from "./simulated-time.ts";
+
+/** What the adversary may see and touch of a simulation. */
+interface CoreWorld {
+  readonly time: SimulatedTime;
+  readonly machines: Map<NodeId, CoreMachine>;
+  readonly links: SimulatedLinks;
+  leader(): CoreMachine | undefined;
+  addMachine(id: NodeId, initial: CoreState): CoreMachine;
+  trace(line: string): void;
+}
 
 const noState = {
   index: 0,
@@ -22,7 +33,7 @@ type Mischief = () => void;
 
 export class CoreAdversary {
   membershipChanges = 0;
-  readonly #simulation: CoreSimulation;
+  readonly #simulation: CoreWorld;
   readonly #random: SeededRandom;
   readonly #repertoire: Mischief[];
   readonly #meanPauseMs: number;
@@ -34,7 +45,7 @@ export class CoreAdversary {
   readonly #gone = new Set<NodeId>();
 
   /** `only`: the kinds of mischief that there may be. Default: drawn from the seed. */
-  constructor(simulation: CoreSimulation, random: SeededRandom, only?: readonly string[]) {
+  constructor(simulation: CoreWorld, random: SeededRandom, only?: readonly string[]) {
     this.#simulation = simulation;
     this.#random = random;
     const all: [string, Mischief][] = [

@@ -7,7 +7,7 @@
 import { planRecovery } from "#cluster/recovery.ts";
 import { newClusterId } from "#replica/peers/succession.ts";
 import type { ReplicaMachine } from "./replica-machine.ts";
-import type { ReplicaSimulation } from "./replica-simulation.ts";
+import type { ReplicaWorld } from "./replica-world.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import { Violation } from "./violation.ts";
 
@@ -16,7 +16,7 @@ const patienceMs = 60_000;
 const noticeMs = 15_000;
 
 /** Returns false where there is no majority that could be lost without all copies. */
-export async function loseMajority(simulation: ReplicaSimulation, random: SeededRandom): Promise<boolean> {
+export async function loseMajority(simulation: ReplicaWorld, random: SeededRandom): Promise<boolean> {
   const { time } = simulation;
   await simulation.endFaults();
   await simulation.settleMoves();
@@ -51,7 +51,7 @@ export async function loseMajority(simulation: ReplicaSimulation, random: Seeded
 }
 
 /** Somebody, who may survive, has missed what the others have. */
-async function leaveBehind(simulation: ReplicaSimulation, random: SeededRandom): Promise<void> {
+async function leaveBehind(simulation: ReplicaWorld, random: SeededRandom): Promise<void> {
   const { machines, links } = simulation;
   const late = random.pick(machines.filter(({ isRunning }) => isRunning));
   if (late !== undefined && random.chance(0.7))
@@ -63,10 +63,7 @@ async function leaveBehind(simulation: ReplicaSimulation, random: SeededRandom):
 }
 
 /** At most half of the voters, and at least one copy. */
-async function chooseSurvivors(
-  simulation: ReplicaSimulation,
-  random: SeededRandom,
-): Promise<ReplicaMachine[]> {
+async function chooseSurvivors(simulation: ReplicaWorld, random: SeededRandom): Promise<ReplicaMachine[]> {
   const isCalm = (): boolean => simulation.leader()?.node?.replica.confState.votersOutgoing.length === 0;
   // A change of roles may need the one that is cut off.
   if (!isCalm()) simulation.links.heal();
@@ -87,7 +84,7 @@ async function chooseSurvivors(
   return [...voting, ...standbys];
 }
 
-function goOn(simulation: ReplicaSimulation, survivors: ReplicaMachine[], random: SeededRandom): void {
+function goOn(simulation: ReplicaWorld, survivors: ReplicaMachine[], random: SeededRandom): void {
   const { invariants, time } = simulation;
   const surveys = survivors.flatMap(({ node }) => (node === undefined ? [] : [node.survey()]));
   const { newest, term, lost } = planRecovery(surveys);

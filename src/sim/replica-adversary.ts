@@ -5,7 +5,7 @@
 
 import type { JoinGrant } from "#replica/types.ts";
 import type { ReplicaMachine } from "./replica-machine.ts";
-import type { ReplicaSimulation } from "./replica-simulation.ts";
+import type { ReplicaWorld } from "./replica-world.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import { goodLinks } from "./simulated-links.ts";
 
@@ -54,7 +54,7 @@ const maxMachines = 7;
 export class ReplicaAdversary {
   /** How often it did what. */
   readonly deeds = new Map<Kind, number>();
-  readonly #simulation: ReplicaSimulation;
+  readonly #simulation: ReplicaWorld;
   readonly #random: SeededRandom;
   readonly #repertoire: Kind[];
   readonly #meanPauseMs: number;
@@ -67,12 +67,7 @@ export class ReplicaAdversary {
   #hasMoved = false;
 
   /** `rare` draws what only some runs have. */
-  constructor(
-    simulation: ReplicaSimulation,
-    random: SeededRandom,
-    rare: SeededRandom,
-    only?: readonly string[],
-  ) {
+  constructor(simulation: ReplicaWorld, random: SeededRandom, rare: SeededRandom, only?: readonly string[]) {
     this.#simulation = simulation;
     this.#random = random;
     const share = random.between(0.15, 0.8);

@@ -8,9 +8,9 @@
 import type { NodeId } from "#raft/types.ts";
 import { AddressBook } from "#replica/peers/address-book.ts";
 import { decodeFrame } from "#replica/peers/frames.ts";
-import type { Greeting, Succession } from "#replica/peers/peer-connection.ts";
 import { greetingOf, successionOf } from "#replica/peers/succession.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "#replica/ports.ts";
+import type { Greeting, Succession } from "#replica/peers/peer-messages.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import type { SimulatedLinks } from "./simulated-links.ts";
 import type { SimulatedTime } from "./simulated-time.ts";

@@ -6,7 +6,7 @@ import { fencingAnnotation, promiseIn, withPromise } from "#kinds/coordination/f
 import type { FencingPromise } from "#kinds/coordination/fencing.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
-import { MemoryClient } from "../memory-client.test-support.ts";
+import { MemoryClient } from "../memory-client.test-suite.ts";
 import { leaseNamespace } from "../node/lease.ts";
 import type { Lease } from "../node/lease.ts";
 import { leases, nodes, pods } from "../types.ts";

@@ -11,12 +11,12 @@ import {
   spreadOf,
 } from "#base/shared-images.ts";
 import type { SharedImage } from "#base/shared-images.ts";
-import { MemoryClient } from "../memory-client.test-support.ts";
+import { MemoryClient } from "../memory-client.test-suite.ts";
 import { configMaps, nodes, pods } from "../types.ts";
 import type { ConfigMap } from "../types.ts";
 import { pauseImageName } from "../images/images.ts";
 import { catalogueRoute } from "./catalogue-route.ts";
-import { appName, imageOf } from "./images.test-support.ts";
+import { appName, imageOf } from "./images.test-suite.ts";
 
 const admin = { name: "admin", groups: ["system:masters"] };
 const worker = { name: "system:node:w", groups: ["system:nodes"] };

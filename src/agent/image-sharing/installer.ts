@@ -8,7 +8,7 @@ import { imageRoots, importTar, removeName } from "../images/ctr.ts";
 import { bytesOf, containerdBlobs } from "./blob-store.ts";
 import type { BlobStore } from "./blob-store.ts";
 import type { Holding } from "./holdings.ts";
-import type { SharingPlace } from "./sharing.ts";
+import type { SharingPlace } from "./context.ts";
 
 export interface Installer {
   /** What each name stands for. */

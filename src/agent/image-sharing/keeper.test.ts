@@ -11,7 +11,7 @@ import { until } from "#base/until.test-suite.ts";
 import { filesIn } from "./blob-store.ts";
 import type { Sources } from "./fetcher.ts";
 import { Holdings } from "./holdings.ts";
-import { appName, blobOf, imageOf, madeBlobs } from "./images.test-support.ts";
+import { appName, blobOf, imageOf, madeBlobs } from "./images.test-suite.ts";
 import { Keeper } from "./keeper.ts";
 
 type Sender = (bytes: Buffer, signal: AbortSignal) => Iterable<Buffer> | AsyncIterable<Buffer>;

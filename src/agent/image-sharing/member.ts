@@ -16,8 +16,8 @@ import { containerdInstaller } from "./installer.ts";
 import type { Installer } from "./installer.ts";
 import { Keeper } from "./keeper.ts";
 import { Rounds } from "./rounds.ts";
-import type { SharingContext } from "./sharing.ts";
 import { download, Uploads } from "./wire.ts";
+import type { SharingContext } from "./context.ts";
 
 export interface MemberOptions extends SharingContext {
   /** Undefined until the API has answered; empty while sharing is disabled. */

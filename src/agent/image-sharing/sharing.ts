@@ -5,12 +5,10 @@
 import { existsSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { StatusError } from "#base/errors.ts";
-import type { HttpHandler } from "#base/http.ts";
 import { catalogueIn, catalogueName, catalogueNamespace, spreadOf } from "#base/shared-images.ts";
 import type { Catalogue, ImageSpread, ImportedImage } from "#base/shared-images.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
-import type { AgentContext } from "../context.ts";
 import type { SharedImages } from "../image-puller.ts";
 import { isNodeReady } from "../plan/node-status.ts";
 import { certifiedNode } from "../stream/authorizer.ts";
@@ -18,28 +16,7 @@ import { configMaps, nodes } from "../types.ts";
 import type { ConfigMap, Node } from "../types.ts";
 import { unlessAborted } from "../unless-aborted.ts";
 import type { Member } from "./member.ts";
-import type { Credentials } from "./wire.ts";
-
-export interface SharingPlace {
-  nodeName: string;
-  /** Made with the first shared image. */
-  dir: string;
-  containerdDir: string;
-  socket: string;
-}
-
-export interface SharingOptions extends SharingPlace {
-  /** The API: as an administrator on a control-plane node, as the node on a worker. */
-  api: HttpHandler;
-  /** Asked for each connection: certificates are renewed. */
-  credentials: () => Credentials;
-}
-
-export interface SharingContext
-  extends SharingOptions, Pick<AgentContext, "client" | "clock" | "logger" | "runtime"> {
-  /** An image of this name has come to the node. */
-  onImage: (name: string) => void;
-}
+import type { SharingContext } from "./context.ts";
 
 /** What the command line is told. */
 export interface SharingState {

@@ -6,7 +6,7 @@ import { bytesOf, containerdBlobs } from "./blob-store.ts";
 import { checkedImport } from "./catalogue-rules.ts";
 import { Holdings } from "./holdings.ts";
 import { contentsOf, sizeOf } from "./manifests.ts";
-import type { SharingPlace } from "./sharing.ts";
+import type { SharingPlace } from "./context.ts";
 
 /**
  * Leaves the image in the node's inbox, or rejects with why it can't be shared.

@@ -8,7 +8,7 @@ import type { EnvironmentInput } from "./environment.ts";
 import { expand } from "./expansion.ts";
 import { garbage } from "./garbage.ts";
 import { isValidImageName, pullPolicy, registryOf } from "./image-policy.ts";
-import { container, exited, instance, podOf, sandbox, viewOf } from "./pod-fixture.test-support.ts";
+import { container, exited, instance, podOf, sandbox, viewOf } from "./pod-fixture.test-suite.ts";
 import { afterProbe, initialProbeState, isFatal } from "./probe-state.ts";
 import { qosClass } from "./qos.ts";
 import { milliCpu, quantityBytes } from "./quantity.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
-import { container, podOf } from "../plan/pod-fixture.test-support.ts";
+import { container, podOf } from "../plan/pod-fixture.test-suite.ts";
 import { ProbeManager } from "./probe-manager.ts";
 
 /** A ready container "c" whose probes end as `exitCode` says, and what lets a period pass. */

@@ -3,11 +3,11 @@ import { watch } from "node:fs";
 import { lstat } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { basename } from "node:path";
-import { logDirectory, logFiles } from "../container-logs.ts";
 import { ignoring } from "../files/pinned.ts";
 import type { Pinned } from "../files/pinned.ts";
 import { LogRenderer } from "./log-lines.ts";
 import type { LogSelection } from "./log-lines.ts";
+import { logDirectory, logFiles } from "../log-files.ts";
 
 export interface LogRequest extends LogSelection {
   path: string;

@@ -3,7 +3,7 @@ import { chmod, mkdir, readlink, stat, symlink, writeFile } from "node:fs/promis
 import { join } from "node:path";
 import { test } from "node:test";
 import { Pinned } from "../files/pinned.ts";
-import { makeFifo, scene } from "../files/scene.test-support.ts";
+import { makeFifo, scene } from "../files/scene.test-suite.ts";
 import { ensureHostPath } from "./host-path.ts";
 import { giveToGroup } from "./ownership.ts";
 import { ensureInside } from "./sub-path.ts";

@@ -5,11 +5,11 @@ import { after, before, test } from "node:test";
 import { X509Certificate } from "node:crypto";
 import { until } from "#base/until.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
-import type { KeyAndCertificate } from "#cluster/certificates.ts";
 import { createFrontProxy } from "#cluster/front-proxy.ts";
+import type { KeyAndCertificate } from "#cluster/signing.ts";
 import type { ApiServer } from "../server.ts";
 import { testServer } from "../server.test-suite.ts";
-import { clientOf } from "../webhooks/hook-server.test-suite.ts";
+import { clientOf } from "#admission/webhooks/hook-server.test-suite.ts";
 import { startExtensionServer } from "./extension-server.test-suite.ts";
 import type { ExtensionServer } from "./extension-server.test-suite.ts";
 

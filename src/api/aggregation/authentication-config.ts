@@ -3,11 +3,11 @@
  * client certificates count and how they recognize this cluster's API servers.
  */
 import type { HttpHandler } from "#base/http.ts";
-import { serverUser } from "../bootstrap/bootstrap.ts";
-import { objectKey } from "../registry.ts";
+import { objectKey } from "#resources/registry.ts";
 import type { FrontProxy } from "../options.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { storedOf } from "../rest/stored.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
+import { serverUser } from "#auth/authenticate.ts";
 
 const name = "extension-apiserver-authentication";
 const path = "/api/v1/namespaces/kube-system/configmaps";

@@ -3,9 +3,9 @@
  * (k8s.io/kube-aggregator, pkg/controllers/status). What only asking the server tells is up to the caller.
  */
 import type { KubeObject } from "#kinds/object.ts";
-import { objectKey } from "../registry.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { readyEndpoints } from "../services/endpoints.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { readyEndpoints } from "#resources/services/endpoints.ts";
 import type { Condition, RemoteService } from "./remote-services.ts";
 
 export type Availability = Pick<Condition, "status" | "reason" | "message">;

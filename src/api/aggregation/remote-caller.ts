@@ -7,13 +7,13 @@ import type { IncomingMessage } from "node:http";
 import tls from "node:tls";
 import type { HttpUser } from "#base/http.ts";
 import { maxHeadBytes } from "#base/request-heads.ts";
-import { answerTo } from "../listener/relay.ts";
 import { framingOf, headerBytes } from "../listener/relayed-headers.ts";
 import type { FrontProxy } from "../options.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import type { Balancer } from "../services/balancer.ts";
-import { locateService } from "../services/endpoints.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import type { Balancer } from "#resources/services/balancer.ts";
+import { locateService } from "#resources/services/endpoints.ts";
 import type { RemoteService } from "./remote-services.ts";
+import { answerTo } from "#resources/services/outgoing-answer.ts";
 
 export interface RemoteRequest {
   method: string;

@@ -2,9 +2,9 @@
  * What discovery says of aggregated API servers: their groups among this server's, and their resources in the
  * aggregated form, made from the lists that they answer. Pure.
  */
-import type { JsonObject } from "../patch/json.ts";
+import { compareVersions } from "#kinds/version-order.ts";
+import type { JsonObject } from "#base/json.ts";
 import type { ServedGroup } from "../discovery/documents.ts";
-import { compareVersions } from "../discovery/documents.ts";
 
 /** An entry of an APIResourceList. */
 export interface ListedResource {

@@ -3,9 +3,9 @@
  * and version over, also where this server has resources of that name (the metrics add-on).
  */
 import type { KubeObject } from "#kinds/object.ts";
-import type { ResourceCache } from "../cache/resource-cache.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { storedOf } from "../rest/stored.ts";
+import type { ResourceCache } from "#resources/cache/resource-cache.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
 
 export interface Condition {
   type: string;

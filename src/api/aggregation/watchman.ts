@@ -5,19 +5,19 @@
 import type { Backend } from "#base/backend.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
-import { timestamp } from "../api-core.ts";
-import { serverUser } from "../bootstrap/bootstrap.ts";
 import { writerOf } from "../bootstrap/kubernetes-endpoints.ts";
-import type { Entry } from "../cache/entry.ts";
-import type { CacheEvent } from "../cache/resource-cache.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { storedOf } from "../rest/stored.ts";
-import { goNetworkError } from "../webhooks/network-errors.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { CacheEvent } from "#resources/cache/resource-cache.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
+import { goNetworkError } from "#admission/webhooks/network-errors.ts";
 import { obstacle, passed, withAvailability } from "./availability.ts";
 import type { Availability } from "./availability.ts";
 import type { RemoteCaller } from "./remote-caller.ts";
 import type { ListedResource, RemoteVersion } from "./remote-documents.ts";
 import type { RemoteService, RemoteServices } from "./remote-services.ts";
+import { timestamp } from "#resources/generated.ts";
+import { serverUser } from "#auth/authenticate.ts";
 
 const silent = "FailedDiscoveryCheck";
 const everyMs = 30_000;

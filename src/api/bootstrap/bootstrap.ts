@@ -4,15 +4,13 @@
  * alone; several servers may do this at the same time.
  */
 import { StatusError } from "#base/errors.ts";
-import type { HttpHandler, HttpUser } from "#base/http.ts";
+import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { objectKey } from "../registry.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { objectKey } from "#resources/registry.ts";
 import { namespaceObject, systemNamespaces } from "./namespaces.ts";
-
-/** The server's own identity. */
-export const serverUser: HttpUser = { name: "system:apiserver", groups: ["system:masters"] };
+import { serverUser } from "#auth/authenticate.ts";
 
 export interface BootstrapObjects {
   group: string;

@@ -8,8 +8,8 @@ import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiServer } from "../server.ts";
 import { testServer } from "../server.test-suite.ts";
-import { serverUser } from "./bootstrap.ts";
 import { KubernetesEndpoints } from "./kubernetes-endpoints.ts";
+import { serverUser } from "#auth/authenticate.ts";
 
 const logger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 

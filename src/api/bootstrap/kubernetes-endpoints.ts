@@ -12,11 +12,11 @@ import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
-import { objectKey } from "../registry.ts";
-import type { ResourceRegistry } from "../registry.ts";
-import { storedOf } from "../rest/stored.ts";
-import { serverUser } from "./bootstrap.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
 import type { ApiAddress, PortWatch } from "./port-watch.ts";
+import { serverUser } from "#auth/authenticate.ts";
 
 const pollMs = 2_000;
 /** Where every change is told, rounds by the clock are only a safety net. */

@@ -1,10 +1,11 @@
 /** The default roles and bindings as objects, from their terse tables. */
 import type { KubeObject } from "#kinds/object.ts";
-import type { PolicyRule, Subject } from "../auth/rbac.ts";
+import type { PolicyRule, Subject } from "#auth/rbac.ts";
 import type { BootstrapObjects } from "./bootstrap.ts";
-import { defaultClusterRoleBindings, defaultRoleBindings } from "./default-bindings.ts";
-import { defaultClusterRoles, defaultRoles } from "./default-roles.ts";
-import type { DefaultRole } from "./default-roles.ts";
+import { defaultClusterRoleBindings, defaultRoleBindings } from "#auth/default-bindings.ts";
+import { defaultClusterRoles, defaultRoles } from "#auth/default-roles.ts";
+import type { DefaultRole } from "#auth/default-roles.ts";
+import { expandRule } from "#auth/rule-notation.ts";
 
 const group = "rbac.authorization.k8s.io";
 const apiVersion = `${group}/v1`;
@@ -80,22 +81,6 @@ function aggregatedRules(targets: readonly string[]): PolicyRule[] {
   return sources.flatMap((each) =>
     each.aggregates === undefined ? each.rules.map(expandRule) : aggregatedRules(each.aggregates),
   );
-}
-
-/** Reads "verbs | groups | resources | names" and "verbs @ paths". */
-export function expandRule(text: string): PolicyRule {
-  const list = (part: string | undefined): string[] => (part ?? "").split(",").map((each) => each.trim());
-  if (text.includes("@")) {
-    const [verbs, paths] = text.split("@");
-    return { verbs: list(verbs), nonResourceURLs: list(paths) };
-  }
-  const [verbs, groups, resources, names] = text.split("|");
-  return {
-    verbs: list(verbs),
-    apiGroups: list(groups).map((each) => (each === "core" ? "" : each)),
-    resources: list(resources),
-    ...(names === undefined ? {} : { resourceNames: list(names) }),
-  };
 }
 
 function binding(

@@ -7,8 +7,8 @@ import { createHash } from "node:crypto";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { newUid } from "../api-core.ts";
-import { serverUser } from "./bootstrap.ts";
+import { newUid } from "#resources/generated.ts";
+import { serverUser } from "#auth/authenticate.ts";
 
 const durationSeconds = 3600;
 const renewalMs = 20 * 60_000;

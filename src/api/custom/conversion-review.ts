@@ -4,8 +4,8 @@
  */
 import { validateAnnotations, validateLabels } from "#kinds/metadata.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { cloneJson, isObject } from "#api/patch/json.ts";
-import type { JsonObject } from "#api/patch/json.ts";
+import { cloneJson, isObject } from "#base/json.ts";
+import type { JsonObject } from "#base/json.ts";
 
 /** The review's versions that this server speaks. */
 export const reviewVersions: readonly string[] = ["v1", "v1beta1"];

@@ -3,8 +3,8 @@
  * whose v2 has `spec.address`, "host:port". And the definition that calls it.
  */
 import type { KubeObject } from "#kinds/object.ts";
-import { startReviewServer } from "../webhooks/review-server.test-suite.ts";
-import type { ReviewServer } from "../webhooks/review-server.test-suite.ts";
+import { startReviewServer } from "#admission/webhooks/review-server.test-suite.ts";
+import type { ReviewServer } from "#admission/webhooks/review-server.test-suite.ts";
 
 interface Review {
   apiVersion: string;

@@ -7,9 +7,9 @@ import type { ApiServer } from "#api/server.ts";
 import { testServer } from "#api/server.test-suite.ts";
 import { convertedDefinition, startConversionServer } from "./conversion-server.test-suite.ts";
 import type { ConversionServer } from "./conversion-server.test-suite.ts";
-import type { CustomResourceDefinition } from "./definition.ts";
-import { withDefinitionDefaults } from "./definition-strategy.ts";
-import { validateDefinition } from "./validate-definition.ts";
+import type { CustomResourceDefinition } from "#crd/definition.ts";
+import { withDefinitionDefaults } from "#crd/definition-strategy.ts";
+import { validateDefinition } from "#crd/validate-definition.ts";
 
 const admin = { name: "admin", groups: ["system:masters"] };
 const v1 = "/apis/example.com/v1/namespaces/default/addresses";

@@ -7,7 +7,7 @@ import type { Schema } from "#kinds/schema.ts";
 import type { ApiServer } from "#api/server.ts";
 import { jsonClient, testServer, untilServed } from "#api/server.test-suite.ts";
 import type { JsonClient } from "#api/server.test-suite.ts";
-import type { CustomVersion } from "./definition.ts";
+import type { CustomVersion } from "#crd/definition.ts";
 
 describe("custom resources", () => {
   let api: ApiServer;

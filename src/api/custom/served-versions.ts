@@ -2,15 +2,15 @@
 import type { AnyKind } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Schema } from "#kinds/schema.ts";
-import { ConvertedEntries } from "#api/cache/converted-entries.ts";
-import type { RemoteConversion } from "#api/cache/converted-entries.ts";
-import { ObjectCodec } from "#api/cache/entry.ts";
-import { equalJson } from "#api/patch/json.ts";
-import type { ResourceRegistry, VersionConversion } from "#api/registry.ts";
-import { customKind } from "./custom-kind.ts";
-import type { CustomKind } from "./custom-kind.ts";
-import { applySchemaDefaults, decodeCustom } from "./decode-custom.ts";
-import type { CustomResourceDefinition, CustomVersion } from "./definition.ts";
+import { ConvertedEntries } from "#resources/cache/converted-entries.ts";
+import type { RemoteConversion } from "#resources/cache/converted-entries.ts";
+import { ObjectCodec } from "#resources/cache/entry.ts";
+import { equalJson } from "#base/json.ts";
+import type { ResourceRegistry, VersionConversion } from "#resources/registry.ts";
+import { customKind } from "#crd/custom-kind.ts";
+import type { CustomKind } from "#crd/custom-kind.ts";
+import { applySchemaDefaults, decodeCustom } from "#crd/decode-custom.ts";
+import type { CustomResourceDefinition, CustomVersion } from "#crd/definition.ts";
 
 export interface ServedVersions {
   /** How objects are stored. */

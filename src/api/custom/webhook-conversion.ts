@@ -1,12 +1,12 @@
 /** Conversion between the versions of a definition by asking its webhook. */
 import { assert } from "#base/assert.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { RemoteConversion } from "#api/cache/converted-entries.ts";
-import { unclassifiedError } from "#api/status.ts";
-import { WebhookError } from "#api/webhooks/webhook-client.ts";
-import type { WebhookClient } from "#api/webhooks/webhook-client.ts";
+import type { RemoteConversion } from "#resources/cache/converted-entries.ts";
+import { unclassifiedError } from "#base/status.ts";
+import { WebhookError } from "#admission/webhooks/webhook-client.ts";
+import type { WebhookClient } from "#admission/webhooks/webhook-client.ts";
 import { BadReview, convertedObjects, conversionReview, reviewVersion } from "./conversion-review.ts";
-import type { CustomResourceDefinition } from "./definition.ts";
+import type { CustomResourceDefinition } from "#crd/definition.ts";
 
 const timeoutSeconds = 30;
 /** Objects in one review, so that neither question nor answer grows without a bound. */

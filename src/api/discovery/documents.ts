@@ -3,7 +3,8 @@
  * in, plain objects out.
  */
 import { createHash } from "node:crypto";
-import type { Resource } from "../registry.ts";
+import { compareVersions } from "#kinds/version-order.ts";
+import type { Resource } from "#resources/registry.ts";
 import { groupRank } from "./group-priorities.ts";
 
 export interface ServedGroup {
@@ -45,24 +46,6 @@ export function servedGroups(resources: Iterable<Resource>): ServedGroup[] {
   const custom = [...groups.values()].filter((each) => each.custom);
   custom.sort((left, right) => (left.group < right.group ? -1 : 1));
   return [...builtIn, ...custom];
-}
-
-/** Kubernetes's order of versions: v2 > v1 > v1beta2 > v1beta1 > v1alpha1 > anything else by name. */
-export function compareVersions(left: string, right: string): number {
-  const a = versionRank(left);
-  const b = versionRank(right);
-  for (let index = 0; index < 3; index++) {
-    const difference = (a[index] ?? 0) - (b[index] ?? 0);
-    if (difference !== 0) return difference;
-  }
-  return left < right ? 1 : left > right ? -1 : 0;
-}
-
-function versionRank(version: string): number[] {
-  const match = /^v(\d+)(?:(alpha|beta)(\d+))?$/.exec(version);
-  if (match === null) return [-1, 0, 0];
-  const stability = match[2] === undefined ? 2 : match[2] === "beta" ? 1 : 0;
-  return [stability, Number(match[1]), Number(match[3] ?? 0)];
 }
 
 interface LegacyResource {

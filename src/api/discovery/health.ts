@@ -2,7 +2,7 @@
 import type { Family } from "#base/exposition.ts";
 import type { HttpResponse } from "#base/http.ts";
 import type { ApiRequest } from "../api-core.ts";
-import type { WatchHub } from "../cache/watch-hub.ts";
+import type { WatchHub } from "#resources/cache/watch-hub.ts";
 
 /**
  * What the server sets up at its start, by upstream's names and in its order. Priority and fairness is not enforced

@@ -1,8 +1,8 @@
 /** Who is at the other end of a connection, as far as its certificate tells. */
 import type { TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
-import { withAuthenticated } from "../auth/authenticate.ts";
-import type { Peer } from "../auth/authenticate.ts";
+import { withAuthenticated } from "#auth/authenticate.ts";
+import type { Peer } from "#auth/authenticate.ts";
 
 const known = new WeakMap<TLSSocket, Peer>();
 

@@ -8,6 +8,7 @@ import { splice } from "#base/sockets.ts";
 import { answerLast, writeHead } from "./last-answer.ts";
 import { endToEndHeaders, framingOf, headersToPass } from "./relayed-headers.ts";
 import type { RelayedHeaders } from "./relayed-headers.ts";
+import { answerTo } from "#resources/services/outgoing-answer.ts";
 
 const { request: httpRequest } = process.getBuiltinModule("node:http");
 
@@ -66,26 +67,6 @@ export async function joinSockets(
   } catch (error) {
     throw givenUp(next, error);
   }
-}
-
-/** The head of the final answer. Rejects with what Node says. */
-export function answerTo(outgoing: ClientRequest): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    // An upgrade that nobody has asked for ends the request with neither an answer nor an error.
-    const onClose = (): void => reject(new Error("EOF"));
-    outgoing.on("error", reject).on("close", onClose);
-    outgoing.on("response", (answer) => {
-      outgoing.off("close", onClose);
-      if ((answer.statusCode ?? 0) < 200) {
-        reject(new Error(`malformed HTTP status code "${answer.statusCode}"`));
-        answer.destroy();
-        return;
-      }
-      // Nobody will read it, and its connection is not free before.
-      if (outgoing.method === "HEAD") answer.resume();
-      resolve(answer);
-    });
-  });
 }
 
 export function relayedAnswer(answer: IncomingMessage): HttpResponse & { body: AsyncIterable<Uint8Array> } {

@@ -4,7 +4,7 @@
  * bytes and nothing of HTTP.
  */
 import type { Clock, Timer } from "#base/ports.ts";
-import { maxBodyBytes } from "../wire/body.ts";
+import { maxBodyBytes } from "#wire/body.ts";
 
 export interface BodyLimits {
   /** What is longer is handed over as soon as it is, cut: enough to see that it is too much. */

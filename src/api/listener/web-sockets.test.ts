@@ -6,7 +6,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { test } from "node:test";
 import type { HttpRequest } from "#base/http.ts";
 import { until } from "#base/until.test-suite.ts";
-import { ByteStream } from "../cache/byte-stream.ts";
+import { ByteStream } from "../rest/byte-stream.ts";
 import { sendEvents } from "./web-sockets.ts";
 
 test("each event of a watch is a text message, and who leaves ends it", async (t) => {

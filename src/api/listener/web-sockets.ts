@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import type { WebSocket } from "ws";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
-import type { ByteStream } from "../cache/byte-stream.ts";
+import type { ByteStream } from "../rest/byte-stream.ts";
 import { pump } from "./exchange.ts";
 import type { UpgradingClient } from "./relay.ts";
 import { offeredProtocols } from "./relayed-headers.ts";

@@ -4,8 +4,8 @@
  * Durations are those of requests that end by themselves: watches and other streams only count as running.
  */
 import { type Family, Histogram, type Sample } from "#base/exposition.ts";
-import type { RequestInfo } from "../request-info.ts";
-import type { Resource } from "../registry.ts";
+import type { RequestInfo } from "#auth/request-info.ts";
+import type { Resource } from "#resources/registry.ts";
 
 /** Upper bounds in seconds. */
 const durationBounds = [

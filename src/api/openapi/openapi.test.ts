@@ -4,7 +4,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import type { Clock } from "#base/ports.ts";
 import { allKinds } from "#kinds/all.ts";
 import type { AnyKind } from "#kinds/kind.ts";
-import { goldenAbsent } from "#api/apply/golden-schemas.test-suite.ts";
+import { goldenAbsent } from "#patch/apply/golden-schemas.test-suite.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { OpenApiPublisher } from "./publisher.ts";
 import type { PublishedKind } from "./publisher.ts";

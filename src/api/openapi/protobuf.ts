@@ -4,7 +4,7 @@
  * Security definitions are left out: no client of this form reads them.
  */
 import { yamlPackage } from "../yaml-package.ts";
-import { WireWriter } from "../wire/protobuf-writer.ts";
+import { WireWriter } from "#wire/protobuf-writer.ts";
 
 type Json = Record<string, unknown>;
 

@@ -4,10 +4,9 @@
  */
 import { decode } from "#kinds/decode.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { timestamp } from "../api-core.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import type { Entry } from "../cache/entry.ts";
-import type { Resource } from "../registry.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { Resource } from "#resources/registry.ts";
 import {
   badRequest,
   conflictError,
@@ -15,19 +14,20 @@ import {
   notFoundError,
   successStatus,
   unclassifiedError,
-} from "../status.ts";
-import type { GroupResource } from "../status.ts";
-import type { CurrentState } from "../storage/object-store.ts";
-import { parseBody } from "../wire/body.ts";
-import { bodyFormat } from "../wire/negotiate.ts";
-import type { Answer } from "./answer.ts";
+} from "#base/status.ts";
+import type { GroupResource } from "#base/status.ts";
+import type { CurrentState } from "#resources/object-store.ts";
+import { parseBody } from "#wire/body.ts";
+import { bodyFormat } from "#wire/negotiate.ts";
+import type { Answer } from "#wire/answer.ts";
 import { readListOptions } from "./list-options.ts";
 import { readPage } from "./read.ts";
-import { placeOf } from "./stored.ts";
+import { placeOf } from "#resources/stored.ts";
 import { normalForm } from "./write.ts";
-import { liveObject } from "./versions.ts";
+import { liveObject } from "#resources/versions.ts";
 import { readDeleteOptions } from "./write-options.ts";
 import type { DeleteOptions } from "./write-options.ts";
+import { timestamp } from "#resources/generated.ts";
 
 /** Kinds whose deletion answers the object; all others answer a Status. */
 const returnsObject: ReadonlySet<string> = new Set([

@@ -2,10 +2,10 @@
 import type { ExtensionResource } from "#kinds/extension.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiRequest, ResourceRequest } from "../api-core.ts";
-import { Entry, ObjectCodec } from "../cache/entry.ts";
-import { methodNotAllowedOnPath, methodNotSupported, noSuchResource, notFoundError } from "../status.ts";
+import { Entry, ObjectCodec } from "#resources/cache/entry.ts";
+import { methodNotAllowedOnPath, methodNotSupported, noSuchResource, notFoundError } from "#base/status.ts";
 import type { SpecialHandler } from "../subresources/special.ts";
-import type { Answer } from "./answer.ts";
+import type { Answer } from "#wire/answer.ts";
 import { matches, readListOptions } from "./list-options.ts";
 
 export function extensionHandler(extension: ExtensionResource, { info, http }: ApiRequest): SpecialHandler {

@@ -9,10 +9,10 @@ import type { FieldError } from "#kinds/field-error.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { matchesRequirements, parseLabelSelector } from "#kinds/label-selector.ts";
 import type { LabelRequirement } from "#kinds/label-selector.ts";
-import type { Entry } from "../cache/entry.ts";
-import type { Resource } from "../registry.ts";
-import { isTrue } from "../request-info.ts";
-import { badRequest, unclassifiedError } from "../status.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { Resource } from "#resources/registry.ts";
+import { isTrue } from "#auth/request-info.ts";
+import { badRequest, unclassifiedError } from "#base/status.ts";
 import { parseInteger } from "./write-options.ts";
 
 export interface Selection {

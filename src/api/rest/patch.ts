@@ -10,16 +10,16 @@ import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { applyPatch } from "../apply/managed-fields.ts";
-import { describeKind, describeObject } from "../apply/validate-typed.ts";
-import { withoutUnknownFields } from "../custom/decode-custom.ts";
-import { cloneJson, deeplySorted, isObject, sortedByKey } from "../patch/json.ts";
-import { applyJsonPatch, unknownJsonPatchFields } from "../patch/json-patch.ts";
-import { goFormat } from "../patch/go-format.ts";
-import { applyMergePatch } from "../patch/merge-patch.ts";
-import { applyStrategicMergePatch } from "../patch/strategic.ts";
-import type { Resource } from "../registry.ts";
-import { badRequest, noSuchUid } from "../status.ts";
+import { applyPatch } from "#patch/apply/managed-fields.ts";
+import { describeKind, describeObject } from "#patch/apply/validate-typed.ts";
+import { withoutUnknownFields } from "#crd/decode-custom.ts";
+import { cloneJson, deeplySorted, isObject, sortedByKey } from "#base/json.ts";
+import { applyJsonPatch, unknownJsonPatchFields } from "#patch/json-patch.ts";
+import { goFormat } from "#patch/go-format.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
+import { applyStrategicMergePatch } from "#patch/strategic.ts";
+import type { Resource } from "#resources/registry.ts";
+import { badRequest, noSuchUid } from "#base/status.ts";
 import {
   asWarnings,
   checkBodySize,
@@ -28,16 +28,17 @@ import {
   expectedKind,
   strictTexts,
   unknownFieldTexts,
-} from "../wire/body.ts";
-import { isTextTooDeep, tooDeep } from "../wire/depth.ts";
+} from "#wire/body.ts";
+import { isTextTooDeep, tooDeep } from "#wire/depth.ts";
 import { describeJsonError } from "#kinds/json-error.ts";
-import { parseYaml } from "../wire/yaml/read.ts";
-import { YamlError } from "../wire/yaml/source.ts";
-import type { Answer } from "./answer.ts";
-import { versionsOf } from "./versions.ts";
+import { parseYaml } from "#wire/yaml/read.ts";
+import { YamlError } from "#wire/yaml/source.ts";
+import type { Answer } from "#wire/answer.ts";
+import { versionsOf } from "#resources/versions.ts";
 import { applyUpdate, checkNames, resetFieldsOf } from "./write.ts";
 import { readWriteOptions } from "./write-options.ts";
-import type { FieldValidation, WriteOptions } from "./write-options.ts";
+import type { WriteOptions } from "./write-options.ts";
+import type { FieldValidation } from "#wire/body.ts";
 
 export type PatchFormat = "json" | "merge" | "strategic" | "apply";
 

@@ -3,17 +3,23 @@
  * store, in pages with continue tokens.
  */
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { Entry } from "../cache/entry.ts";
-import { objectKey } from "../registry.ts";
-import type { StoredResource } from "../registry.ts";
-import { badRequest, expiredError, expiredPageError, notFoundError, unclassifiedError } from "../status.ts";
-import type { Answer, ListPage } from "./answer.ts";
+import { Entry } from "#resources/cache/entry.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { StoredResource } from "#resources/registry.ts";
+import {
+  badRequest,
+  expiredError,
+  expiredPageError,
+  notFoundError,
+  unclassifiedError,
+} from "#base/status.ts";
+import type { Answer, ListPage } from "#wire/answer.ts";
 import { parseResourceVersion, readListOptions, selectedName, selectsEverything } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
 import { cut, takeMatching } from "./select.ts";
 import { describeJsonError } from "#kinds/json-error.ts";
-import { storedOf } from "./stored.ts";
-import { servedEntries } from "./versions.ts";
+import { storedOf } from "#resources/stored.ts";
+import { servedEntries } from "#resources/versions.ts";
 
 export async function getObject(core: ApiCore, request: ResourceRequest): Promise<Answer> {
   const stored = storedOf(request.resource);

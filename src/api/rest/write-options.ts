@@ -5,9 +5,8 @@
 import type { HttpRequest } from "#base/http.ts";
 import { invalid, invalidError, forbidden, notSupported, required, tooLong } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
-import { badRequest } from "../status.ts";
-
-export type FieldValidation = "Ignore" | "Warn" | "Strict";
+import { badRequest } from "#base/status.ts";
+import type { FieldValidation } from "#wire/body.ts";
 
 export interface WriteOptions {
   dryRun: boolean;

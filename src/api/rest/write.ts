@@ -14,15 +14,14 @@ import { schemaNameOfKind } from "#kinds/protobuf.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import { keepSpellings } from "#kinds/spellings.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
-import { newUid, randomSuffix } from "../api-core.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { keepTimesIfUnchanged, updateManagedFields } from "../apply/managed-fields.ts";
-import { attributesOf, forbidden } from "../auth/authorizer.ts";
-import type { Entry } from "../cache/entry.ts";
-import { cloneJson } from "../patch/json.ts";
-import type { Resource } from "../registry.ts";
-import { ReservationTaken } from "../storage/object-store.ts";
-import type { UpdateDecision } from "../storage/object-store.ts";
+import { keepTimesIfUnchanged, updateManagedFields } from "#patch/apply/managed-fields.ts";
+import { attributesOf, forbidden } from "#auth/authorizer.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import { cloneJson } from "#base/json.ts";
+import type { Resource } from "#resources/registry.ts";
+import { ReservationTaken } from "#resources/object-store.ts";
+import type { UpdateDecision } from "#resources/object-store.ts";
 import {
   badRequest,
   conflictError,
@@ -30,15 +29,16 @@ import {
   generatedNameConflict,
   modifiedMessage,
   unclassifiedError,
-} from "../status.ts";
-import { decodeObject, expectedKind } from "../wire/body.ts";
-import type { ExpectedKind } from "../wire/body.ts";
-import type { Answer } from "./answer.ts";
+} from "#base/status.ts";
+import { decodeObject, expectedKind } from "#wire/body.ts";
+import type { ExpectedKind } from "#wire/body.ts";
+import type { Answer } from "#wire/answer.ts";
 import { keepSystemFields, wipeSystemFields } from "./object-meta.ts";
-import { placeOf } from "./stored.ts";
-import { liveObject, storedObject, versionsOf } from "./versions.ts";
+import { placeOf } from "#resources/stored.ts";
+import { liveObject, storedObject, versionsOf } from "#resources/versions.ts";
 import { managerOf, readWriteOptions, sentOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
+import { newUid, randomSuffix } from "#resources/generated.ts";
 
 const generateAttempts = 8;
 /** How often others may create or delete an object under one request. */

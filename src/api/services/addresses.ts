@@ -12,9 +12,9 @@ import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
 import type { Cidr, Ip } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { CacheIndex } from "../cache/cache-index.ts";
-import type { ResourceCache } from "../cache/resource-cache.ts";
-import { internalError } from "../status.ts";
+import { CacheIndex } from "#resources/cache/cache-index.ts";
+import type { ResourceCache } from "#resources/cache/resource-cache.ts";
+import { internalError } from "#base/status.ts";
 
 export interface Reservation {
   compare: Compare[];

@@ -1,12 +1,12 @@
 /** Admission of what is not stored as it comes: objects posted to subresources, and connections. */
 import type { KubeObject } from "#kinds/object.ts";
-import { timestamp } from "../api-core.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
-import { isTrue } from "../request-info.ts";
+import { isTrue } from "#auth/request-info.ts";
 import { sentOptions } from "../rest/write-options.ts";
 import type { WriteOptions } from "../rest/write-options.ts";
-import { noSuchResource } from "../status.ts";
-import type { ExpectedKind } from "../wire/body.ts";
+import { noSuchResource } from "#base/status.ts";
+import type { ExpectedKind } from "#wire/body.ts";
+import { timestamp } from "#resources/generated.ts";
 
 /** Of a Binding or an Eviction. Plugins may change it, in place. */
 export async function admitPosted(

@@ -1,7 +1,7 @@
 /** What may be asked of a pod's log. */
 import { forbidden, invalid, invalidError } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
-import { badRequest } from "../status.ts";
+import { badRequest } from "#base/status.ts";
 
 /** Throws BadRequest for what is no number, and Invalid for numbers that make no sense. */
 export function checkLogOptions(query: URLSearchParams, pod: string): void {

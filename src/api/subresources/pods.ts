@@ -4,19 +4,19 @@ import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import type { LabelSelector } from "#kinds/label-selector.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
-import { timestamp } from "../api-core.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { updateManagedFields } from "../apply/managed-fields.ts";
-import type { Answer } from "../rest/answer.ts";
+import { updateManagedFields } from "#patch/apply/managed-fields.ts";
+import type { Answer } from "#wire/answer.ts";
 import { checkPreconditions, deleteOne } from "../rest/delete.ts";
 import { ensureNamespace, normalForm, resetFieldsOf } from "../rest/write.ts";
 import { readDeleteOptions, readWriteOptions } from "../rest/write-options.ts";
 import type { DeleteOptions } from "../rest/write-options.ts";
-import { storedOf, placeOf } from "../rest/stored.ts";
-import { badRequest, conflictError, notFoundError, unclassifiedError } from "../status.ts";
-import { decodeObject } from "../wire/body.ts";
+import { storedOf, placeOf } from "#resources/stored.ts";
+import { badRequest, conflictError, notFoundError, unclassifiedError } from "#base/status.ts";
+import { decodeObject } from "#wire/body.ts";
 import { admitPosted } from "./admit.ts";
 import type { MethodHandlers } from "./special.ts";
+import { timestamp } from "#resources/generated.ts";
 
 interface PodObject extends KubeObject {
   spec: { nodeName?: string; schedulingGates?: unknown[] };

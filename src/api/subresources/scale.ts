@@ -14,16 +14,16 @@ import { validateMetadata } from "#kinds/metadata.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { applyPatch, isOwned, updateManagedFields } from "../apply/managed-fields.ts";
-import { cloneJson, isObject, own, sortedByKey } from "../patch/json.ts";
-import { applyJsonPatch } from "../patch/json-patch.ts";
-import { applyMergePatch } from "../patch/merge-patch.ts";
-import { applyStrategicMergePatch } from "../patch/strategic.ts";
-import type { Resource } from "../registry.ts";
-import type { Answer } from "../rest/answer.ts";
+import { applyPatch, isOwned, updateManagedFields } from "#patch/apply/managed-fields.ts";
+import { cloneJson, isObject, own, sortedByKey } from "#base/json.ts";
+import { applyJsonPatch } from "#patch/json-patch.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
+import { applyStrategicMergePatch } from "#patch/strategic.ts";
+import type { Resource } from "#resources/registry.ts";
+import type { Answer } from "#wire/answer.ts";
 import { noteDuplicates, parseApplied, parsePatch, patchFormat } from "../rest/patch.ts";
-import { placeOf } from "../rest/stored.ts";
-import { servedObject, versionsOf } from "../rest/versions.ts";
+import { placeOf } from "#resources/stored.ts";
+import { servedObject, versionsOf } from "#resources/versions.ts";
 import { applyUpdate, checkNames } from "../rest/write.ts";
 import { managerOf, readWriteOptions } from "../rest/write-options.ts";
 import type { WriteOptions } from "../rest/write-options.ts";
@@ -33,9 +33,9 @@ import {
   methodNotAllowedOnPath,
   notFoundError,
   unclassifiedError,
-} from "../status.ts";
-import { decodeObject } from "../wire/body.ts";
-import type { ExpectedKind } from "../wire/body.ts";
+} from "#base/status.ts";
+import { decodeObject } from "#wire/body.ts";
+import type { ExpectedKind } from "#wire/body.ts";
 import type { MethodHandlers } from "./special.ts";
 
 const schemaName = "io.k8s.api.autoscaling.v1.Scale";

@@ -2,16 +2,16 @@
 import { invalid, invalidError } from "#kinds/field-error.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
-import { timestamp } from "../api-core.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import { updateManagedFields } from "../apply/managed-fields.ts";
-import type { BoundObject, ServiceAccountTokens } from "../auth/service-account-tokens.ts";
-import { placeOf } from "../rest/stored.ts";
+import { updateManagedFields } from "#patch/apply/managed-fields.ts";
+import type { BoundObject, ServiceAccountTokens } from "#auth/service-account-tokens.ts";
+import { placeOf } from "#resources/stored.ts";
 import { ensureNamespace } from "../rest/write.ts";
 import { managerOf, readWriteOptions } from "../rest/write-options.ts";
-import { badRequest, conflictError, notFoundError } from "../status.ts";
-import { decodeObject } from "../wire/body.ts";
+import { badRequest, conflictError, notFoundError } from "#base/status.ts";
+import { decodeObject } from "#wire/body.ts";
 import type { MethodHandlers } from "./special.ts";
+import { timestamp } from "#resources/generated.ts";
 
 const schemaName = "io.k8s.api.authentication.v1.TokenRequest";
 const defaultSeconds = 3600;

@@ -3,10 +3,10 @@ import { StatusError } from "#base/errors.ts";
 import { remove } from "../controller.ts";
 import type { Plan } from "../controller.ts";
 import { revisionOf } from "./deployment-revision.ts";
-import type { Rollout } from "./deployment-revision.ts";
 import { byCreation } from "./deployment-sizes.ts";
 import { replicaSets } from "../kubernetes.ts";
 import type { ReplicaSet } from "../kubernetes.ts";
+import type { Rollout } from "./deployment-status.ts";
 
 const unlimited = 2 ** 31 - 1;
 

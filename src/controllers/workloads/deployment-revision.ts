@@ -10,6 +10,7 @@ import { deployments, replicaSets } from "../kubernetes.ts";
 import type { Deployment, ReplicaSet } from "../kubernetes.ts";
 import { controllerReference, isControlledBy } from "../owner.ts";
 import { isNamespaceTerminating } from "./pod-control.ts";
+import type { Rollout, Sets } from "./deployment-status.ts";
 
 export const revisionAnnotation = "deployment.kubernetes.io/revision";
 const revisionHistoryAnnotation = "deployment.kubernetes.io/revision-history";
@@ -26,19 +27,6 @@ const notCopied = new Set([
   maxReplicasAnnotation,
   rollbackAnnotation,
 ]);
-
-/** What one plan works on. `deployment` and `all` are always the newest that the plan knows. */
-export interface Rollout {
-  deployment: Deployment;
-  all: ReplicaSet[];
-  nowMs: number;
-}
-
-export interface Sets {
-  newSet: ReplicaSet | undefined;
-  /** All others, in the order of creation. */
-  old: ReplicaSet[];
-}
 
 export function templateMatches(deployment: Deployment, replicaSet: ReplicaSet): boolean {
   return equal(withoutHash(deployment.spec.template), withoutHash(replicaSet.spec.template));

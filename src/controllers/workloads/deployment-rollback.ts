@@ -12,9 +12,9 @@ import {
   rollbackAnnotation,
   templateMatches,
 } from "./deployment-revision.ts";
-import type { Rollout } from "./deployment-revision.ts";
 import { deployments } from "../kubernetes.ts";
 import type { Deployment, ReplicaSet } from "../kubernetes.ts";
+import type { Rollout } from "./deployment-status.ts";
 
 /** The revision that is asked for, 0 for the one before the newest; undefined when nobody asks. */
 export function rollbackRevision({ metadata }: Deployment): bigint | undefined {

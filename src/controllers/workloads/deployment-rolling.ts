@@ -2,11 +2,11 @@
 import type { Plan } from "../controller.ts";
 import { cleanUp } from "./deployment-history.ts";
 import { getReplicaSets } from "./deployment-revision.ts";
-import type { Rollout, Sets } from "./deployment-revision.ts";
 import { scaleReplicaSet } from "./deployment-scale.ts";
 import { keptAvailableOf, byCreation, maxUnavailable, newSetReplicas, wantedOf } from "./deployment-sizes.ts";
 import { deploymentComplete, syncRolloutStatus } from "./deployment-status.ts";
 import type { ReplicaSet } from "../kubernetes.ts";
+import type { Rollout, Sets } from "./deployment-status.ts";
 
 export function* rollOver(rollout: Rollout): Plan {
   const sets = yield* getReplicaSets(rollout, true);

@@ -7,11 +7,11 @@ import {
   replaceSet,
   sizeAnnotations,
 } from "./deployment-revision.ts";
-import type { Rollout, Sets } from "./deployment-revision.ts";
 import { availableOf, byCreation, isRolling, maxSurge, wantedOf } from "./deployment-sizes.ts";
 import { equal } from "../equality.ts";
 import { replicaSets } from "../kubernetes.ts";
 import type { Deployment, ReplicaSet } from "../kubernetes.ts";
+import type { Rollout, Sets } from "./deployment-status.ts";
 
 /** An active ReplicaSet remembers another size of the Deployment than it has now. */
 export function isScalingEvent(rollout: Rollout): boolean {

@@ -1,7 +1,6 @@
 /** A Deployment's status: counts, availability, progress and its deadline. */
 import { requeueAfter, updateStatus } from "../controller.ts";
 import type { Plan } from "../controller.ts";
-import type { Rollout, Sets } from "./deployment-revision.ts";
 import { availableOf, maxUnavailable, wantedOf } from "./deployment-sizes.ts";
 import { equal, omitEmpty } from "../equality.ts";
 import { deployments } from "../kubernetes.ts";
@@ -215,4 +214,17 @@ function condition(
 
 function conditionsOf(status: Status): DeploymentCondition[] {
   return (status.conditions ?? []) as DeploymentCondition[];
+}
+
+/** What one plan works on. `deployment` and `all` are always the newest that the plan knows. */
+export interface Rollout {
+  deployment: Deployment;
+  all: ReplicaSet[];
+  nowMs: number;
+}
+
+export interface Sets {
+  newSet: ReplicaSet | undefined;
+  /** All others, in the order of creation. */
+  old: ReplicaSet[];
 }

@@ -7,7 +7,6 @@ import { on, record, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { cleanUp } from "./deployment-history.ts";
 import { getReplicaSets, templateMatches } from "./deployment-revision.ts";
-import type { Rollout } from "./deployment-revision.ts";
 import { rollBack, rollbackRevision } from "./deployment-rollback.ts";
 import { scaleForEvent, scaleReplicaSet, isScalingEvent } from "./deployment-scale.ts";
 import { rollOver } from "./deployment-rolling.ts";
@@ -24,6 +23,7 @@ import type { Deployment, Pod, ReplicaSet } from "../kubernetes.ts";
 import { claim, claimable, controllerKeys, controllerOf } from "../owner.ts";
 import { isPodFinished } from "../pod.ts";
 import { isEmptySelector, selects } from "../selector.ts";
+import type { Rollout } from "./deployment-status.ts";
 
 export const deploymentController: Controller = {
   name: "deployment-controller",

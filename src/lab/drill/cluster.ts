@@ -1,5 +1,4 @@
 /** The cluster in a lab, asked from the machine as its administrator. */
-import type { NodeStatus } from "#cli/status.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
@@ -10,6 +9,7 @@ import type * as discovery from "kubernetes-types/discovery/v1.d.ts";
 import type * as networking from "kubernetes-types/networking/v1.d.ts";
 import { defaultDataDir } from "#cli/context.ts";
 import { kubeconfigPath } from "#cli/management-client.ts";
+import type { NodeStatus } from "#cli/node-status.ts";
 import type { Lab } from "../lab.ts";
 
 export type Node = KubeObject & core.Node;

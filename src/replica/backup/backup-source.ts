@@ -12,13 +12,7 @@ import type { ClusterView } from "../roles/cluster-view.ts";
 import { diskFullError } from "../errors.ts";
 import { readBackupRequest, readBegunBackup } from "../peers/peer-json.ts";
 import type { Replica } from "../replica.ts";
-import type { BackupInfo } from "../types.ts";
-
-/** A backup that was begun: what it is, and the key to its chunks. */
-export interface BegunBackup {
-  info: BackupInfo;
-  token: string;
-}
+import type { BackupRequest, BegunBackup } from "../peers/peer-messages.ts";
 
 /** Where the next chunk begins (undefined after the last one), and this one. */
 export interface BackupChunk {
@@ -139,8 +133,3 @@ export class BackupSource {
     return this.#replica.calls.call(helper, "backup", body, this.#replica.config.timeoutMs);
   }
 }
-
-/** A spare's question. */
-export type BackupRequest =
-  | { method: "begin"; unconfirmed: boolean }
-  | { method: "chunk"; token: string; after: number };

@@ -9,7 +9,7 @@ import { Recording } from "#base/backend-conformance.test-suite.ts";
 import { StatusError } from "#base/errors.ts";
 import { until } from "#base/until.test-suite.ts";
 import { writeBackup } from "./backup-file.ts";
-import { TestCluster, testLogger } from "../cluster.fixture.ts";
+import { TestCluster, testLogger } from "../cluster.test-suite.ts";
 import { restoreReplica } from "./restore.ts";
 import { recoverIfAsked, requestRecovery, surveyDirectory } from "./recover.ts";
 import type { ReplicaHandle, ReplicaSurvey } from "../types.ts";

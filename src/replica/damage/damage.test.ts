@@ -19,7 +19,7 @@ import { after, before, describe, test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
 import { FatalError } from "#base/errors.ts";
 import { until } from "#base/until.test-suite.ts";
-import { TestCluster } from "../cluster.fixture.ts";
+import { TestCluster } from "../cluster.test-suite.ts";
 
 interface Case {
   name: string;

@@ -6,7 +6,7 @@
  */
 
 import type { Clock, Logger } from "#base/ports.ts";
-import type { RoleMember } from "../roles/roles.ts";
+import type { RoleMember } from "../roles/role-view.ts";
 
 interface CopyOwner {
   clock: Clock;

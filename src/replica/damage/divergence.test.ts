@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import { until } from "#base/until.test-suite.ts";
-import { TestCluster } from "../cluster.fixture.ts";
+import { TestCluster } from "../cluster.test-suite.ts";
 
 const put = (key: string) => ({
   compare: [],

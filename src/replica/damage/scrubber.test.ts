@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
 import { FatalError } from "#base/errors.ts";
-import { testLogger } from "../cluster.fixture.ts";
+import { testLogger } from "../cluster.test-suite.ts";
 import { CopyLosses, DamagedCopy } from "./damaged-copy.ts";
-import { ManualWorld } from "../manual-world.fixture.ts";
-import type { RoleMember } from "../roles/roles.ts";
+import { ManualWorld } from "../manual-world.test-suite.ts";
 import { Scrubber } from "./scrubber.ts";
+import type { RoleMember } from "../roles/role-view.ts";
 
 const put = (key: string, bytes = 10): Transaction => ({
   compare: [],

@@ -12,7 +12,6 @@ import type { ByteWriter } from "#store/bytes.ts";
 import { checkFormat, supportedFormats } from "#store/format.ts";
 import type { LogRecord } from "./log-record.ts";
 import { chainOf, decodeRecord, decodeSegmentHeader, ownChecksum, segmentHeaderBytes } from "./log-record.ts";
-import type { Segment } from "./log-segments.ts";
 import type { Disk } from "../ports.ts";
 import { readEntry } from "./raft-records.ts";
 
@@ -190,4 +189,13 @@ function corrupt(file: string, at: number): FatalError {
     `the replica's log is damaged in ${file} at ${at}, behind which durable entries follow: ` +
       'remove this node from the cluster and join it again; if no other node is left, bring it back from a backup ("trivet restore FILE")',
   );
+}
+
+export interface Segment {
+  number: number;
+  name: string;
+  /** The running checksum before its first record. */
+  chain: number;
+  /** Index of the newest entry in it. */
+  lastIndex: number;
 }

@@ -9,18 +9,9 @@
 
 import type { LogRecord } from "./log-record.ts";
 import { encodeRecord, encodeSegmentHeader, recordBytes, segmentHeaderBytes } from "./log-record.ts";
-import type { RecoveredLog } from "./log-recovery.ts";
+import type { RecoveredLog, Segment } from "./log-recovery.ts";
 import { segmentName } from "./log-recovery.ts";
 import type { Disk, DiskFile } from "../ports.ts";
-
-export interface Segment {
-  number: number;
-  name: string;
-  /** The running checksum before its first record. */
-  chain: number;
-  /** Index of the newest entry in it. */
-  lastIndex: number;
-}
 
 /** One that is no longer written to. */
 export interface ClosedSegment extends Segment {

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FatalError } from "#base/errors.ts";
 import type { Entry } from "#raft/types.ts";
-import { testLogger } from "../cluster.fixture.ts";
+import { testLogger } from "../cluster.test-suite.ts";
 import type { LogWrite } from "./log.ts";
 import { ReplicaLog } from "./log.ts";
-import { MemoryDisk } from "./memory-disk.fixture.ts";
+import { MemoryDisk } from "./memory-disk.test-suite.ts";
 
 function entry(index: number, term = 1, size = 100): Entry {
   return { index, term, type: "normal", data: new Uint8Array(size).fill(index % 256) };

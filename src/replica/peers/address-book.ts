@@ -5,7 +5,7 @@
  */
 
 import type { Peer } from "../ports.ts";
-import type { MovedMember } from "./peer-connection.ts";
+import type { MovedMember } from "./peer-messages.ts";
 
 interface Entry {
   /** Besides the record's; the newest first. */

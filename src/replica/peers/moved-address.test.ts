@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { until } from "#base/until.test-suite.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
 import { AddressBook } from "./address-book.ts";
-import { TestCluster } from "../cluster.fixture.ts";
+import { TestCluster } from "../cluster.test-suite.ts";
 import { defaultTiming } from "../replica-config.ts";
 
 const put = (key: string) => ({

@@ -4,41 +4,11 @@
  */
 
 import type { TLSSocket } from "node:tls";
-import type { NodeId } from "#raft/types.ts";
 import type { FormatRange } from "#store/format.ts";
 import { commonFormat, rangeText, supportedFormats } from "#store/format.ts";
 import { everySecond } from "../every-second.ts";
 import { readGreeting } from "./peer-json.ts";
-import type { MemberRecord } from "../types.ts";
-
-export interface Greeting {
-  version: 1;
-  clusterId: string;
-  id: NodeId;
-  channel: "raft" | "bulk";
-  /** What the sender's release can read. Absent: format 1 only. */
-  formats?: FormatRange;
-  /** host:port where the sender listens now, whatever is known of it elsewhere. */
-  address?: string;
-  /** Members that the sender knows to have moved: it may be the only one that was told. */
-  moved?: MovedMember[];
-  /** In an answer to a member of a cluster that is no more: the one that took its place. */
-  successor?: Succession;
-}
-
-export interface MovedMember {
-  id: NodeId;
-  /** host:port */
-  address: string;
-}
-
-/** A cluster that took the place of others. */
-export interface Succession {
-  clusterId: string;
-  /** The ids of the clusters whose place it took. */
-  formerIds: string[];
-  members: MemberRecord[];
-}
+import type { Greeting } from "./peer-messages.ts";
 
 export interface ConnectionEvents {
   onGreeting(greeting: Greeting): void;

@@ -12,16 +12,15 @@ import type { LeaseCall } from "#base/leases.ts";
 import type { Message, MessageType } from "#raft/types.ts";
 import { writeRangeRequest, writeTransaction, writeWatchRequest } from "#store/backend-records.ts";
 import { ByteWriter, MalformedError } from "#store/bytes.ts";
-import type { BackupRequest } from "../backup/backup-source.ts";
 import { toClient, toServer } from "../session/backend-session.ts";
 import type { Frame } from "./frames.ts";
 import { decodeFrame, encodeFrame, writeError } from "./frames.ts";
-import { ManualWorld } from "../manual-world.fixture.ts";
+import { ManualWorld } from "../manual-world.test-suite.ts";
 import { parseMemberId } from "../member-id.ts";
 import { readGreeting } from "./peer-json.ts";
 import { encodeProposal } from "../proposals.ts";
 import { messageTypes } from "../log/raft-records.ts";
-import type { AdminMethod } from "../replica-node.ts";
+import type { AdminMethod, BackupRequest } from "./peer-messages.ts";
 
 const none = new Uint8Array(0);
 const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));

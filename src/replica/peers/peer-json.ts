@@ -7,10 +7,7 @@ import type { StatusError } from "#base/errors.ts";
 import type { LeaseCall } from "#base/leases.ts";
 import { MalformedError } from "#store/bytes.ts";
 import type { FormatRange } from "#store/format.ts";
-import type { BackupRequest, BegunBackup } from "../backup/backup-source.ts";
-import type { Report } from "../roles/cluster-view.ts";
-import type { Greeting } from "./peer-connection.ts";
-import type { AdminMessage } from "../replica-node.ts";
+import type { Greeting, Report, AdminMessage, BackupRequest, BegunBackup } from "./peer-messages.ts";
 
 type Check = (value: unknown) => boolean;
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Message } from "#raft/types.ts";
 import { encodeFrame } from "./frames.ts";
-import { ManualWorld } from "../manual-world.fixture.ts";
+import { ManualWorld } from "../manual-world.test-suite.ts";
 import { parseMemberId } from "../member-id.ts";
 import { Refusals } from "./refusals.ts";
 

@@ -9,8 +9,8 @@ import type { Logger } from "#base/ports.ts";
 import { FatalError } from "#base/errors.ts";
 import { until } from "#base/until.test-suite.ts";
 import { AddressBook } from "./address-book.ts";
-import { makePeerAuthority, makePeerTls } from "./certificates.fixture.ts";
-import { testLogger } from "../cluster.fixture.ts";
+import { makePeerAuthority, makePeerTls } from "./certificates.test-suite.ts";
+import { testLogger } from "../cluster.test-suite.ts";
 import { TlsTransport } from "./peer-transport.ts";
 import type { PeerTls } from "../types.ts";
 

@@ -15,11 +15,11 @@ import type { FormatRange } from "#store/format.ts";
 import { supportedFormats } from "#store/format.ts";
 import { formatMemberId } from "../member-id.ts";
 import { AddressBook } from "./address-book.ts";
-import type { Greeting, Succession } from "./peer-connection.ts";
 import { PeerConnection, protocolVersion } from "./peer-connection.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "../ports.ts";
 import { successionOf } from "./succession.ts";
 import type { PeerTls } from "../types.ts";
+import type { Greeting, Succession } from "./peer-messages.ts";
 
 export interface TlsTransportOptions {
   id: NodeId;

@@ -12,9 +12,9 @@ import type { ConfState, NodeId } from "#raft/types.ts";
 import { supportedFormats } from "#store/format.ts";
 import type { ClusterState } from "../cluster-state.ts";
 import { parseMemberId } from "../member-id.ts";
-import type { Greeting, Succession } from "./peer-connection.ts";
 import { PeerConnection } from "./peer-connection.ts";
 import type { MemberRecord, PeerTls } from "../types.ts";
+import type { Greeting, Succession } from "./peer-messages.ts";
 
 /** This replica's cluster has been succeeded by another one: its copy is not to be used any more. */
 export class SucceededError extends FatalError {

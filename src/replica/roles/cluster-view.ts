@@ -12,19 +12,7 @@ import type { KnownMembers } from "../identity-keeper.ts";
 import { formatMemberId, parseMemberId } from "../member-id.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplicaMemberStatus, ReplicaRole, ReplicaStatus, RoleTargets } from "../types.ts";
-
-/** What the leader tells everybody. */
-export interface Report {
-  term: number;
-  leader: string;
-  revision: number;
-  committedIndex: number;
-  members: { id: string; role: ReplicaRole; online: boolean; lagEntries: number }[];
-  cluster: ClusterState;
-  /** A past state and its checksum: whoever has another one at this index has diverged. */
-  checksum: { index: number; value: number } | undefined;
-  failuresToQuorumLoss: number;
-}
+import type { Report } from "../peers/peer-messages.ts";
 
 export class ClusterView {
   readonly attendance = new Attendance();

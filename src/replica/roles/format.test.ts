@@ -7,9 +7,9 @@ import { test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
 import { FatalError } from "#base/errors.ts";
 import { commonFormat, supportedFormats } from "#store/format.ts";
-import { TestCluster } from "../cluster.fixture.ts";
+import { TestCluster } from "../cluster.test-suite.ts";
 import { decodeSegmentHeader } from "../log/log-record.ts";
-import { ManualWorld } from "../manual-world.fixture.ts";
+import { ManualWorld } from "../manual-world.test-suite.ts";
 import type { ReplicaConfig } from "../replica-config.ts";
 
 const { max } = supportedFormats;

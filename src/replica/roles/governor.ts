@@ -20,16 +20,11 @@ import { readReport } from "../peers/peer-json.ts";
 import type { Reply } from "../ports.ts";
 import type { Replica } from "../replica.ts";
 import { bestStandby } from "./role-candidates.ts";
-import type { RoleChange, RoleView } from "./roles.ts";
+import type { RoleChange } from "./roles.ts";
 import { planRemoval, planRoles, toConfChange } from "./roles.ts";
 import type { JoinGrant, MemberRecord, ReplicaRole, RoleTargets } from "../types.ts";
-
-export interface NewMember extends Omit<MemberRecord, "id" | "witness"> {
-  id?: string;
-  witness?: boolean;
-}
-
-export type MemberUpdate = Partial<Omit<MemberRecord, "id">>;
+import type { NewMember, MemberUpdate } from "../peers/peer-messages.ts";
+import type { RoleView } from "./role-view.ts";
 
 const reportMs = 500;
 /** Raft itself gives a transfer up after an election timeout. */

@@ -1,6 +1,5 @@
 /** Who is fit for a part, and who of several is fitter. Pure; `roles.ts` asks when a part is to be given. */
-
-import type { RoleMember, RoleView } from "./roles.ts";
+import type { RoleMember, RoleView } from "./role-view.ts";
 
 const freshStableMs = 500;
 const firstStableMs = 10_000;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Transaction } from "#base/backend.ts";
-import { ManualWorld } from "../manual-world.fixture.ts";
+import { ManualWorld } from "../manual-world.test-suite.ts";
 import type { MemberRecord } from "../types.ts";
 
 const put = (key: string): Transaction => ({

@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
-import type { RoleChange, RoleMember, RoleView } from "./roles.ts";
+import type { RoleChange } from "./roles.ts";
 import { requiredStableMs } from "./role-candidates.ts";
 import { planRemoval, planRoles, wantedVoters } from "./roles.ts";
+import type { RoleMember, RoleView } from "./role-view.ts";
 
 const targets = { voters: 3, standbys: 3, unresponsiveMs: 10_000 };
 

@@ -18,35 +18,9 @@
  */
 
 import type { ConfChange } from "#raft/types.ts";
-import type { DecisionReason, RoleTargets } from "../types.ts";
+import type { DecisionReason } from "../types.ts";
 import { bestSpare, bestStandby, crowdOf, leastUseful, sharesDomain } from "./role-candidates.ts";
-
-export interface RoleMember {
-  /** 16 hex digits. */
-  id: string;
-  name: string;
-  role: "voter" | "standby" | "spare";
-  /** How long nothing has been heard from it; 0 for the leader itself. */
-  silentMs: number;
-  /** Since when it has answered without a break, as this leader knows; 0 while it does not answer. */
-  stableMs: number;
-  /** How often it fell silent and came back within the last minutes, as this leader knows. */
-  outages: number;
-  /** It has (nearly) all that the leader has. */
-  caughtUp: boolean;
-  failureDomain: string;
-  witness: boolean;
-  isLeader: boolean;
-}
-
-export interface RoleView {
-  members: RoleMember[];
-  targets: RoleTargets;
-  /** A change has been proposed and is not finished, or the configuration is joint. */
-  changing: boolean;
-  /** Since the last change of roles, or since this leader leads. */
-  sinceChangeMs: number;
-}
+import type { RoleMember, RoleView } from "./role-view.ts";
 
 export interface RoleChange {
   changes: { type: "addVoter" | "addLearner" | "remove"; id: string }[];

@@ -10,7 +10,7 @@ import { pipedWatch } from "../watch-pipe.ts";
 import type { WatchPipe } from "../watch-pipe.ts";
 import type { Machine } from "./machine.ts";
 import type { ProcessClock } from "./process-clock.ts";
-import type { Site } from "./site.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 const lookMs = 100;
 /** How long a replica keeps a request for the next leader. */
@@ -21,13 +21,13 @@ const deadConnectionMs = 6000;
 export class ApiLink {
   readonly #watches = new Set<WatchPipe>();
   readonly #held: string[] = [];
-  readonly #site: Site;
+  readonly #site: Surroundings;
   readonly #machine: Machine;
   readonly #clock: ProcessClock;
   #server: Machine | undefined;
   #silentMs = 0;
 
-  constructor(site: Site, machine: Machine, clock: ProcessClock) {
+  constructor(site: Surroundings, machine: Machine, clock: ProcessClock) {
     this.#site = site;
     this.#machine = machine;
     this.#clock = clock;

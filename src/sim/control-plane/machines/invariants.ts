@@ -7,7 +7,7 @@ import type { Node, Pod } from "#agent/types.ts";
 import { controllerOf } from "../shapes.ts";
 import type { Change } from "../truth.ts";
 import type { Machine } from "./machine.ts";
-import type { Site } from "./site.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 /** What a node that is back may take to say so, and the leader to hear it. */
 const returnMs = 5000;
@@ -18,11 +18,11 @@ export class Invariants {
   /** Even those may be fenced: the outage keeps a living machine from renewing its promise. */
   fencesInnocent = false;
   evictions = 0;
-  readonly #site: Site;
+  readonly #site: Surroundings;
   /** The last time in which each could not be told from a dead one. Returns shorter than `returnMs` don't end it. */
   readonly #absences = new Map<Machine, { fromMs: number; untilMs: number }>();
 
-  constructor(site: Site) {
+  constructor(site: Surroundings) {
     this.#site = site;
     site.world.truth.onChange((change) => this.#onChange(change));
   }

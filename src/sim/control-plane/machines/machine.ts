@@ -7,9 +7,9 @@ import { dutyAfterBoot } from "#agent/fencing/ports.ts";
 import type { Duty } from "#agent/fencing/ports.ts";
 import type { Pod } from "#agent/types.ts";
 import type { Clock, Timer } from "#base/ports.ts";
-import { NodeProcess } from "./node-process.ts";
+import type { SeededRandom } from "../../seeded-random.ts";
+import type { World } from "../world.ts";
 import { ProcessClock } from "./process-clock.ts";
-import type { Site } from "./site.ts";
 import { SimulatedWatchdog } from "./watchdog.ts";
 
 export interface MachineFacts {
@@ -17,6 +17,22 @@ export interface MachineFacts {
   isWorker: boolean;
   isOld: boolean;
   hasWatchdog: boolean;
+}
+
+/** Trivet's process, from outside. */
+interface Process {
+  readonly clock: ProcessClock;
+  readonly hasAgent: boolean;
+  readonly link: { isOpen: boolean; isSound: boolean; holdWatches(plural: string): () => void };
+  stop(): Promise<void>;
+  kill(): void;
+}
+
+interface MachineSite {
+  readonly world: World;
+  readonly random: SeededRandom;
+  readonly invariants: { onStart(machine: Machine, pod: Pod): void };
+  spawn(machine: Machine, clock: ProcessClock): Process;
 }
 
 export class Machine implements Clock {
@@ -33,14 +49,14 @@ export class Machine implements Clock {
   /** How wrong its wall clock is. */
   aheadMs = 0;
   duty: Duty | undefined;
-  process: NodeProcess | undefined;
-  readonly #site: Site;
+  process: Process | undefined;
+  readonly #site: MachineSite;
   /** No two crystals agree. */
   readonly #rate: number;
   #kernel: ProcessClock | undefined;
   #bootedAtMs = 0;
 
-  constructor(site: Site, facts: MachineFacts) {
+  constructor(site: MachineSite, facts: MachineFacts) {
     this.name = `node-${facts.index}`;
     this.index = facts.index;
     this.isWorker = facts.isWorker;
@@ -105,7 +121,7 @@ export class Machine implements Clock {
     kernel?.setTimer(0, () => {
       if (this.process !== undefined) return;
       this.trace("starts trivet");
-      this.process = new NodeProcess(this.#site, this, new ProcessClock(kernel));
+      this.process = this.#site.spawn(this, new ProcessClock(kernel));
     });
   }
 

@@ -16,7 +16,7 @@ import { PodRunner } from "./pod-runner.ts";
 import { connect } from "./ports.ts";
 import { Probes } from "./probes.ts";
 import type { ProcessClock } from "./process-clock.ts";
-import type { Site } from "./site.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 const lookMs = 200;
 
@@ -24,7 +24,7 @@ export class NodeProcess {
   readonly clock: ProcessClock;
   readonly link: ApiLink;
   hasAgent = false;
-  readonly #site: Site;
+  readonly #site: Surroundings;
   readonly #machine: Machine;
   readonly #client: ApiClient;
   readonly #logger: Logger;
@@ -32,7 +32,7 @@ export class NodeProcess {
   readonly #guard: Guard | undefined;
   #promiser: Promiser | undefined;
 
-  constructor(site: Site, machine: Machine, clock: ProcessClock) {
+  constructor(site: Surroundings, machine: Machine, clock: ProcessClock) {
     this.clock = clock;
     this.#site = site;
     this.#machine = machine;

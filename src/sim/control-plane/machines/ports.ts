@@ -4,7 +4,7 @@ import { crc32 } from "node:zlib";
 import type { PortAnswer } from "#controllers/controller.ts";
 import { hostIp } from "#lab/hollow/plan.ts";
 import type { Machine } from "./machine.ts";
-import type { Site } from "./site.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 const timeoutMs = 1500;
 
@@ -14,7 +14,7 @@ export function podIp(machine: Machine, uid: string): string {
 }
 
 export function connect(
-  { machines, network }: Site,
+  { machines, network }: Surroundings,
   from: Machine,
   address: string,
 ): { answer: PortAnswer; afterMs: number } {

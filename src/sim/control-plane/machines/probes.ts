@@ -3,19 +3,19 @@
 import type { Machines, Reach } from "#base/machines.ts";
 import type { Machine } from "./machine.ts";
 import type { ProcessClock } from "./process-clock.ts";
-import type { Site } from "./site.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 const roundMs = 300;
 const silentRounds = 5;
 
 export class Probes implements Machines {
-  readonly #site: Site;
+  readonly #site: Surroundings;
   readonly #self: Machine;
   readonly #clock: ProcessClock;
   readonly #known = new Map<string, { reach: Reach; missed: number }>();
   readonly #listeners = new Set<(nodeName: string) => void>();
 
-  constructor(site: Site, self: Machine, clock: ProcessClock) {
+  constructor(site: Surroundings, self: Machine, clock: ProcessClock) {
     this.#site = site;
     this.#self = self;
     this.#clock = clock;

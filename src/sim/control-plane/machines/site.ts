@@ -5,6 +5,8 @@ import type { World } from "../world.ts";
 import { Invariants } from "./invariants.ts";
 import { Machine } from "./machine.ts";
 import { Network } from "./network.ts";
+import { NodeProcess } from "./node-process.ts";
+import type { ProcessClock } from "./process-clock.ts";
 import { Quorum } from "./quorum.ts";
 
 export interface Layout {
@@ -52,6 +54,10 @@ export class Site {
   /** Whether the machine's unique pods are to move when it dies. */
   fences(machine: Machine): boolean {
     return this.layout.fencing && !machine.isOld && machine.watchdog.exists;
+  }
+
+  spawn(machine: Machine, clock: ProcessClock): NodeProcess {
+    return new NodeProcess(this, machine, clock);
   }
 
   #tick(): void {

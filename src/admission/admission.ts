@@ -1,0 +1,123 @@
+/**
+ * The admission chain: plugins that may change an object before it is validated, and plugins that may
+ * refuse it after. They run in upstream's order; each is one file in this folder.
+ */
+import type { HttpUser } from "#base/http.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { managersProblem } from "#patch/apply/managers.ts";
+import type { AdmissionMeter } from "./meter.ts";
+import type { Resource } from "#resources/registry.ts";
+import type { Writer } from "#resources/object-store.ts";
+import type { ExpectedKind } from "#wire/body.ts";
+
+export interface AdmissionRequest {
+  operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
+  resource: Resource;
+  subresource: string;
+  namespace: string;
+  name: string;
+  /** The new state in the version of the request; undefined for deletions. Plugins may change it in `admit`. */
+  object: KubeObject | undefined;
+  /** What `object` is where a subresource has a kind of its own (Binding, Eviction, Scale, PodExecOptions). */
+  speaks?: ExpectedKind | undefined;
+  /** The object got its name from `generateName` just now: it has none yet for whoever may still change it. */
+  nameIsGenerated?: boolean;
+  /** CreateOptions, UpdateOptions or DeleteOptions. */
+  options?: object | undefined;
+  /** The stored state; undefined for creations. */
+  old: KubeObject | undefined;
+  user: HttpUser;
+  dryRun: boolean;
+  /** Texts for Warning headers. */
+  warnings: string[];
+  /** RFC 3339. */
+  now: string;
+  /** Set in `validate` by ResourceQuota, whose usage is stored together with the object. */
+  writer?: Writer;
+}
+
+/**
+ * The passes over one request. Where a webhook has changed the object, all plugins get to see it once more
+ * (upstream's reinvocation), and what they have noted in the first pass.
+ */
+export class Passes {
+  isSecond = false;
+  needsSecond = false;
+  readonly #notes = new Map<object, unknown>();
+
+  /** What `owner` has noted about this request; made by `make` when it first asks. */
+  noteOf<T>(owner: object, make: () => T): T {
+    if (!this.#notes.has(owner)) this.#notes.set(owner, make());
+    return this.#notes.get(owner) as T;
+  }
+}
+
+export interface AdmissionPlugin {
+  name: string;
+  /** May change `request.object`, in place; may refuse by throwing a StatusError. May be called twice. */
+  admit?(request: AdmissionRequest, passes: Passes): void | Promise<void>;
+  /** May refuse by throwing a StatusError; must change nothing. */
+  validate?(request: AdmissionRequest): void | Promise<void>;
+}
+
+export class AdmissionChain {
+  readonly #plugins: readonly AdmissionPlugin[];
+  readonly #meter: AdmissionMeter;
+
+  constructor(plugins: readonly AdmissionPlugin[], meter: AdmissionMeter) {
+    this.#plugins = plugins;
+    this.#meter = meter;
+  }
+
+  async admit(request: AdmissionRequest): Promise<void> {
+    await this.#meter.timed("admit", request.operation, "", () => this.#admit(request));
+  }
+
+  /** Resolves to whom the object's write must be given, if not to the backend. */
+  async validate(request: AdmissionRequest): Promise<Writer | undefined> {
+    await this.#meter.timed("validate", request.operation, "", () => this.#validate(request));
+    return request.writer;
+  }
+
+  async #admit(request: AdmissionRequest): Promise<void> {
+    const passes = new Passes();
+    const managedFields = request.object?.metadata.managedFields;
+    await this.#pass(request, passes);
+    if (!passes.needsSecond) return;
+    passes.isSecond = true;
+    await this.#pass(request, passes);
+    restoreManagers(request, managedFields);
+  }
+
+  async #validate(request: AdmissionRequest): Promise<void> {
+    for (const plugin of this.#plugins) {
+      if (plugin.validate === undefined) continue;
+      const work = (): void | Promise<void> => plugin.validate?.(request);
+      const pending = this.#meter.timed("validate", request.operation, plugin.name, work);
+      if (pending !== undefined) await pending;
+    }
+  }
+
+  async #pass(request: AdmissionRequest, passes: Passes): Promise<void> {
+    for (const plugin of this.#plugins) {
+      if (plugin.admit === undefined) continue;
+      const work = (): void | Promise<void> => plugin.admit?.(request, passes);
+      const pending = this.#meter.timed("admit", request.operation, plugin.name, work);
+      if (pending !== undefined) await pending;
+    }
+  }
+}
+
+/** Webhooks that know nothing of managers may spoil what stands there of them. */
+function restoreManagers(
+  { object, warnings }: AdmissionRequest,
+  before: KubeObject["metadata"]["managedFields"],
+): void {
+  const problem = managersProblem(object?.metadata.managedFields);
+  if (object === undefined || problem === undefined) return;
+  if (before === undefined) delete object.metadata.managedFields;
+  else object.metadata.managedFields = before;
+  warnings.push(
+    `.metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating admission controller; please fix your requests: ${problem}`,
+  );
+}

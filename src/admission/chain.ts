@@ -1,0 +1,64 @@
+/** The plugins, in upstream's order. */
+import type { Backend } from "#base/backend.ts";
+import type { Clock, Logger, Random } from "#base/ports.ts";
+import type { WatchHub } from "#resources/cache/watch-hub.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import type { AdmissionPlugin } from "./admission.ts";
+import { namespaceLifecycle } from "./namespace-lifecycle.ts";
+import { validatingAdmissionPolicy } from "./validating-admission-policy.ts";
+import type { Authorizer } from "#auth/authorizer.ts";
+import type { RbacAuthorizer } from "#auth/rbac.ts";
+import { certificateApproval, certificateSigning, certificateSubjectRestriction } from "./certificates.ts";
+import { claimResize } from "./claim-resize.ts";
+import { limitRanger } from "./limit-ranger.ts";
+import { podSecurity } from "./pod-security/pod-security.ts";
+import { resourceQuota } from "./resource-quota.ts";
+import { rbacEscalation } from "./rbac-escalation.ts";
+import { nodeRestriction } from "./node-restriction.ts";
+import { defaultTolerations } from "./default-tolerations.ts";
+import { priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
+import { serviceAccount } from "./service-account.ts";
+import { mutatingWebhooks, validatingWebhooks } from "./webhooks/admission-webhooks.ts";
+import type { WebhookClient } from "./webhooks/webhook-client.ts";
+import {
+  defaultIngressClassPlugin,
+  defaultStorageClassPlugin,
+  storageObjectInUseProtection,
+} from "./storage.ts";
+
+export function admissionPlugins(options: {
+  registry: ResourceRegistry;
+  hub: WatchHub;
+  random: Random;
+  rbac: RbacAuthorizer;
+  authorizer: Authorizer;
+  backend: Backend;
+  clock: Clock;
+  client: WebhookClient;
+  logger: Logger;
+}): AdmissionPlugin[] {
+  const { registry, hub, random, authorizer } = options;
+  return [
+    namespaceLifecycle(registry, hub),
+    limitRanger(registry),
+    serviceAccount(registry, hub, random),
+    nodeRestriction(registry),
+    taintNewNodes,
+    podSecurity(registry),
+    priority(registry),
+    defaultTolerations(registry),
+    defaultStorageClassPlugin(registry),
+    storageObjectInUseProtection,
+    claimResize(registry),
+    runtimeClass(registry),
+    certificateApproval(authorizer),
+    certificateSigning(authorizer),
+    certificateSubjectRestriction,
+    defaultIngressClassPlugin(registry),
+    rbacEscalation(options),
+    mutatingWebhooks(options),
+    validatingAdmissionPolicy(registry, authorizer),
+    validatingWebhooks(options),
+    resourceQuota(options),
+  ];
+}

@@ -1,0 +1,60 @@
+/**
+ * DefaultTolerationSeconds: how long a pod that says nothing else stays on a node that is unreachable or not ready.
+ * The cluster's pod failover time shortens only the first. A node that reports itself not ready is alive, and its pods
+ * usually are, as when containerd restarts.
+ */
+import {
+  podFailoverIn,
+  settingsName,
+  settingsNamespace,
+  unreachableTolerationSeconds,
+  upstreamTolerationSeconds,
+} from "#base/pod-failover.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import type { AdmissionPlugin } from "./admission.ts";
+import { isChangedPod, isNewPod } from "./pod-defaults.ts";
+import type { Toleration } from "./pod-defaults.ts";
+
+interface PodSpec {
+  tolerations?: Toleration[];
+}
+
+export function defaultTolerations(registry: ResourceRegistry): AdmissionPlugin {
+  const readSetting = settingReader(registry);
+  return {
+    name: "DefaultTolerationSeconds",
+    admit(request) {
+      if (!(isNewPod(request) || isChangedPod(request)) || request.object === undefined) return;
+      const spec = (request.object["spec"] ??= {}) as PodSpec;
+      const seconds = unreachableTolerationSeconds(readSetting());
+      tolerate(spec, "node.kubernetes.io/not-ready", Math.max(seconds, upstreamTolerationSeconds));
+      tolerate(spec, "node.kubernetes.io/unreachable", seconds);
+    },
+  };
+}
+
+function tolerate(spec: PodSpec, key: string, tolerationSeconds: number): void {
+  const tolerations = (spec.tolerations ??= []);
+  const isTolerated = tolerations.some(
+    (each) =>
+      (each.key === key || (each.key ?? "") === "") &&
+      (each.effect === "NoExecute" || (each.effect ?? "") === ""),
+  );
+  if (!isTolerated) tolerations.push({ key, operator: "Exists", effect: "NoExecute", tolerationSeconds });
+}
+
+/** Decodes the ConfigMap once for each of its versions, not for each pod. */
+function settingReader(registry: ResourceRegistry): () => number | undefined {
+  let decoded: unknown;
+  let seconds: number | undefined;
+  return () => {
+    const { stored } = registry.builtIn("", "configmaps");
+    const entry = stored?.cache.get(objectKey(stored, settingsNamespace, settingsName));
+    if (entry !== decoded) {
+      seconds = podFailoverIn(entry?.decode()["data"] as Record<string, string> | undefined);
+      decoded = entry;
+    }
+    return seconds;
+  };
+}

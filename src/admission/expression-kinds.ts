@@ -1,0 +1,150 @@
+/**
+ * The kinds that carry CEL expressions, completed with what only this room can say of them: whether the
+ * expressions compile. An update is not refused for what was wrong with the stored object already.
+ */
+import type { AnyKind } from "#kinds/kind.ts";
+import { internal, invalid } from "#kinds/field-error.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { composedTypes, requestTypes } from "#cel/admission-types.ts";
+import type { VariableTypes } from "#cel/admission-types.ts";
+import { compile } from "#cel/compile.ts";
+import { dynType, fullName, typeText } from "#cel/language/types.ts";
+import { Failure } from "#cel/language/values.ts";
+import { environmentAt, newLevel, storedLevel } from "#cel/levels.ts";
+import { authorizerTypes } from "#cel/library/authorizer.ts";
+
+interface PlacedExpression {
+  path: string;
+  text: string;
+  /** In an error, where that is not `text`. */
+  shown?: string;
+  variables: VariableTypes;
+  /** The types that its value may have. Undefined: any. */
+  types?: readonly string[];
+}
+
+type Collect = (object: KubeObject) => PlacedExpression[];
+
+const collectors: Readonly<Record<string, Collect>> = {
+  mutatingwebhookconfigurations: ofWebhooks,
+  validatingwebhookconfigurations: ofWebhooks,
+  validatingadmissionpolicies: ofPolicy,
+};
+
+/** The kind with its expressions compiled in validation; a kind without any comes back as it is. */
+export function withExpressionErrors(base: AnyKind): AnyKind {
+  const collect = base.group === "admissionregistration.k8s.io" ? collectors[base.plural] : undefined;
+  if (collect === undefined) return base;
+  return {
+    ...base,
+    validate: (object: KubeObject) => [...(base.validate?.(object) ?? []), ...errorsOf(collect(object), [])],
+    validateUpdate: (object: KubeObject, old: KubeObject) => [
+      ...(base.validateUpdate?.(object, old) ?? []),
+      ...errorsOf(collect(object), collect(old)),
+    ],
+  };
+}
+
+function errorsOf(expressions: readonly PlacedExpression[], old: readonly PlacedExpression[]): FieldError[] {
+  const stored = Map.groupBy(old, ({ text }) => text);
+  return expressions.flatMap((each) => {
+    const before = stored.get(each.text);
+    const error = errorOf(each, before === undefined ? newLevel : storedLevel);
+    if (error === undefined) return [];
+    return before?.some((was) => errorOf(was, storedLevel)?.message === error.message) === true
+      ? []
+      : [error];
+  });
+}
+
+function errorOf(
+  { path, text, shown = text, variables, types }: PlacedExpression,
+  level: number,
+): FieldError | undefined {
+  // Blank ones are missing, which the kind says itself.
+  if (text.trim() === "") return undefined;
+  const compiled = compile(text, environmentAt(level, variables));
+  if (compiled instanceof Failure) return invalid(path, shown, `compilation failed: ${compiled.message}`);
+  const found = typeText(compiled.type, fullName);
+  if (types?.includes(found) === false) {
+    const wanted = types.length === 1 ? types.join() : `one of [${types.join(" ")}]`;
+    return invalid(path, shown, `must evaluate to ${wanted} but got ${found}`);
+  }
+  const { program } = compiled;
+  return program instanceof Failure
+    ? internal(path, `program instantiation failed: ${program.message}`)
+    : undefined;
+}
+
+interface Condition {
+  name?: string;
+  expression?: string;
+}
+
+const requestVariables = { ...requestTypes, ...authorizerTypes };
+
+function ofConditions(
+  conditions: readonly Condition[],
+  path: string,
+  variables: VariableTypes,
+): PlacedExpression[] {
+  return conditions.map(({ expression = "" }, index) => ({
+    path: `${path}[${index}].expression`,
+    text: expression.trim(),
+    variables,
+    types: ["bool"],
+  }));
+}
+
+function ofWebhooks(object: KubeObject): PlacedExpression[] {
+  const webhooks = (object["webhooks"] ?? []) as { matchConditions?: Condition[] }[];
+  return webhooks.flatMap(({ matchConditions = [] }, index) =>
+    ofConditions(matchConditions, `webhooks[${index}].matchConditions`, requestVariables),
+  );
+}
+
+interface PolicySpec {
+  paramKind?: unknown;
+  matchConditions?: Condition[];
+  variables?: Condition[];
+  validations?: { expression?: string; messageExpression?: string }[];
+  auditAnnotations?: { valueExpression?: string }[];
+}
+
+function ofPolicy(object: KubeObject): PlacedExpression[] {
+  const spec = (object["spec"] ?? {}) as PolicySpec;
+  const plain = { ...requestTypes, ...(spec.paramKind !== undefined && { params: dynType }) };
+  const outer = { ...plain, ...authorizerTypes };
+  const found = ofConditions(spec.matchConditions ?? [], "spec.matchConditions", outer);
+  const declared = spec.variables ?? [];
+  const composed = declared.length === 0 ? [] : composedTypes(outer, declared);
+  for (const [index, { expression = "" }] of declared.entries())
+    found.push({
+      path: `spec.variables[${index}].expression`,
+      text: expression,
+      variables: { ...outer, ...composed[index] },
+    });
+  const variables = { ...outer, ...composed.at(-1) };
+  for (const [index, { expression = "", messageExpression = "" }] of (spec.validations ?? []).entries()) {
+    const path = `spec.validations[${index}]`;
+    found.push(
+      { path: `${path}.expression`, text: expression, variables, types: ["bool"] },
+      {
+        path: `${path}.messageExpression`,
+        text: messageExpression,
+        variables: { ...plain, ...composed.at(-1) },
+        types: ["string"],
+      },
+    );
+  }
+  for (const [index, { valueExpression = "" }] of (spec.auditAnnotations ?? []).entries())
+    found.push({
+      path: `spec.auditAnnotations[${index}].valueExpression`,
+      text: valueExpression.trim(),
+      shown: valueExpression,
+      variables,
+      types: ["string", "null_type"],
+    });
+  return found;
+}

@@ -1,0 +1,163 @@
+/**
+ * Expressions of policies and webhooks over a request: compiled once, and the variables that they all have
+ * (k8s.io/apiserver, admission/plugin/cel).
+ */
+import type { HttpUser } from "#base/http.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Authorizer } from "#auth/authorizer.ts";
+import { requestTypes } from "#cel/admission-types.ts";
+import { compileStored } from "#cel/compile.ts";
+import { fromJson } from "#cel/json-values.ts";
+import type { Program } from "#cel/language/program.ts";
+import type { Outcome, Variables } from "#cel/language/steps.ts";
+import { dynType } from "#cel/language/types.ts";
+import { Failure } from "#cel/language/values.ts";
+import { authorizerTypes, authorizerVariables } from "#cel/library/authorizer.ts";
+import type { AccessQuestion } from "#cel/library/authorizer.ts";
+import { outOfBudget } from "#cel/rule.ts";
+import type { Budget } from "#cel/rule.ts";
+import type { Resource } from "#resources/registry.ts";
+import type { AdmissionRequest } from "./admission.ts";
+
+const variableTypes = { ...requestTypes, ...authorizerTypes, params: dynType, variables: dynType };
+
+const programs = new Map<string, Program>();
+const programsMax = 2_000;
+
+/** What the conditions of one webhook or policy may cost together. */
+const conditionsBudget = 2_500_000;
+
+/** Takes what it costs from the budget. */
+export function evaluate(text: string, context: Variables, budget: Budget): Outcome {
+  if (budget.left < 0) return new Failure(outOfBudget);
+  let program = programs.get(text);
+  if (program === undefined) {
+    if (programs.size >= programsMax) programs.clear();
+    programs.set(text, (program = compileStored(text, variableTypes).program));
+  }
+  const { outcome, cost } = program(context);
+  budget.left -= cost;
+  return outcome;
+}
+
+export function failureText(expression: string, { message }: Failure): string {
+  return `expression '${expression}' resulted in error: ${message}`;
+}
+
+/** The objects of a request in the version that a rule has asked for. */
+export interface MatchedRequest {
+  request: AdmissionRequest;
+  /** The request's own resource, or an equivalent one. */
+  resource: Resource;
+  object: KubeObject | undefined;
+  old: KubeObject | undefined;
+}
+
+/** `object`, `oldObject`, `request` and `authorizer`. */
+export function requestContext(matched: MatchedRequest, authorizer: Authorizer): Variables {
+  return {
+    object: fromJson(matched.object),
+    oldObject: fromJson(matched.old),
+    request: fromJson(requestVariable(matched)),
+    namespaceObject: null,
+    ...authorizerOf(matched.request, authorizer),
+  };
+}
+
+type Conditions = readonly { expression?: string }[];
+
+/** Whether all conditions hold. One that is false decides, also where others fail. */
+export function matchConditions(conditions: Conditions, context: Variables): boolean | Failure {
+  const budget = { left: conditionsBudget };
+  const failures = new Set<string>();
+  for (const { expression = "" } of conditions) {
+    const outcome = evaluate(expression, context, budget);
+    if (budget.left < 0) return new Failure(outOfBudget);
+    if (outcome === false) return false;
+    if (outcome instanceof Failure) failures.add(failureText(expression, outcome));
+  }
+  const all = [...failures].join(", ");
+  return failures.size === 0 || new Failure(failures.size === 1 ? all : `[${all}]`);
+}
+
+/** As `matchConditions`, but throws the failure. */
+export function conditionsHold(conditions: Conditions, context: Variables): boolean {
+  const matches = matchConditions(conditions, context);
+  if (matches instanceof Failure) throw new Error(matches.message);
+  return matches;
+}
+
+/** What reviews and expressions both say of a request. */
+export function requestVariable({ request, resource }: MatchedRequest): Record<string, unknown> {
+  const { subresource, speaks } = request;
+  const namespace = namespaceName(request);
+  const names = ({ kind: { group, version, kind, plural } }: Resource) => ({
+    kind: speaks === undefined ? { group, version, kind } : kindOf(speaks),
+    resource: { group, version, resource: plural },
+  });
+  const asked = names(request.resource);
+  const matched = names(resource);
+  return {
+    kind: matched.kind,
+    resource: matched.resource,
+    ...(subresource === "" ? {} : { subResource: subresource }),
+    requestKind: asked.kind,
+    requestResource: asked.resource,
+    ...(subresource === "" ? {} : { requestSubResource: subresource }),
+    ...(request.name === "" || request.nameIsGenerated === true ? {} : { name: request.name }),
+    ...(namespace === "" ? {} : { namespace }),
+    operation: request.operation,
+    userInfo: userInfo(request.user),
+    dryRun: request.dryRun,
+    options: request.options ?? null,
+  };
+}
+
+function kindOf({ group, version, kind }: NonNullable<AdmissionRequest["speaks"]>): Record<string, string> {
+  return { group, version, kind };
+}
+
+/** A namespace is in itself, as upstream has it. */
+function namespaceName({ resource: { kind }, namespace, name }: AdmissionRequest): string {
+  return kind.group === "" && kind.plural === "namespaces" ? name : namespace;
+}
+
+function userInfo({ name, groups, uid, extra }: HttpUser): Record<string, unknown> {
+  return {
+    username: name,
+    ...(uid === undefined ? {} : { uid }),
+    groups: [...groups],
+    ...(extra === undefined ? {} : { extra }),
+  };
+}
+
+function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): Variables {
+  const { kind } = request.resource;
+  const ask = (question: AccessQuestion): { allowed: boolean; reason: string } =>
+    authorizer.authorize({
+      user: question.serviceAccount === undefined ? request.user : accountUser(question.serviceAccount),
+      verb: question.verb,
+      isResource: question.path === undefined,
+      group: question.group ?? "",
+      version: "*",
+      resource: question.resource ?? "",
+      subresource: question.subresource ?? "",
+      namespace: question.namespace ?? "",
+      name: question.name ?? "",
+      path: question.path ?? "",
+    });
+  return authorizerVariables(ask, {
+    group: kind.group,
+    resource: kind.plural,
+    subresource: request.subresource,
+    namespace: request.namespace,
+    name: request.name,
+  });
+}
+
+function accountUser({ namespace, name }: { namespace: string; name: string }): HttpUser {
+  return {
+    name: `system:serviceaccount:${namespace}:${name}`,
+    groups: ["system:serviceaccounts", `system:serviceaccounts:${namespace}`, "system:authenticated"],
+  };
+}

@@ -1,0 +1,201 @@
+/**
+ * What admission adds to pods: their priority (Priority) and what their RuntimeClass asks for, and to nodes: the
+ * taint of one that is not ready yet (TaintNodesByCondition).
+ */
+import { isGivenEmpty } from "#kinds/decode.ts";
+import { deepEqual } from "#kinds/equality.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { compareQuantities } from "#kinds/quantity.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { forbiddenError } from "#base/status.ts";
+import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
+
+export interface Toleration {
+  key?: string;
+  operator?: string;
+  effect?: string;
+  tolerationSeconds?: number;
+}
+
+interface PodSpec {
+  priority?: number;
+  priorityClassName?: string;
+  preemptionPolicy?: string;
+  tolerations?: Toleration[];
+}
+
+interface PriorityClassObject extends KubeObject {
+  value?: number;
+  globalDefault?: boolean;
+  preemptionPolicy?: string;
+}
+
+export function isNewPod(request: AdmissionRequest): boolean {
+  return isPod(request) && request.operation === "CREATE";
+}
+
+export function isChangedPod(request: AdmissionRequest): boolean {
+  return isPod(request) && request.operation === "UPDATE";
+}
+
+function isPod({ resource: { kind }, subresource }: AdmissionRequest): boolean {
+  return kind.group === "" && kind.plural === "pods" && subresource === "";
+}
+
+export function priority(registry: ResourceRegistry): AdmissionPlugin {
+  const classes = (): PriorityClassObject[] => {
+    const stored = registry.builtIn("scheduling.k8s.io", "priorityclasses").stored;
+    return (stored?.cache.list("") ?? []).map((entry) => entry.decode() as PriorityClassObject);
+  };
+  return {
+    name: "Priority",
+    admit(request) {
+      const { object } = request;
+      if (object === undefined) return;
+      if (isChangedPod(request)) keepPriority(object, request.old);
+      if (!isNewPod(request)) return;
+      const spec = (object["spec"] ??= {}) as PodSpec;
+      const name = spec.priorityClassName ?? "";
+      const defaults = classes().filter((each) => each.globalDefault === true);
+      const chosen =
+        name === ""
+          ? defaults.sort((left, right) => (left.value ?? 0) - (right.value ?? 0))[0]
+          : classes().find((each) => each.metadata.name === name);
+      if (name !== "" && chosen === undefined) {
+        throw forbiddenError(
+          request.resource.groupResource,
+          request.name,
+          `no PriorityClass with name ${name} was found`,
+        );
+      }
+      const value = chosen?.value ?? 0;
+      if (spec.priority !== undefined && spec.priority !== value) {
+        throw forbiddenError(
+          request.resource.groupResource,
+          request.name,
+          `the integer value of priority (${spec.priority}) must not be provided in pod spec; priority admission controller computed ${value} from the given PriorityClass name`,
+        );
+      }
+      spec.priority = value;
+      if (chosen !== undefined && name === "") spec.priorityClassName = chosen.metadata.name ?? "";
+      const preemption = chosen?.preemptionPolicy ?? "PreemptLowerPriority";
+      if (spec.preemptionPolicy !== undefined && spec.preemptionPolicy !== preemption) {
+        throw forbiddenError(
+          request.resource.groupResource,
+          request.name,
+          `the string value of PreemptionPolicy (${spec.preemptionPolicy}) must not be provided in pod spec; priority admission controller computed ${preemption} from the given PriorityClass name`,
+        );
+      }
+      spec.preemptionPolicy = preemption;
+    },
+    validate(request) {
+      const { kind } = request.resource;
+      if (kind.plural !== "priorityclasses" || request.operation === "DELETE") return;
+      const object = request.object as PriorityClassObject | undefined;
+      if (object?.globalDefault !== true) return;
+      const other = classes().find(
+        (each) => each.globalDefault === true && each.metadata.name !== request.name,
+      );
+      if (other === undefined) return;
+      throw forbiddenError(
+        request.resource.groupResource,
+        request.name,
+        `PriorityClass ${other.metadata.name ?? ""} is already marked as default. Only one default can exist`,
+      );
+    },
+  };
+}
+
+/** Clients that write a pod back as they made it don't know what it was given. */
+function keepPriority(object: KubeObject, old: KubeObject | undefined): void {
+  const spec = (object["spec"] ??= {}) as PodSpec;
+  const before = (old?.["spec"] ?? {}) as PodSpec;
+  if (before.priority !== undefined) spec.priority ??= before.priority;
+  if (before.preemptionPolicy !== undefined) spec.preemptionPolicy ??= before.preemptionPolicy;
+}
+
+export const taintNewNodes: AdmissionPlugin = {
+  name: "TaintNodesByCondition",
+  admit(request) {
+    const { kind } = request.resource;
+    if (kind.group !== "" || kind.plural !== "nodes" || request.operation !== "CREATE") return;
+    if (request.object === undefined) return;
+    const spec = (request.object["spec"] ??= {}) as { taints?: { key: string; effect: string }[] };
+    const taint = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
+    const known = (spec.taints ?? []).some((each) => each.key === taint.key && each.effect === taint.effect);
+    if (!known) spec.taints = [...(spec.taints ?? []), taint];
+  },
+};
+
+/** A pod's RuntimeClass brings its overhead and its node selector. */
+export function runtimeClass(registry: ResourceRegistry): AdmissionPlugin {
+  return {
+    name: "RuntimeClass",
+    admit(request) {
+      if (!isNewPod(request) || request.object === undefined) return;
+      const spec = (request.object["spec"] ??= {}) as {
+        runtimeClassName?: string;
+        overhead?: Record<string, string>;
+        nodeSelector?: Record<string, string>;
+        tolerations?: Toleration[];
+      };
+      const name = spec.runtimeClassName ?? "";
+      if (name === "") {
+        refuseOverhead(request, spec);
+        return;
+      }
+      const stored = registry.builtIn("node.k8s.io", "runtimeclasses").stored;
+      const found = stored?.cache.get(stored.keyPrefix + name)?.decode() as
+        | (KubeObject & {
+            overhead?: { podFixed?: Record<string, string> };
+            scheduling?: { nodeSelector?: Record<string, string>; tolerations?: Toleration[] };
+          })
+        | undefined;
+      if (found === undefined) {
+        throw forbiddenError(
+          request.resource.groupResource,
+          request.name,
+          `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`,
+        );
+      }
+      const overhead = found.overhead?.podFixed;
+      if (overhead !== undefined) {
+        if (spec.overhead !== undefined && !sameAmounts(spec.overhead, overhead)) {
+          const why = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
+          throw forbiddenError(request.resource.groupResource, request.name, why);
+        }
+        spec.overhead = { ...overhead };
+      } else refuseOverhead(request, spec);
+      for (const [key, value] of Object.entries(found.scheduling?.nodeSelector ?? {})) {
+        const given = spec.nodeSelector?.[key];
+        if (given !== undefined && given !== value) {
+          throw forbiddenError(
+            request.resource.groupResource,
+            request.name,
+            `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${given}`,
+          );
+        }
+        spec.nodeSelector = { ...spec.nodeSelector, [key]: value };
+      }
+      for (const toleration of found.scheduling?.tolerations ?? []) {
+        const given = spec.tolerations ?? [];
+        if (!given.some((each) => deepEqual(each, toleration))) spec.tolerations = [...given, toleration];
+      }
+    },
+  };
+}
+
+/** Overhead is the RuntimeClass's to say. */
+function refuseOverhead(request: AdmissionRequest, spec: { overhead?: Record<string, string> }): void {
+  if (spec.overhead === undefined && !isGivenEmpty(spec, "overhead")) return;
+  const why = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
+  throw forbiddenError(request.resource.groupResource, request.name, why);
+}
+
+function sameAmounts(left: Record<string, string>, right: Record<string, string>): boolean {
+  const names = new Set([...Object.keys(left), ...Object.keys(right)]);
+  return [...names].every((name) => {
+    const [a, b] = [left[name], right[name]];
+    return a !== undefined && b !== undefined && compareQuantities(a, b) === 0;
+  });
+}

@@ -1,0 +1,88 @@
+/**
+ * Which requests a policy or a webhook is about: by rules (operation, resource, scope) and by selectors of
+ * labels (k8s.io/apiserver, admission/plugin/webhook/predicates). Pure but for the namespace, which is
+ * looked up in the cache.
+ */
+import { matchesLabelSelector } from "#kinds/label-selector.ts";
+import type { LabelSelector } from "#kinds/label-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { OperationRule } from "#kinds/admissionregistration/policy-rules.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { Resource, ResourceRegistry } from "#resources/registry.ts";
+import type { AdmissionRequest } from "./admission.ts";
+
+/** What configures admission is itself never subject to it: one mistake would lock everybody out for good. */
+export function isExempt({ resource: { kind } }: AdmissionRequest): boolean {
+  return kind.group === "admissionregistration.k8s.io" && exempt.has(kind.plural);
+}
+
+const exempt: ReadonlySet<string> = new Set([
+  "validatingadmissionpolicies",
+  "validatingadmissionpolicybindings",
+  "validatingwebhookconfigurations",
+  "mutatingwebhookconfigurations",
+]);
+
+export type RuleSubject = Pick<AdmissionRequest, "operation" | "subresource" | "name">;
+
+export function ruleMatches(rule: OperationRule, { kind }: Resource, request: RuleSubject): boolean {
+  const includes = (list: readonly string[] | null | undefined, value: string): boolean =>
+    list?.includes("*") === true || list?.includes(value) === true;
+  const isResource = (rule.resources ?? []).some((pattern) => {
+    const [resource, subresource = ""] = pattern.split("/", 2);
+    return (
+      (resource === "*" || resource === kind.plural) &&
+      (subresource === "*" || subresource === request.subresource)
+    );
+  });
+  const names = rule.resourceNames ?? [];
+  return (
+    isResource &&
+    includes(rule.apiGroups, kind.group) &&
+    includes(rule.apiVersions, kind.version) &&
+    includes(rule.operations, request.operation) &&
+    [undefined, "", "*", kind.namespaced ? "Namespaced" : "Cluster"].includes(rule.scope) &&
+    (names.length === 0 || names.includes(request.name))
+  );
+}
+
+/** The same objects under other versions or groups, in which a rule may name them too. */
+export function equivalentsOf(registry: ResourceRegistry, resource: Resource): Resource[] {
+  if (resource.stored === undefined) return [];
+  return [...registry.all()].filter((each) => each !== resource && each.stored === resource.stored);
+}
+
+export interface Selectors {
+  namespaceSelector?: LabelSelector | undefined;
+  objectSelector?: LabelSelector | undefined;
+}
+
+/** Objects outside of namespaces have no namespace that could fail to match; a namespace is its own. */
+export function selectorsMatch(
+  { namespaceSelector, objectSelector }: Selectors,
+  request: AdmissionRequest,
+  namespaceLabels: () => Record<string, string> | undefined,
+): boolean {
+  if (namespaceSelector !== undefined && !isEmpty(namespaceSelector)) {
+    const labels = namespaceLabels();
+    if (labels !== undefined && !matchesLabelSelector(namespaceSelector, labels)) return false;
+  }
+  if (objectSelector === undefined || isEmpty(objectSelector)) return true;
+  return [request.object, request.old].some(
+    (each) => each !== undefined && matchesLabelSelector(objectSelector, each.metadata.labels ?? {}),
+  );
+}
+
+function isEmpty({ matchLabels = {}, matchExpressions = [] }: LabelSelector): boolean {
+  return Object.keys(matchLabels).length === 0 && matchExpressions.length === 0;
+}
+
+/** The namespace of the request's object; for a namespace itself, the new state of it. */
+export function namespaceOf(registry: ResourceRegistry, request: AdmissionRequest): KubeObject | undefined {
+  const { stored } = registry.builtIn("", "namespaces");
+  if (stored === undefined) return undefined;
+  const { kind } = request.resource;
+  if (kind.group === "" && kind.plural === "namespaces") return request.object ?? request.old;
+  if (request.namespace === "") return undefined;
+  return stored.cache.get(objectKey(stored, "", request.namespace))?.decode();
+}

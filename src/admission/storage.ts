@@ -1,0 +1,62 @@
+/** Storage: a claim without a class gets the default one; volumes and claims are protected while in use. */
+import { defaultIngressClass, defaultStorageClass, namesStorageClass } from "#kinds/default-class.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import type { AdmissionPlugin } from "./admission.ts";
+
+const protections: Readonly<Record<string, string>> = {
+  persistentvolumeclaims: "kubernetes.io/pvc-protection",
+  persistentvolumes: "kubernetes.io/pv-protection",
+};
+
+export const storageObjectInUseProtection: AdmissionPlugin = {
+  name: "StorageObjectInUseProtection",
+  admit(request) {
+    const { kind } = request.resource;
+    if (request.operation !== "CREATE" || request.subresource !== "" || kind.group !== "") return;
+    const finalizer = protections[kind.plural];
+    if (finalizer === undefined || request.object === undefined) return;
+    const { metadata } = request.object;
+    if (!(metadata.finalizers ?? []).includes(finalizer)) {
+      metadata.finalizers = [...(metadata.finalizers ?? []), finalizer];
+    }
+  },
+};
+
+export function defaultStorageClassPlugin(registry: ResourceRegistry): AdmissionPlugin {
+  return {
+    name: "DefaultStorageClass",
+    admit(request) {
+      const { kind } = request.resource;
+      if (request.operation !== "CREATE" || kind.group !== "" || kind.plural !== "persistentvolumeclaims")
+        return;
+      const { object } = request;
+      if (object === undefined || namesStorageClass(object)) return;
+      const name = defaultStorageClass(objectsOf(registry, "storage.k8s.io", "storageclasses"));
+      if (name !== undefined)
+        ((object["spec"] ??= {}) as { storageClassName?: string }).storageClassName = name;
+    },
+  };
+}
+
+export function defaultIngressClassPlugin(registry: ResourceRegistry): AdmissionPlugin {
+  return {
+    name: "DefaultIngressClass",
+    admit(request) {
+      const { kind } = request.resource;
+      if (request.operation !== "CREATE" || kind.group !== "networking.k8s.io" || kind.plural !== "ingresses")
+        return;
+      const { object } = request;
+      if (object === undefined) return;
+      if (object.metadata.annotations?.["kubernetes.io/ingress.class"] !== undefined) return;
+      const spec = (object["spec"] ??= {}) as { ingressClassName?: string };
+      if (spec.ingressClassName !== undefined) return;
+      const name = defaultIngressClass(objectsOf(registry, "networking.k8s.io", "ingressclasses"));
+      if (name !== undefined) spec.ingressClassName = name;
+    },
+  };
+}
+
+function objectsOf(registry: ResourceRegistry, group: string, plural: string): KubeObject[] {
+  return (registry.builtIn(group, plural).stored?.cache.list("") ?? []).map((entry) => entry.decode());
+}

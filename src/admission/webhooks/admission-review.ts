@@ -1,0 +1,111 @@
+/**
+ * AdmissionReview, the conversation with an admission webhook: the question, and what of an answer is
+ * accepted (k8s.io/apiserver, admission/plugin/webhook/request). Pure.
+ */
+import { StatusError } from "#base/errors.ts";
+import { requestVariable } from "../expressions.ts";
+import type { MatchedRequest } from "../expressions.ts";
+import { isObject } from "#base/json.ts";
+import type { JsonObject } from "#base/json.ts";
+
+const group = "admission.k8s.io";
+/** The review's versions that this server speaks. */
+const versions: readonly string[] = ["v1", "v1beta1"];
+
+/** The first of the webhook's versions that is spoken here. Throws an Error where none is. */
+export function reviewVersion(preferred: readonly string[]): string {
+  const version = preferred.find((each) => versions.includes(each));
+  if (version === undefined)
+    throw new Error(`webhook does not accept known AdmissionReview versions (${versions.join(", ")})`);
+  return version;
+}
+
+export function admissionReview(version: string, uid: string, matched: MatchedRequest): JsonObject {
+  const { object = null, old = null } = matched;
+  return {
+    kind: "AdmissionReview",
+    apiVersion: `${group}/${version}`,
+    request: { uid, ...requestVariable(matched), object, oldObject: old },
+  };
+}
+
+export interface AdmissionAnswer {
+  allowed: boolean;
+  /** The text of a JSON patch; "" where nothing is to be changed. */
+  patch: string;
+  status: JsonObject | undefined;
+  warnings: string[];
+}
+
+/** Throws an Error that says what is wrong with the answer. */
+export function readAnswer(
+  review: unknown,
+  expected: { version: string; uid: string; mutating: boolean },
+): AdmissionAnswer {
+  const { apiVersion = "", kind = "", response } = isObject(review) ? review : {};
+  if (!isObject(response)) throw new Error("webhook response was absent");
+  const { allowed, status, warnings } = response;
+  if (expected.version === "v1") {
+    const uid = typeof response["uid"] === "string" ? response["uid"] : "";
+    if (uid !== expected.uid)
+      throw new Error(`expected response.uid=${JSON.stringify(expected.uid)}, got ${JSON.stringify(uid)}`);
+    const wanted = `${group}/v1, Kind=AdmissionReview`;
+    const given = `${textOf(apiVersion).includes("/") ? "" : "/"}${textOf(apiVersion)}, Kind=${textOf(kind)}`;
+    if (given !== wanted) throw new Error(`expected webhook response of ${wanted}, got ${given}`);
+  }
+  return {
+    allowed: allowed === true,
+    patch: patchOf(response, expected),
+    status: isObject(status) ? status : undefined,
+    warnings: Array.isArray(warnings) ? warnings.filter((each) => typeof each === "string") : [],
+  };
+}
+
+function textOf(value: unknown): string {
+  return typeof value === "string" ? value : JSON.stringify(value);
+}
+
+function patchOf(response: JsonObject, expected: { version: string; mutating: boolean }): string {
+  const patch = typeof response["patch"] === "string" ? response["patch"] : "";
+  const type = response["patchType"] ?? undefined;
+  if (expected.version === "v1") {
+    if (!expected.mutating) {
+      if (patch !== "") throw new Error("validating webhook may not return response.patch");
+      if (type !== undefined) throw new Error("validating webhook may not return response.patchType");
+    }
+    if (patch !== "" && type === undefined)
+      throw new Error("webhook returned response.patch but not response.patchType");
+    if (patch === "" && type !== undefined)
+      throw new Error("webhook returned response.patchType but not response.patch");
+    if (type === "") throw new Error('webhook returned invalid response.patchType of ""');
+    if (type !== undefined && type !== "JSONPatch")
+      throw new Error(`unsupported patch type ${JSON.stringify(type)}`);
+  }
+  return expected.mutating ? Buffer.from(patch, "base64").toString("utf8") : "";
+}
+
+/** What the client is told: the webhook's own status with its name in front. */
+export class WebhookRejection extends StatusError {
+  readonly #status: JsonObject;
+
+  constructor(name: string, status: JsonObject = {}) {
+    const { code, reason, message } = status;
+    const deniedBy = `admission webhook ${JSON.stringify(name)} denied the request`;
+    const why = [message, reason].find((each) => typeof each === "string" && each !== "");
+    const told = why === undefined ? `${deniedBy} without explanation` : `${deniedBy}: ${textOf(why)}`;
+    // A rejection is a failure, whatever the webhook calls it.
+    const failure = typeof code === "number" && code >= 400 && code <= 599 ? code : 400;
+    super("", told, { code: failure });
+    this.#status = status;
+  }
+
+  override toStatus(): Record<string, unknown> {
+    const { reason, details, metadata } = this.#status;
+    return {
+      ...super.toStatus(),
+      ...(isObject(metadata) ? { metadata } : {}),
+      ...(typeof reason === "string" && reason !== "" ? { reason } : {}),
+      ...(isObject(details) ? { details } : {}),
+    };
+  }
+}

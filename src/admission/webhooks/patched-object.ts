@@ -1,0 +1,103 @@
+/** What a mutating webhook is shown of an object, and what becomes of the object by its JSON patch. */
+import type { KubeObject } from "#kinds/object.ts";
+import type { AdmissionRequest } from "../admission.ts";
+import type { MatchedRequest } from "../expressions.ts";
+import { applyJsonPatch } from "#patch/json-patch.ts";
+import { isObject } from "#base/json.ts";
+import { objectAs } from "#resources/versions.ts";
+import { internalError } from "#base/status.ts";
+import { decodeValue, expectedKind } from "#wire/body.ts";
+
+/** An object that is being made has no uid, no time of birth and no generated name yet. */
+export function unborn(request: AdmissionRequest): KubeObject | undefined {
+  const { object, operation, speaks, nameIsGenerated } = request;
+  if (object === undefined || operation !== "CREATE" || speaks !== undefined) return object;
+  const { uid: _uid, name, ...metadata } = object.metadata;
+  return {
+    ...object,
+    metadata: {
+      ...(nameIsGenerated === true ? {} : { name }),
+      ...metadata,
+      creationTimestamp: null,
+    } as unknown as KubeObject["metadata"],
+  };
+}
+
+/** Changes the request's object in place; it keeps what only the server gives it. */
+export function replaceObject(request: AdmissionRequest, patched: KubeObject): void {
+  const { object } = request;
+  if (object === undefined) return;
+  const { uid, creationTimestamp, name } = object.metadata;
+  for (const key of Object.keys(object)) delete (object as Record<string, unknown>)[key];
+  Object.assign(object, patched);
+  if (request.operation !== "CREATE" || request.speaks !== undefined) return;
+  delete object.metadata.creationTimestamp;
+  object.metadata = {
+    ...(name === undefined ? {} : { name }),
+    ...object.metadata,
+    ...(uid === undefined ? {} : { uid }),
+    ...(creationTimestamp === undefined ? {} : { creationTimestamp }),
+  };
+}
+
+/** The patched object in the version of the request; undefined where the patch is empty. */
+export async function patchObject(
+  webhook: string,
+  matched: MatchedRequest,
+  patch: string,
+): Promise<KubeObject | undefined> {
+  const { request, resource, object } = matched;
+  const operations = parsePatch(patch);
+  if (operations.length === 0) return undefined;
+  if (object === undefined || request.operation === "CONNECT")
+    throw internalError(
+      new Error(
+        `admission webhook ${JSON.stringify(webhook)} attempted to modify the object, which is not supported for this operation`,
+      ),
+    );
+  const expected = request.speaks ?? expectedKind(resource);
+  let patched: KubeObject;
+  try {
+    const document = applied(object, operations);
+    patched = decodeValue(document as Record<string, unknown>, expected, () => [], "Ignore", []);
+  } catch (error) {
+    throw internalError(error);
+  }
+  if (request.speaks !== undefined) return patched;
+  resource.kind.applyDefaults?.(patched);
+  return objectAs(resource, request.resource, patched);
+}
+
+function parsePatch(text: string): unknown[] {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (value === null) return [];
+    if (Array.isArray(value)) return value;
+    throw new Error("json: cannot unmarshal object into Go value of type jsonpatch.Patch");
+  } catch (error) {
+    throw internalError(error);
+  }
+}
+
+/** Throws an Error that names the operation which does not apply. */
+function applied(object: KubeObject, operations: readonly unknown[]): unknown {
+  try {
+    return applyJsonPatch(object, operations);
+  } catch (error) {
+    let document: unknown = object;
+    for (const operation of operations) {
+      try {
+        document = applyJsonPatch(document, [operation]);
+      } catch {
+        throw new Error(doesNotApply(operation), { cause: error });
+      }
+    }
+    throw error;
+  }
+}
+
+function doesNotApply(operation: unknown): string {
+  const { op, path } = (isObject(operation) ? operation : {}) as { op?: string; path?: string };
+  if (op === "test") return `testing value ${path} failed: test failed`;
+  return `${op} operation does not apply: doc is missing path: ${JSON.stringify(path)}: missing value`;
+}

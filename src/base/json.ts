@@ -1,0 +1,51 @@
+/** JSON values as decoded by JSON.parse: copying, comparing, safe lookup. Knows nothing of Kubernetes. */
+
+import { setMember } from "./member.ts";
+
+export type JsonObject = Record<string, unknown>;
+
+export function isObject(value: unknown): value is JsonObject {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+export { own } from "./member.ts";
+
+/** The same object with its members in the order of their keys, as Go writes maps. */
+export function sortedByKey(object: JsonObject): JsonObject {
+  const sorted: JsonObject = {};
+  for (const key of Object.keys(object).sort()) setMember(sorted, key, object[key]);
+  return sorted;
+}
+
+/** A copy in which this is so at all depths. */
+export function deeplySorted(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(deeplySorted);
+  if (!isObject(value)) return value;
+  const sorted = sortedByKey(value);
+  for (const key of Object.keys(sorted)) setMember(sorted, key, deeplySorted(sorted[key]));
+  return sorted;
+}
+
+/** A deep copy that shares nothing with the original. */
+export function cloneJson<T>(value: T): T {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(cloneJson) as T;
+  const copy: JsonObject = {};
+  for (const key of Object.keys(value)) setMember(copy, key, cloneJson((value as JsonObject)[key]));
+  return copy as T;
+}
+
+/** Deep equality; the order of keys does not count. */
+export function equalJson(left: unknown, right: unknown): boolean {
+  if (left === right) return true;
+  if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
+  if (Array.isArray(left) || Array.isArray(right)) {
+    if (!Array.isArray(left) || !Array.isArray(right) || left.length !== right.length) return false;
+    return left.every((each, index) => equalJson(each, right[index]));
+  }
+  const keys = Object.keys(left);
+  if (keys.length !== Object.keys(right).length) return false;
+  return keys.every(
+    (key) => Object.hasOwn(right, key) && equalJson((left as JsonObject)[key], (right as JsonObject)[key]),
+  );
+}

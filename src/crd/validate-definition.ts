@@ -1,0 +1,276 @@
+/** Validation of a CustomResourceDefinition, in upstream's order and texts (apiextensions, validation). */
+import { goStrings } from "#kinds/go/go-syntax.ts";
+import { forbidden, invalid, notSupported, required } from "#kinds/field-error.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import type { Schema } from "#kinds/schema.ts";
+import { dns1035LabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
+import { reviewVersionErrors, webhookClientErrors } from "#kinds/admissionregistration/webhooks.ts";
+import { RuleSet } from "#cel/rule-set.ts";
+import { equalJson } from "#base/json.ts";
+import { approvalAnnotation, approvalOf } from "./approval.ts";
+import type { CustomNames, CustomResourceDefinition, CustomVersion } from "./definition.ts";
+import { isEstablished } from "./definition.ts";
+import { goVersions, hoists } from "./go-versions.ts";
+import { validateDefinitionSchema } from "./validate-schema.ts";
+import { validateColumns, validateSelectableFields, validateSubresources } from "./validate-version.ts";
+
+/**
+ * Expects a definition with its defaults. `old`: what is stored of it, whose schemas are not judged again
+ * where they have not changed.
+ */
+export function validateDefinition(
+  crd: CustomResourceDefinition,
+  old?: CustomResourceDefinition,
+): FieldError[] {
+  const spec = crd.spec ?? ({} as CustomResourceDefinition["spec"]);
+  const names = spec.names ?? ({} as CustomNames);
+  const errors: FieldError[] = [];
+  for (const field of old === undefined ? (["generateName", "name"] as const) : []) {
+    const name = crd.metadata[field] ?? "";
+    if (name !== "" && name !== `${names.plural ?? ""}.${spec.group ?? ""}`)
+      errors.push(invalid(`metadata.${field}`, name, 'must be spec.names.plural+"."+spec.group'));
+  }
+  errors.push(...validateGroup(spec.group ?? ""));
+  if (!spec.scope) errors.push(required("spec.scope"));
+  else if (spec.scope !== "Cluster" && spec.scope !== "Namespaced")
+    errors.push(notSupported("spec.scope", spec.scope, ["Cluster", "Namespaced"]));
+  if (spec.preserveUnknownFields === true) errors.push(...preservingErrors(spec));
+  for (const [index, version] of (spec.versions ?? []).entries())
+    if (version.schema?.openAPIV3Schema === undefined)
+      errors.push(required(`spec.versions[${index}].schema.openAPIV3Schema`, "schemas are required"));
+  const judge = schemaJudge(old);
+  errors.push(...validateVersions(spec.versions ?? [], Array.isArray(spec.versions), judge));
+  errors.push(...missingNames(names), ...validateNames(names, "spec.names"));
+  errors.push(...validateHoisted(spec.versions ?? [], judge));
+  errors.push(...validateConversion(spec.conversion ?? { strategy: "None" }));
+  errors.push(...validateApproval(crd, old));
+  if (crd.status !== undefined)
+    errors.push(...validateStoredVersions(crd.status.storedVersions ?? [], spec.versions ?? []));
+  return errors;
+}
+
+function preservingErrors({ versions, conversion }: CustomResourceDefinition["spec"]): FieldError[] {
+  const at = "spec.preserveUnknownFields";
+  const instead = "set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
+  const errors = [invalid(at, true, `cannot set to true, ${instead}`)];
+  if (versions.some((each) => hasDefault(each.schema?.openAPIV3Schema)))
+    errors.push(invalid(at, true, "must be false in order to use defaults in the schema"));
+  if (conversion?.strategy === "Webhook")
+    errors.push(
+      invalid("spec.conversion.strategy", "Webhook", "must be None if spec.preserveUnknownFields is true"),
+    );
+  return errors;
+}
+
+function hasDefault(schema: Schema | undefined): boolean {
+  if (schema === undefined) return false;
+  const { properties = {}, items, additionalProperties } = schema;
+  return (
+    schema.default !== undefined ||
+    Object.values(properties).some(hasDefault) ||
+    hasDefault(items) ||
+    (typeof additionalProperties === "object" && hasDefault(additionalProperties))
+  );
+}
+
+/** What was stored without approval may stay so. */
+function validateApproval(crd: CustomResourceDefinition, old?: CustomResourceDefinition): FieldError[] {
+  const { annotations } = crd.metadata;
+  const approval = approvalOf(crd.spec?.group ?? "", annotations);
+  const before = old === undefined ? undefined : approvalOf(old.spec.group, old.metadata.annotations);
+  if (approval === undefined || approval.state === before?.state) return [];
+  const at = `metadata.annotations[${approvalAnnotation}]`;
+  if (approval.state === "missing") return [required(at, approval.message)];
+  return approval.state === "invalid"
+    ? [invalid(at, annotations?.[approvalAnnotation], approval.message)]
+    : [];
+}
+
+/** What an update may not change: names and scope once the definition is served. */
+export function validateDefinitionUpdate(
+  crd: CustomResourceDefinition,
+  old: CustomResourceDefinition,
+): FieldError[] {
+  const errors = validateDefinition(crd, old);
+  const fixed = (path: string, value: unknown, before: unknown) => {
+    if (!equalJson(value, before)) errors.push(invalid(path, value, "field is immutable"));
+  };
+  if (isEstablished(old)) {
+    fixed("spec.scope", crd.spec.scope, old.spec.scope);
+    fixed("spec.names.kind", crd.spec.names.kind, old.spec.names.kind);
+  }
+  fixed("spec.group", crd.spec.group, old.spec.group);
+  fixed("spec.names.plural", crd.spec.names.plural, old.spec.names.plural);
+  const isRename = (error: FieldError) => error.field === "metadata.name";
+  return errors.filter((each) => !isRename(each));
+}
+
+/** Upstream's internal form has the webhook's parts beside the strategy, and so have its paths. */
+function validateConversion({
+  strategy,
+  webhook,
+}: NonNullable<CustomResourceDefinition["spec"]["conversion"]>): FieldError[] {
+  const at = "spec.conversion";
+  const client = `${at}.webhookClientConfig`;
+  const versions = webhook?.conversionReviewVersions ?? [];
+  const errors: FieldError[] = [];
+  if (strategy === "") errors.push(required(`${at}.strategy`));
+  else if (strategy !== "None" && strategy !== "Webhook")
+    errors.push(notSupported(`${at}.strategy`, strategy, ["None", "Webhook"]));
+  if (strategy !== "Webhook") {
+    const unexpected = "should not be set when strategy is not set to Webhook";
+    if (webhook?.clientConfig !== undefined) errors.push(forbidden(client, unexpected));
+    if (versions.length > 0) errors.push(forbidden(`${at}.conversionReviewVersions`, unexpected));
+    return errors;
+  }
+  if (webhook?.clientConfig === undefined)
+    errors.push(required(client, "required when strategy is set to Webhook"));
+  else errors.push(...webhookClientErrors(webhook.clientConfig, client));
+  return [...errors, ...reviewVersionErrors(versions, `${at}.conversionReviewVersions`, "")];
+}
+
+function validateStoredVersions(stored: readonly string[], versions: readonly CustomVersion[]): FieldError[] {
+  const at = "status.storedVersions";
+  if (stored.length === 0)
+    return [invalid(at, goStrings(undefined), "must have at least one stored version")];
+  const errors: FieldError[] = [];
+  const left = new Map(stored.map((version, index) => [version, index]));
+  for (const { name, storage } of versions) {
+    // A name that has been counted is not there a second time.
+    if (storage === true && !left.has(name))
+      errors.push(invalid(at, goStrings(stored), `must have the storage version ${name}`));
+    left.delete(name);
+  }
+  for (const [version, index] of left)
+    errors.push(invalid(`${at}[${index}]`, version, "must appear in spec.versions"));
+  return errors;
+}
+
+function validateGroup(group: string): FieldError[] {
+  if (group === "") return [required("spec.group")];
+  const problems = dnsSubdomainErrors(group);
+  if (problems.length > 0) return [invalid("spec.group", group, problems.join(","))];
+  return group.includes(".")
+    ? []
+    : [invalid("spec.group", group, "should be a domain with at least one dot")];
+}
+
+type SchemaJudge = (version: CustomVersion, path: string) => FieldError[];
+
+function schemaJudge(old: CustomResourceDefinition | undefined): SchemaJudge {
+  const stored = (old?.spec.versions ?? []).flatMap((each) => each.schema?.openAPIV3Schema ?? []);
+  return (version, path) => {
+    const schema = version.schema?.openAPIV3Schema;
+    if (schema === undefined || stored.some((each) => equalJson(each, schema))) return [];
+    const expressions = new Set(stored.flatMap((each) => new RuleSet(each).expressions()));
+    return validateDefinitionSchema(schema, path, version.subresources?.status !== undefined, expressions);
+  };
+}
+
+function validateVersions(
+  versions: readonly CustomVersion[],
+  isGiven: boolean,
+  judge: SchemaJudge,
+): FieldError[] {
+  const errors: FieldError[] = [];
+  for (const [index, version] of versions.entries()) {
+    const path = `spec.versions[${index}]`;
+    const problems = dns1035LabelErrors(version.name ?? "");
+    if (problems.length > 0) errors.push(invalid(`${path}.name`, version.name ?? "", problems.join(",")));
+    for (const problem of warningProblems(version))
+      errors.push(invalid(`${path}.deprecationWarning`, version.deprecationWarning, problem));
+    if (!hoists(versions, (each) => each.schema?.openAPIV3Schema))
+      errors.push(...judge(version, `${path}.schema.openAPIV3Schema`));
+    if (!hoists(versions, (each) => each.subresources))
+      errors.push(...validateSubresources(version, `${path}.subresources`));
+    if (!hoists(versions, (each) => each.additionalPrinterColumns))
+      errors.push(...validateColumns(version.additionalPrinterColumns, `${path}.additionalPrinterColumns`));
+    if (!hoists(versions, (each) => each.selectableFields))
+      errors.push(
+        ...validateSelectableFields(
+          version,
+          `${path}.selectableFields`,
+          "version.schema.openAPIV3Schema is not included",
+        ),
+      );
+  }
+  if (new Set(versions.map((each) => each.name)).size !== versions.length)
+    errors.push(invalid("spec.versions", goVersions(versions), "must contain unique version names"));
+  if (versions.filter((each) => each.storage).length !== 1)
+    errors.push(
+      invalid(
+        "spec.versions",
+        goVersions(versions, isGiven),
+        "must have exactly one version marked as storage version",
+      ),
+    );
+  return errors;
+}
+
+/** Warnings are headers of answers. */
+const warningMax = 256;
+
+function warningProblems({ deprecated, deprecationWarning: warning }: CustomVersion): string[] {
+  if (warning === undefined) return [];
+  if (deprecated !== true) return ["can only be set for deprecated versions"];
+  const problems: string[] = [];
+  if (Buffer.byteLength(warning) > warningMax) problems.push(`must be <= ${warningMax} characters long`);
+  if (warning === "") problems.push("must not be an empty string");
+  const odd = /[^ \p{L}\p{M}\p{N}\p{P}\p{S}]/u.exec(warning);
+  if (odd !== null) {
+    const at = Buffer.byteLength(warning.slice(0, odd.index));
+    problems.push(
+      `must only contain printable UTF-8 characters; non-printable character found at index ${at}`,
+    );
+  }
+  return problems;
+}
+
+/** What all versions have alike stands at the top in upstream's internal form, and so in its paths. */
+function validateHoisted(versions: readonly CustomVersion[], judge: SchemaJudge): FieldError[] {
+  const [first] = versions;
+  if (first === undefined) return [];
+  const errors: FieldError[] = [];
+  // Upstream's internal form repeats the name of the first version.
+  const problems = (first.name ?? "") === "" ? [] : dns1035LabelErrors(first.name);
+  if (problems.length > 0) errors.push(invalid("spec.version", first.name, problems.join(",")));
+  if (hoists(versions, (each) => each.schema?.openAPIV3Schema))
+    errors.push(...judge(first, "spec.validation.openAPIV3Schema"));
+  if (hoists(versions, (each) => each.subresources))
+    errors.push(...validateSubresources(first, "spec.subresources"));
+  if (hoists(versions, (each) => each.additionalPrinterColumns))
+    errors.push(...validateColumns(first.additionalPrinterColumns, "spec.additionalPrinterColumns"));
+  if (hoists(versions, (each) => each.selectableFields))
+    errors.push(
+      ...validateSelectableFields(first, "spec.selectableFields", "validations.schema is included"),
+    );
+  return errors;
+}
+
+function missingNames(names: CustomNames): FieldError[] {
+  return (["plural", "singular", "kind", "listKind"] as const)
+    .filter((field) => (names[field] ?? "") === "")
+    .map((field) => required(`spec.names.${field}`));
+}
+
+export function validateNames(names: CustomNames, at: string): FieldError[] {
+  const errors: FieldError[] = [];
+  const label = (path: string, value: string | undefined, prefix = "", checked = value) => {
+    if (value === undefined || value === "") return;
+    const problems = dns1035LabelErrors(checked ?? "");
+    if (problems.length > 0) errors.push(invalid(path, value, prefix + problems.join(",")));
+  };
+  const mixed = "may have mixed case, but should otherwise match: ";
+  label(`${at}.plural`, names.plural);
+  label(`${at}.singular`, names.singular);
+  label(`${at}.kind`, names.kind, mixed, names.kind?.toLowerCase());
+  label(`${at}.listKind`, names.listKind, mixed, names.listKind?.toLowerCase());
+  for (const list of ["shortNames", "categories"] as const)
+    for (const [index, value] of (names[list] ?? []).entries()) {
+      const problems = dns1035LabelErrors(value);
+      if (problems.length > 0) errors.push(invalid(`${at}.${list}[${index}]`, value, problems.join(",")));
+    }
+  if (names.kind !== undefined && names.kind !== "" && names.kind === names.listKind)
+    errors.push(invalid(`${at}.listKind`, names.listKind, "kind and listKind may not be the same"));
+  return errors;
+}

@@ -1,0 +1,333 @@
+/**
+ * Validation of a custom resource's value against its schema, in upstream's texts (k8s.io/kube-openapi,
+ * validation/validate). On an update, a part that did not change is not judged again (ratcheting).
+ */
+import {
+  duplicate,
+  invalid,
+  notSupported,
+  required,
+  tooLong,
+  tooMany,
+  typeInvalid,
+} from "#kinds/field-error.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { goFloat } from "#kinds/go/go-float.ts";
+import { validateMetadata } from "#kinds/metadata.ts";
+import { dns1035LabelErrors, pathSegmentErrors } from "#kinds/names.ts";
+import type { ObjectMeta } from "#kinds/object.ts";
+import type { Schema } from "#kinds/schema.ts";
+import { equalJson, isObject, own } from "#base/json.ts";
+import type { JsonObject } from "#base/json.ts";
+import { goPattern } from "#cel/go-pattern.ts";
+import { matchesFormat } from "./formats.ts";
+import { goSyntax, goValue } from "#kinds/go/json-value.ts";
+import { isEmbedded } from "./structural.ts";
+
+/** `path` is "" for a whole object. `old` is the same part of the stored object, undefined where there is none. */
+export function validateValue(value: unknown, schema: Schema, path = "", old?: unknown): FieldError[] {
+  if (old !== undefined && equalJson(value, old)) return [];
+  // A null that is allowed still has to be in the enum.
+  const wrongType = value === null && schema.nullable === true ? undefined : typeError(value, schema, path);
+  const errors: FieldError[] = wrongType === undefined ? [] : [wrongType];
+  if (value !== null) errors.push(...validateCompositions(value, schema, path));
+  if (typeof value === "string") errors.push(...validateString(value, schema, path));
+  if (typeof value === "number") errors.push(...validateNumber(value, schema, path));
+  if (Array.isArray(value)) errors.push(...validateList(value, schema, path, old));
+  if (schema.enum !== undefined && !schema.enum.some((each) => equalJson(each, value)))
+    errors.push(
+      notSupported(
+        path,
+        goValue(value),
+        schema.enum.map((each) => (typeof each === "string" ? each : JSON.stringify(each))),
+      ),
+    );
+  if (isObject(value)) errors.push(...validateObject(value, schema, path, old));
+  // A schema and its alternatives may find the same.
+  return errors.length < 2
+    ? errors
+    : [...new Map(errors.map((each) => [each.field + each.message, each])).values()];
+}
+
+/** x-kubernetes-list-type and embedded objects, which the schema's keywords do not cover. */
+export function validateInvariants(value: unknown, schema: Schema, path = ""): FieldError[] {
+  const errors: FieldError[] = [];
+  forEachChild(value, schema, path, (child, childSchema, at) =>
+    errors.push(...validateEmbedded(child, childSchema, at)),
+  );
+  errors.push(...validateListTypes(value, schema, path));
+  return errors;
+}
+
+function typeError(value: unknown, schema: Schema, path: string): FieldError | undefined {
+  const expected =
+    schema["x-kubernetes-int-or-string"] === true
+      ? ["integer", "string"]
+      : schema.type === undefined
+        ? []
+        : [schema.type];
+  const actual = typeName(value);
+  const format = typeof schema.format === "string" && matchesFormat(schema.format, "") !== undefined;
+  if (format && schema.type === "string" && typeof value !== "string" && value !== null) {
+    // Upstream looks for the format first, and doesn't look at lists.
+    if (Array.isArray(value)) return undefined;
+    const given = { integer: "int64", number: "float64" }[actual] ?? "";
+    const text = `${path} in body must be of type ${schema.format}: ${JSON.stringify(given)}`;
+    return typeInvalid(path, given, text);
+  }
+  const fits =
+    expected.length === 0 ||
+    expected.includes(actual as "string") ||
+    (actual === "integer" && expected.includes("number"));
+  if (fits) return undefined;
+  return typeInvalid(
+    path,
+    actual,
+    `${path} in body must be of type ${expected.join(",")}: ${JSON.stringify(actual)}`,
+  );
+}
+
+function typeName(value: unknown): string {
+  if (value === null || value === undefined) return "null";
+  if (Array.isArray(value)) return "array";
+  if (typeof value === "number") return Number.isInteger(value) ? "integer" : "number";
+  return typeof value;
+}
+
+/** anyOf, oneOf, allOf and not. Their own errors name no field, as upstream's do. */
+function validateCompositions(value: unknown, schema: Schema, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  const composite = (text: string) => invalid("<nil>", "", `${JSON.stringify(path)} must ${text}`);
+  const { anyOf, oneOf, allOf, not } = schema;
+  if (anyOf !== undefined && anyOf.length > 0) {
+    const failures = anyOf.map((each) => validateValue(value, each, path));
+    if (!failures.some((each) => each.length === 0))
+      errors.push(composite("validate at least one schema (anyOf)"), ...failures[nearest(value, anyOf)]!);
+  }
+  if (oneOf !== undefined && oneOf.length > 0) {
+    const failures = oneOf.map((each) => validateValue(value, each, path));
+    const valid = failures.filter((each) => each.length === 0).length;
+    if (valid === 0)
+      errors.push(
+        composite("validate one and only one schema (oneOf). Found none valid"),
+        ...failures[nearest(value, oneOf)]!,
+      );
+    else if (valid > 1)
+      errors.push(composite(`validate one and only one schema (oneOf). Found ${valid} valid alternatives`));
+  }
+  if (allOf !== undefined) {
+    const failures = allOf.map((each) => validateValue(value, each, path)).filter((each) => each.length > 0);
+    const none = failures.length === allOf.length ? ". None validated" : "";
+    if (failures.length > 0)
+      errors.push(...failures.flat(), composite(`validate all the schemas (allOf)${none}`));
+  }
+  if (not !== undefined && validateValue(value, not, path).length === 0)
+    errors.push(composite("not validate the schema (not)"));
+  return errors;
+}
+
+/** The alternative whose failures are told: the first of those that have looked at most of the value. */
+function nearest(value: unknown, alternatives: readonly Schema[]): number {
+  const counts = alternatives.map((each) => checksOf(value, each));
+  return counts.indexOf(Math.max(...counts));
+}
+
+function checksOf(value: unknown, schema: Schema): number {
+  const among = (schemas: readonly Schema[] = []): number[] => schemas.map((each) => checksOf(value, each));
+  let count = 1 + Math.max(0, ...among(schema.anyOf)) + Math.max(0, ...among(schema.oneOf));
+  for (const each of among(schema.allOf)) count += each;
+  forEachChild(value, schema, "", (child, childSchema) => (count += checksOf(child, childSchema)));
+  return count;
+}
+
+function validateString(value: string, schema: Schema, path: string): FieldError[] {
+  const wrong = textError(value, schema, path);
+  const errors = wrong === undefined ? [] : [wrong];
+  if (schema.format !== undefined && matchesFormat(schema.format, value) === false)
+    errors.push(
+      typeInvalid(path, value, `${path} in body must be of type ${schema.format}: ${JSON.stringify(value)}`),
+    );
+  return errors;
+}
+
+/** The first keyword that a text violates. */
+function textError(value: string, schema: Schema, path: string): FieldError | undefined {
+  const { minLength = 0, maxLength = Infinity, pattern } = schema;
+  const length = Array.from(value).length;
+  if (length > maxLength) return tooLong(path, maxLength);
+  if (length < minLength)
+    return invalid(path, value, `${path} in body should be at least ${minLength} chars long`);
+  if (pattern !== undefined && !goPattern(pattern).test(value))
+    return invalid(path, value, `${path} in body should match '${pattern}'`);
+  return undefined;
+}
+
+/** Upstream compares whole numbers with what is whole of a limit. */
+function validateNumber(value: number, schema: Schema, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  const [minimum, maximum, multipleOf] = [schema.minimum, schema.maximum, schema.multipleOf].map((limit) =>
+    limit === undefined || !Number.isInteger(value) ? limit : Math.trunc(limit),
+  );
+  const shown = Number.isInteger(value) ? String : goFloat;
+  if (multipleOf === 0)
+    errors.push(invalid(path, 0, `factor MultipleOf declared for ${path} must be positive: 0`));
+  else if (multipleOf !== undefined && Math.abs(value / multipleOf - Math.round(value / multipleOf)) > 1e-9)
+    errors.push(invalid(path, value, `${path} in body should be a multiple of ${shown(multipleOf)}`));
+  if (maximum !== undefined) {
+    if (schema.exclusiveMaximum === true && value >= maximum)
+      errors.push(invalid(path, value, `${path} in body should be less than ${shown(maximum)}`));
+    else if (value > maximum)
+      errors.push(invalid(path, value, `${path} in body should be less than or equal to ${shown(maximum)}`));
+  }
+  if (minimum !== undefined) {
+    if (schema.exclusiveMinimum === true && value <= minimum)
+      errors.push(invalid(path, value, `${path} in body should be greater than ${shown(minimum)}`));
+    else if (value < minimum)
+      errors.push(
+        invalid(path, value, `${path} in body should be greater than or equal to ${shown(minimum)}`),
+      );
+  }
+  return errors;
+}
+
+function validateList(list: unknown[], schema: Schema, path: string, old: unknown): FieldError[] {
+  const errors: FieldError[] = [];
+  const { items } = schema;
+  if (items !== undefined)
+    for (const [index, each] of list.entries())
+      errors.push(...validateValue(each, items, `${path}[${index}]`, correlated(list, index, schema, old)));
+  if (schema.minItems !== undefined && list.length < schema.minItems)
+    errors.push(invalid(path, list.length, `${path} in body should have at least ${schema.minItems} items`));
+  if (schema.maxItems !== undefined && list.length > schema.maxItems)
+    errors.push(tooMany(path, list.length, schema.maxItems));
+  return errors;
+}
+
+/** The element of the old list that this one continues: by key in a list that merges by key, else none. */
+function correlated(list: unknown[], index: number, schema: Schema, old: unknown): unknown {
+  if (!Array.isArray(old) || schema["x-kubernetes-list-type"] !== "map") return undefined;
+  const keys = schema["x-kubernetes-list-map-keys"] ?? [];
+  const element = list[index];
+  if (!isObject(element)) return undefined;
+  return old.find(
+    (each) => isObject(each) && keys.every((key) => equalJson(each[key], element[key])),
+  ) as unknown;
+}
+
+function validateObject(object: JsonObject, schema: Schema, path: string, old: unknown): FieldError[] {
+  const errors: FieldError[] = [];
+  const keys = Object.keys(object);
+  if (schema.minProperties !== undefined && keys.length < schema.minProperties)
+    errors.push(
+      invalid(path, keys.length, `${path} in body should have at least ${schema.minProperties} properties`),
+    );
+  if (schema.maxProperties !== undefined && keys.length > schema.maxProperties)
+    errors.push(tooMany(path, keys.length, schema.maxProperties));
+  for (const key of schema.required ?? [])
+    if (!Object.hasOwn(object, key)) errors.push(required(childPath(path, key)));
+  for (const key of keys.sort()) {
+    const known =
+      own(schema.properties, key) ??
+      (typeof schema.additionalProperties === "object" ? schema.additionalProperties : undefined);
+    if (known === undefined && schema.additionalProperties === false)
+      errors.push(invalid(path, key, `${path}.${key} in body is a forbidden property`));
+    if (known === undefined) continue;
+    const before = isObject(old) ? own(old, key) : undefined;
+    errors.push(...validateValue(object[key], known, childPath(path, key), before));
+  }
+  return errors;
+}
+
+function childPath(path: string, key: string): string {
+  return path === "" ? key : `${path}.${key}`;
+}
+
+/** The kind, version and metadata of the objects that are embedded in a value. */
+export function validateEmbedded(value: unknown, schema: Schema, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  if (isEmbedded(schema) && isObject(value)) {
+    const { apiVersion, kind, metadata } = value;
+    const at = (field: string) => childPath(path, field);
+    const empty = "must not be empty";
+    if (apiVersion === undefined) errors.push(required(at("apiVersion"), empty));
+    else if (apiVersion === "") errors.push(invalid(at("apiVersion"), apiVersion, empty));
+    else if (typeof apiVersion !== "string")
+      errors.push(invalid(at("apiVersion"), goValue(apiVersion), "must be a string"));
+    else if (apiVersion.split("/").length > 2)
+      errors.push(invalid(at("apiVersion"), apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
+    if (kind === undefined) errors.push(required(at("kind"), empty));
+    else if (kind === "") errors.push(invalid(at("kind"), kind, empty));
+    else if (typeof kind !== "string") errors.push(invalid(at("kind"), goValue(kind), "must be a string"));
+    else {
+      const problems = dns1035LabelErrors(kind.toLowerCase());
+      if (problems.length > 0) errors.push(invalid(at("kind"), kind, mixedCase + problems.join(",")));
+    }
+    if (isObject(metadata)) errors.push(...embeddedMetadataErrors(metadata, at("metadata")));
+  }
+  forEachChild(value, schema, path, (child, childSchema, at) =>
+    errors.push(...validateEmbedded(child, childSchema, at)),
+  );
+  return errors;
+}
+
+const mixedCase = "may have mixed case, but should otherwise match: ";
+
+/** An embedded object may go without a name, as one that is not made yet. */
+function embeddedMetadataErrors(metadata: ObjectMeta, path: string): FieldError[] {
+  const named = { ...metadata, name: metadata.name === undefined ? "unnamed" : metadata.name };
+  const namespaced = (metadata.namespace ?? "") !== "";
+  const kind = { namespaced, validateName: pathSegmentErrors, looseFinalizers: true };
+  return validateMetadata({ metadata: named }, kind, path);
+}
+
+function validateListTypes(value: unknown, schema: Schema, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  const type = schema["x-kubernetes-list-type"];
+  if (Array.isArray(value) && (type === "set" || type === "map")) {
+    const counts = new Map<string, number>();
+    for (const [index, element] of value.entries()) {
+      if (type === "map" && !isObject(element) && element !== null) {
+        const text = "must be an object for an array of list-type map";
+        errors.push(invalid(`${path}[${index}]`, goValue(element), text));
+        continue;
+      }
+      const identity = type === "set" ? element : keysOf(element, schema["x-kubernetes-list-map-keys"] ?? []);
+      const text = goSyntax(identity);
+      counts.set(text, (counts.get(text) ?? 0) + 1);
+      if (counts.get(text) === 2) errors.push(duplicate(`${path}[${index}]`, goValue(identity)));
+    }
+  }
+  forEachChild(value, schema, path, (child, childSchema, at) =>
+    errors.push(...validateListTypes(child, childSchema, at)),
+  );
+  return errors;
+}
+
+function keysOf(element: unknown, keys: readonly string[]): JsonObject {
+  const result: JsonObject = {};
+  if (isObject(element)) for (const key of keys) if (Object.hasOwn(element, key)) result[key] = element[key];
+  return result;
+}
+
+/** Visits members and elements that have a schema (metadata, which has a schema of its own, not). */
+export function forEachChild(
+  value: unknown,
+  schema: Schema,
+  path: string,
+  visit: (child: unknown, schema: Schema, path: string) => void,
+): void {
+  if (Array.isArray(value)) {
+    const { items } = schema;
+    if (items !== undefined)
+      for (const [index, each] of value.entries()) visit(each, items, `${path}[${index}]`);
+    return;
+  }
+  if (!isObject(value)) return;
+  for (const key of Object.keys(value)) {
+    const property = own(schema.properties, key);
+    if (property !== undefined) {
+      if (property.$ref === undefined) visit(value[key], property, childPath(path, key));
+    } else if (typeof schema.additionalProperties === "object")
+      visit(value[key], schema.additionalProperties, `${path}[${key}]`);
+  }
+}

@@ -1,0 +1,40 @@
+/** JSON values in Go's own notation (%#v), as upstream's validation prints objects and lists. */
+import type { GoValue } from "../field-error.ts";
+import { isObject } from "#base/json.ts";
+
+export function goSyntax(value: unknown): string {
+  if (value === null || value === undefined) return "interface {}(nil)";
+  if (Array.isArray(value)) return `[]interface {}{${value.map(goSyntax).join(", ")}}`;
+  if (isObject(value)) {
+    const members = Object.keys(value)
+      .sort()
+      .map((key) => `${JSON.stringify(key)}:${goSyntax(value[key])}`);
+    return `map[string]interface {}{${members.join(", ")}}`;
+  }
+  return JSON.stringify(value);
+}
+
+/** The value for a field error: scalars as they are, objects and lists in Go's notation. */
+export function goValue(value: unknown): unknown {
+  return typeof value === "object" && value !== null
+    ? ({ goSyntax: goSyntax(value) } satisfies GoValue)
+    : value;
+}
+
+/** As %v prints it. */
+export function goText(value: unknown): string {
+  if (value === null || value === undefined) return "<nil>";
+  if (Array.isArray(value)) return `[${value.map(goText).join(" ")}]`;
+  if (!isObject(value)) return String(value as string);
+  const members = Object.keys(value).sort();
+  return `map[${members.map((key) => `${key}:${goText(value[key])}`).join(" ")}]`;
+}
+
+/** As %T prints it. */
+export function goTypeName(value: unknown): string {
+  if (value === null || value === undefined) return "<nil>";
+  if (Array.isArray(value)) return "[]interface {}";
+  if (typeof value === "number") return Number.isInteger(value) ? "int64" : "float64";
+  if (typeof value === "boolean") return "bool";
+  return typeof value === "string" ? "string" : "map[string]interface {}";
+}

@@ -1,0 +1,15 @@
+/** What runs on a machine, or watches it, knows this much of its site. */
+
+import type { SeededRandom } from "../../seeded-random.ts";
+import type { World } from "../world.ts";
+import type { Machine } from "./machine.ts";
+import type { Network } from "./network.ts";
+import type { Quorum } from "./quorum.ts";
+
+export interface Surroundings {
+  readonly world: World;
+  readonly random: SeededRandom;
+  readonly machines: readonly Machine[];
+  readonly network: Network;
+  readonly quorum: Quorum;
+}

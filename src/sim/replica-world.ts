@@ -1,0 +1,28 @@
+/** What faults may see and touch of a simulation of replicas. */
+
+import type { MemberRecord } from "#replica/types.ts";
+import type { Inheritance } from "./era.ts";
+import type { ReplicaInvariants } from "./replica-invariants.ts";
+import type { ReplicaMachine } from "./replica-machine.ts";
+import type { SimulatedLinks } from "./simulated-links.ts";
+import type { SimulatedTime } from "./simulated-time.ts";
+import type { SimulatedNetwork } from "./simulated-transport.ts";
+
+export interface ReplicaWorld {
+  readonly machines: ReplicaMachine[];
+  readonly time: SimulatedTime;
+  readonly links: SimulatedLinks;
+  readonly network: SimulatedNetwork;
+  readonly invariants: ReplicaInvariants;
+  readonly newestRevision: number;
+  leader(): ReplicaMachine | undefined;
+  running(): ReplicaMachine[];
+  addMachine(member: { id: string; name: string }, peers: MemberRecord[]): ReplicaMachine;
+  start(machine: ReplicaMachine): void;
+  runFor(ms: number): Promise<void>;
+  until(condition: () => boolean, what: string, limitMs?: number): Promise<void>;
+  endFaults(): Promise<void>;
+  settleMoves(): Promise<void>;
+  succeed(clusterId: string, inheritance: Omit<Inheritance, "refused">): void;
+  trace(line: string): void;
+}

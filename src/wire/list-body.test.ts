@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { Resource } from "#resources/registry.ts";
+import { listBody, LongList } from "./list-body.ts";
+
+const resource = { custom: false, conversion: undefined } as Resource;
+const head = (revision: number): string => `{"metadata":{"resourceVersion":"${revision}"},"items":[`;
+const entries = (count: number, sizeBytes: number): Entry[] =>
+  Array.from(
+    { length: count },
+    (_, index) =>
+      ({ item: Buffer.from(JSON.stringify({ index, filler: "x".repeat(sizeBytes) })) }) as unknown as Entry,
+  );
+
+async function next(body: AsyncIterator<Uint8Array>, count: number): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  while (pieces.length < count) {
+    const { done, value } = await body.next();
+    if (done === true) break;
+    pieces.push(value);
+  }
+  return pieces;
+}
+
+const parse = (pieces: readonly Uint8Array[]): { metadata: object; items: { index: number }[] } =>
+  JSON.parse(Buffer.concat(pieces).toString()) as ReturnType<typeof parse>;
+
+test("short lists are one piece, empty ones too", () => {
+  for (const count of [0, 1, 3]) {
+    const body = listBody(head(7), resource, entries(count, 10));
+    assert.ok(Buffer.isBuffer(body));
+    assert.equal(parse([body]).items.length, count);
+  }
+});
+
+test("who reads a long list at the same time is sent the same pieces behind a head of his own", async () => {
+  const all = entries(3000, 1000);
+  const [first, second] = [listBody(head(7), resource, all), listBody(head(8), resource, all)];
+  assert.ok(first instanceof LongList && second instanceof LongList);
+  const [ahead, behind] = [first[Symbol.asyncIterator](), second[Symbol.asyncIterator]()];
+  const early = await next(ahead, 3);
+  const slow = await next(behind, 2);
+  assert.equal(slow[1], early[1], "one memory");
+  const [left, right] = [
+    [...early, ...(await next(ahead, Infinity))],
+    [...slow, ...(await next(behind, Infinity))],
+  ];
+  const indexes = all.map((_, index) => index);
+  assert.deepEqual(
+    parse(left).items.map(({ index }) => index),
+    indexes,
+  );
+  assert.deepEqual(
+    [parse(left).metadata, parse(right).metadata],
+    [{ resourceVersion: "7" }, { resourceVersion: "8" }],
+  );
+  assert.deepEqual(parse(right).items, parse(left).items);
+});

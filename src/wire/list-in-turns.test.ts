@@ -1,0 +1,103 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Clock } from "#base/ports.ts";
+import { configMap } from "#kinds/core/config-map.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { Entry, ObjectCodec } from "#resources/cache/entry.ts";
+import type { Resource } from "#resources/registry.ts";
+import type { ListPage } from "./answer.ts";
+import { encodeAnswer } from "./encode.ts";
+import { LongList } from "./list-body.ts";
+import type { Representation } from "./negotiate.ts";
+
+const codec = new ObjectCodec(configMap);
+const resource = {
+  kind: configMap,
+  groupVersion: "v1",
+  custom: false,
+  conversion: undefined,
+} as unknown as Resource;
+const clock = { monotonicMs: () => performance.now() } as Clock;
+const context = { query: new URLSearchParams(), nowMs: Date.UTC(2026, 0, 1), clock };
+
+function pageOf(count: number): ListPage {
+  const entries = Array.from({ length: count }, (_, index) => {
+    const metadata = {
+      name: `c-${index}`,
+      namespace: "default",
+      uid: `uid-${index}`,
+      labels: { even: String(index % 2 === 0) },
+    };
+    const object = {
+      kind: "ConfigMap",
+      apiVersion: "v1",
+      metadata,
+      data: { text: "two\nlines: of text\n", filler: "x".repeat(900) },
+    };
+    const value = codec.encode(object as unknown as KubeObject);
+    const revision = index + 1;
+    const stored = { value, modRevision: revision, createRevision: revision, version: 1, lease: "" };
+    return Entry.fromKeyValue(codec, "/registry/configmaps/", {
+      key: `/registry/configmaps/default/c-${index}`,
+      ...stored,
+    });
+  });
+  return { entries, resourceVersion: "12345", continue: undefined, remainingItemCount: undefined };
+}
+
+const plain: Representation = { format: "json", pretty: false, as: undefined };
+const representations: Record<string, Representation> = {
+  "pretty JSON": { ...plain, pretty: true },
+  YAML: { ...plain, format: "yaml" },
+  protobuf: { ...plain, format: "protobuf" },
+  "a table": { ...plain, as: { kind: "Table", version: "v1" } },
+  "a pretty table": { ...plain, pretty: true, as: { kind: "Table", version: "v1" } },
+  "metadata only": { ...plain, as: { kind: "PartialObjectMetadataList", version: "v1" } },
+  "metadata as protobuf": {
+    ...plain,
+    format: "protobuf",
+    as: { kind: "PartialObjectMetadataList", version: "v1" },
+  },
+};
+
+async function bytesOf(list: LongList): Promise<Buffer> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of list) pieces.push(piece);
+  return Buffer.concat(pieces);
+}
+
+for (const [what, representation] of Object.entries(representations)) {
+  test(`a long list that leaves in pieces has the bytes of one made whole: ${what}`, async () => {
+    const list = pageOf(300);
+    const { body } = encodeAnswer({ type: "list", resource, list }, representation, context);
+    assert.ok(body instanceof LongList);
+    // The same objects as an answer that is not stored are made whole.
+    const items = list.entries.map((entry) => {
+      const { kind: _kind, apiVersion: _apiVersion, ...rest } = entry.decode();
+      return rest;
+    });
+    const object = { kind: "ConfigMapList", apiVersion: "v1", metadata: { resourceVersion: "12345" }, items };
+    const whole = encodeAnswer({ type: "object", status: 200, resource, object }, representation, context);
+    assert.equal(
+      (await bytesOf(body)).toString("latin1"),
+      Buffer.from(whole.body as Uint8Array).toString("latin1"),
+    );
+  });
+}
+
+test("others have their turn while a long list is made", async () => {
+  let nowMs = 0;
+  // Each item takes a millisecond.
+  const slow = { monotonicMs: () => nowMs++ } as Clock;
+  for (const format of ["yaml", "protobuf"] as const) {
+    let turns = 0;
+    const other = (): void => void (turns++, (next = setImmediate(other)));
+    let next = setImmediate(other);
+    const answer = { type: "list", resource, list: pageOf(300) } as const;
+    const { body } = encodeAnswer(answer, { ...plain, format }, { ...context, clock: slow });
+    const read = await bytesOf(body as LongList);
+    clearImmediate(next);
+    assert.ok(read.length > 100_000);
+    assert.ok(turns >= 40, `${turns} turns`);
+  }
+});

@@ -1,0 +1,147 @@
+/**
+ * YAML bodies as JSON values. Manifests are written against upstream's reader (sigs.k8s.io/yaml), which is neither
+ * YAML 1.1 nor 1.2 in what it accepts and in what scalars mean: so this folder has a reader of that dialect, with its
+ * error texts. Here: aliases, merge keys, repeated keys, and keys that are no strings.
+ */
+import { setMember } from "#base/member.ts";
+import { goFloat } from "#kinds/go/go-float.ts";
+import { isWithoutRepeats } from "#kinds/json-document.ts";
+import { goSyntax } from "#kinds/go/json-value.ts";
+import { isTextTooDeep, maxDepth, tooDeep } from "../depth.ts";
+import { firstDocument, standardTags } from "./document.ts";
+import type { YamlNode } from "./document.ts";
+import { resolveScalar } from "./resolve.ts";
+import type { Scalar } from "./resolve.ts";
+import { decodeText, Source, YamlError, yamlError } from "./source.ts";
+import { Tokens } from "./tokens.ts";
+
+/** Reads the first document; null where there is none. `duplicates` is for field validation. Throws a YamlError. */
+export function parseYaml(body: Uint8Array): { value: unknown; duplicates: string[] } {
+  const text = decodeText(body);
+  const plain = text.startsWith("{") && !isTextTooDeep(body) ? plainJson(text) : undefined;
+  if (plain !== undefined) return { value: plain, duplicates: [] };
+  const builder = new Builder();
+  const value = builder.value(firstDocument(new Tokens(new Source(text))), 0);
+  const { repeats } = builder;
+  return {
+    value,
+    duplicates: repeats.length === 0 ? [] : [["yaml: unmarshal errors:", ...repeats].join("\n  ")],
+  };
+}
+
+/** Most of what is called YAML is JSON as clients write it, without spaces, needless escapes and repeated keys. */
+function plainJson(text: string): unknown {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isWithoutRepeats(text, value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** What aliases may add to a document: more than any object that can be stored. */
+const aliasedMax = { nodes: 400_000, characters: 8 * 1024 * 1024 };
+
+class Builder {
+  readonly repeats: string[] = [];
+  /** The aliases that are being expanded. */
+  readonly #open = new Set<YamlNode>();
+  readonly #aliased = { nodes: 0, characters: 0 };
+
+  /** A mapping adds its members to `merged`, if that is given. */
+  value(node: YamlNode, depth: number, merged?: Record<string, unknown>): unknown {
+    if (depth > maxDepth) throw yamlError(tooDeep);
+    if (this.#open.size > 0) this.#countAliased(node);
+    switch (node.type) {
+      case "alias": {
+        if (this.#open.has(node)) throw yamlError(`anchor '${node.text}' value contains itself`);
+        this.#open.add(node);
+        const value = this.value(targetOf(node), depth, merged);
+        this.#open.delete(node);
+        return value;
+      }
+      case "sequence":
+        return node.children.map((each) => this.value(each, depth + 1));
+      case "mapping":
+        return this.#mapping(node, depth + 1, merged ?? {});
+      default:
+        return jsonScalar(resolveScalar(node));
+    }
+  }
+
+  #mapping({ children }: YamlNode, depth: number, object: Record<string, unknown>): unknown {
+    for (let index = 0; index < children.length; index += 2) {
+      const [keyNode, valueNode] = [children[index]!, children[index + 1]!];
+      if (isMergeKey(keyNode)) {
+        this.#merge(valueNode, depth, object);
+        continue;
+      }
+      const key = this.#key(keyNode, depth);
+      const value = this.value(valueNode, depth);
+      if (key === null)
+        throw new YamlError(`unsupported map key of type: %!s(<nil>), key: <nil>, value: ${quoted(value)}`);
+      const name = typeof key === "number" ? floatKey(key) : String(key);
+      if (Object.hasOwn(object, name))
+        this.repeats.push(
+          `line ${valueNode.line + 1}: key ${key === name ? quoted(name) : name} already set in map`,
+        );
+      setMember(object, name, value);
+    }
+    return object;
+  }
+
+  /** Against YAML's rule, upstream lets what is merged replace the keys above it. Of a list, the first wins. */
+  #merge(node: YamlNode, depth: number, object: Record<string, unknown>): void {
+    for (const each of node.type === "sequence" ? node.children.toReversed() : [node]) {
+      if (targetOf(each).type !== "mapping")
+        throw yamlError("map merge requires map or sequence of maps as the value");
+      this.value(each, depth, object);
+    }
+  }
+
+  #key(node: YamlNode, depth: number): Scalar {
+    const target = targetOf(node);
+    // What `{{ name }}` of a template that was not filled in comes to.
+    if (target.type === "mapping" || target.type === "sequence")
+      throw yamlError(`invalid map key: ${quoted(this.value(node, depth))}`);
+    if (target !== node || this.#open.size > 0) this.#countAliased(target);
+    return resolveScalar(target);
+  }
+
+  #countAliased({ text, children }: YamlNode): void {
+    this.#aliased.nodes += children.length;
+    this.#aliased.characters += text.length;
+    if (this.#aliased.nodes > aliasedMax.nodes || this.#aliased.characters > aliasedMax.characters)
+      throw yamlError("document contains excessive aliasing");
+  }
+}
+
+function targetOf(node: YamlNode): YamlNode {
+  return node.type === "alias" ? node.children[0]! : node;
+}
+
+function isMergeKey({ type, text, tag }: YamlNode): boolean {
+  return text === "<<" && (tag === "" ? type === "plain" : tag === "!" || tag === `${standardTags}merge`);
+}
+
+function jsonScalar(value: Scalar): unknown {
+  if (typeof value === "bigint") return Number(value);
+  if (typeof value !== "number" || Number.isFinite(value)) return value;
+  throw new YamlError(
+    `json: unsupported value: ${Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf"}`,
+  );
+}
+
+/** Upstream writes the shortest text that gives the same float of 32 bits. */
+function floatKey(value: number): string {
+  const single = Math.fround(value);
+  if (!Number.isFinite(single)) return Number.isNaN(single) ? ".nan" : single > 0 ? ".inf" : "-.inf";
+  for (let digits = 1; ; digits++) {
+    const short = Number(single.toPrecision(digits));
+    if (Math.fround(short) === single) return goFloat(short);
+  }
+}
+
+function quoted(value: unknown): string {
+  return value === null ? "<nil>" : goSyntax(value).replaceAll("map[string]", "map[interface {}]");
+}
