@@ -2,10 +2,12 @@
 import { someOf } from "#base/resilience-report.ts";
 import type { Risk } from "#base/resilience-report.ts";
 import type { View } from "#controllers/controller.ts";
+import { optsOutOfFencing } from "#controllers/fencing/movable.ts";
 import { csiDrivers, nodes } from "#controllers/kubernetes.ts";
 import type { Node, Pod, PodSpec, Toleration } from "#controllers/kubernetes.ts";
 import { controllerOf } from "#controllers/owner.ts";
 import { isPodActive } from "#controllers/pod.ts";
+import { fencingTaint } from "#kinds/coordination/fencing.ts";
 import { podWantsNode, tolerates } from "#kinds/core/node-selector.ts";
 import { importedImages, lacksImage } from "./images.ts";
 import { replicasOf } from "./moves.ts";
@@ -36,7 +38,7 @@ export function examine(workload: Workload, cluster: Cluster): { findings: Findi
   const ties = [localVolume, noController, pinned, neverEvicted].map((check) => check(workload, cluster));
   const tied = new Set(ties.flatMap((each) => each.pods));
   const mobile = workload.pods.filter((pod) => !tied.has(pod));
-  const checks: Check[] = [noFencing, missingImage, slowFailover];
+  const checks: Check[] = [noFencing, optedOut, missingImage, slowFailover];
   const findings = [
     ...ties,
     hostPaths(workload),
@@ -131,6 +133,15 @@ function noFencing({ kind, pods: all }: Workload, { view, unfenced }: Cluster): 
           message: `${someOf(nodesOf(pods))} can't be fenced, so ${outcome}`,
           advice: "make the node ready for fencing, or drain it",
         }),
+  };
+}
+
+function optedOut({ kind, pods }: Workload, { view }: Cluster): Finding {
+  return {
+    type: "NoFencing",
+    pods: pods.filter((pod) => optsOutOfFencing(pod) && (kind === "StatefulSet" || holdsVolume(view, pod))),
+    message: "opts out of fencing, so it stays on a dead node",
+    advice: `remove its toleration of ${fencingTaint.key}`,
   };
 }
 

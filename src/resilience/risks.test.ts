@@ -146,6 +146,14 @@ test("a StatefulSet is at risk where it is not fenced, also once it is stuck the
   assert.equal(brief(site, ["n2"]), "NoFencing db n2");
 });
 
+test("a unique pod that opts out of fencing is at risk on a node that would be fenced", () => {
+  const site = new Site();
+  const tolerations = [{ key: "node.kubernetes.io/out-of-service", operator: "Exists" }];
+  site.deploy("db", "n1 n2 n3", { tolerations }, "StatefulSet");
+  site.deploy("web", "n1 n2 n3", { tolerations });
+  assert.equal(brief(site, []), "NoFencing db n1,n2,n3");
+});
+
 test("nodes say why they can't be fenced, and silence is no promise", () => {
   const site = new Site(4);
   const saying = (status: string): object => ({

@@ -20,7 +20,7 @@ export const podOwners: readonly Resource[] = [statefulSets, replicaSets, replic
 export function isMovedByFencing(view: View, pod: Pod): boolean {
   const claims = claimsOf(view, pod);
   const isUnique = controllerOf(pod)?.kind === statefulSets.kind || claims.some(isExclusive);
-  if (!isUnique || isPinned(view, pod)) return false;
+  if (!isUnique || optsOutOfFencing(pod) || isPinned(view, pod)) return false;
   const reaches = claims.flatMap(
     ({ spec }) =>
       view.get(persistentVolumes, undefined, spec.volumeName ?? "")?.spec.nodeAffinity?.required ?? [],
@@ -28,6 +28,11 @@ export function isMovedByFencing(view: View, pod: Pod): boolean {
   return view
     .list(nodes)
     .some((node) => couldMoveTo(pod, node) && reaches.every((each) => selectsNode(each, node)));
+}
+
+export function optsOutOfFencing({ spec }: Pod): boolean {
+  const forGood = spec.tolerations?.filter((each) => each.tolerationSeconds === undefined);
+  return tolerates(forGood, { ...fencingTaint, effect: "NoExecute" });
 }
 
 /** Not those of Kubernetes itself, which tell of a passing state: the node may be back, or uncordoned, when it is needed. */
@@ -49,8 +54,6 @@ function isExclusive({ spec }: PersistentVolumeClaim): boolean {
 }
 
 function isPinned(view: View, pod: Pod): boolean {
-  const forGood = pod.spec.tolerations?.filter((each) => each.tolerationSeconds === undefined);
-  if (tolerates(forGood, { ...fencingTaint, effect: "NoExecute" })) return true;
   const { kind, name = "" } = controllerOf(pod) ?? {};
   const resource = podOwners.find((each) => each.kind === kind);
   const owner = resource && view.get(resource, pod.metadata.namespace, name);
