@@ -12,6 +12,7 @@ import type { AddressInfo } from "node:net";
 import { needs } from "#base/needs.test-suite.ts";
 import { chromium } from "playwright-core";
 import type { Browser, BrowserContext, Page } from "playwright-core";
+import { MemoryBackend } from "#base/memory-backend.ts";
 import { createClient } from "#client/client.ts";
 import type { ApiClient, ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -85,7 +86,13 @@ describe("the dashboard", { skip }, () => {
         body: Buffer.from(JSON.stringify({ ready: true, highAvailability })),
       }),
     });
-    addons = startAddons({ api: server.api, client, apiUrl: server.url, logger: quiet });
+    addons = startAddons({
+      api: server.api,
+      backend: new MemoryBackend(),
+      client,
+      apiUrl: server.url,
+      logger: quiet,
+    });
     await makeObjects(client);
     browser = await chromium.launch({ executablePath: browserPath, args: ["--no-sandbox"] });
     context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 800 } });

@@ -13,6 +13,7 @@ import { upstreamPrograms } from "./upstream.ts";
 const missing = [
   ...missingPackages(),
   ...(findProgram("kubectl") === undefined ? ["kubernetes-client"] : []),
+  ...["zsh", "fish"].filter((shell) => findProgram(shell) === undefined),
   ...(findProgram("etcd") === undefined ? ["etcd-server"] : []),
   ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
   ...(findProgram("chromium") === undefined ? ["chromium"] : []),

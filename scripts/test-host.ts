@@ -24,6 +24,11 @@ cp /etc/hosts /run/etc/changes
 : > /run/etc/changes/resolv.conf
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/changes,workdir=/run/etc/work overlay /etc
 rm -rf /etc/default/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
+# A test that clears its environment loses TRIVET_COMMANDS_PREFIX.
+for name in bin lib share; do
+  mkdir -p /run/local/$name/changes /run/local/$name/work
+  mount -t overlay -o lowerdir=/usr/local/$name,upperdir=/run/local/$name/changes,workdir=/run/local/$name/work overlay /usr/local/$name
+done
 unset KUBECONFIG TRIVET_DATA_DIR
 export HOME=/var/lib/home
 mkdir "$HOME"

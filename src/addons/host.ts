@@ -8,6 +8,7 @@ import type { IndexedInformer } from "#client/informer.ts";
 import type { ApiClient } from "#client/types.ts";
 import { WorkQueue } from "#client/work-queue.ts";
 import type { Addon, ApiExtensions, RunningAddon } from "./addon.ts";
+import { recordSelection, secrets } from "./custom/record.ts";
 import { applyObjects, deleteObjects } from "./objects.ts";
 import type { StateObject } from "./state.ts";
 import { changeEnabled, configMaps, enabledIn, stateName, stateNamespace } from "./state.ts";
@@ -20,6 +21,13 @@ export interface AddonHostOptions extends ApiExtensions {
   client: ApiClient;
   clock: Clock;
   logger: Logger;
+  /** Called only in a cluster that has custom add-ons. */
+  followCustom?: () => Promise<CustomAddons>;
+}
+
+export interface CustomAddons {
+  list(): AddonState[];
+  close(): Promise<void>;
 }
 
 /** One add-on as this node sees it. */
@@ -33,8 +41,13 @@ export interface AddonState {
   running: boolean;
   /** Why it can't be started or stopped on this node; empty when all is well. */
   trouble: string;
+  /** Of custom add-ons only, whose state is the same on all nodes. */
+  origin?: string;
+  waitsFor?: string;
 }
 
+/** In the queue, beside the names of the built-in ones. */
+const allCustom = "custom add-ons";
 const retryFirstMs = 500;
 const retryLimitMs = 30_000;
 
@@ -47,6 +60,7 @@ export class AddonHost {
   /** Called once the add-on of that name has been looked after, however it went. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #work: Promise<void>;
+  #custom: CustomAddons | undefined;
 
   constructor(options: AddonHostOptions) {
     const { client, clock, logger } = options;
@@ -66,6 +80,10 @@ export class AddonHost {
   }
 
   list(): AddonState[] {
+    return [...this.#builtIn(), ...(this.#custom?.list() ?? [])];
+  }
+
+  #builtIn(): AddonState[] {
     const enabled = enabledIn(this.#state());
     return this.#options.catalogue.map(({ name, description, requires }) => ({
       name,
@@ -91,6 +109,7 @@ export class AddonHost {
     this.#informer.stop();
     this.#queue.close();
     await this.#work;
+    await this.#custom?.close();
     for (const addon of this.#running.values()) await addon.close();
     this.#running.clear();
   }
@@ -101,7 +120,7 @@ export class AddonHost {
 
   #lookAfterAll(state: StateObject | undefined): void {
     const known = this.#options.catalogue.map((each) => each.name);
-    for (const name of known) this.#queue.add(name);
+    for (const name of [allCustom, ...known]) this.#queue.add(name);
     const unknown = [...enabledIn(state)].filter((each) => !known.includes(each));
     if (unknown.length > 0) this.#options.logger.warn("add-ons of another version are enabled", { unknown });
   }
@@ -120,7 +139,7 @@ export class AddonHost {
       const waiting = this.#waiting.get(name) ?? [];
       this.#waiting.delete(name);
       try {
-        await this.#lookAfter(name);
+        await (name === allCustom ? this.#lookForCustom() : this.#lookAfter(name));
         this.#troubles.delete(name);
         this.#queue.forget(name);
       } catch (error) {
@@ -133,6 +152,15 @@ export class AddonHost {
       for (const each of waiting) each();
     }
     for (const each of [...this.#waiting.values()].flat()) each();
+  }
+
+  async #lookForCustom(): Promise<void> {
+    const { items } = await this.#options.client.list(secrets, recordSelection);
+    if (items.length > 0) this.#custom ??= await this.#options.followCustom?.();
+    else {
+      await this.#custom?.close();
+      this.#custom = undefined;
+    }
   }
 
   async #lookAfter(name: string): Promise<void> {

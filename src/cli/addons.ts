@@ -1,22 +1,28 @@
-/** `trivet enable`, `disable` and `addons`: the node knows the add-ons; the command line asks it. */
+/** `trivet enable`, `disable` and `addons`. The node switches the built-in add-ons; `custom-addons` has the others. */
+import { existsSync } from "node:fs";
+import type { AddonState } from "#addons/host.ts";
+import { listAddons, stateOf } from "./addon-states.ts";
 import type { CommandContext } from "./context.ts";
+import { customAddonCalled, isSource } from "./custom-addons/source.ts";
+import type { AddonSource } from "./custom-addons/source.ts";
 import { callManagement } from "./management-client.ts";
 import { table } from "./status.ts";
+import { parseTimeoutMs } from "./system.ts";
 
-interface AddonState {
-  name: string;
-  description: string;
-  requires: string[];
-  enabled: boolean;
-  running: boolean;
-  trouble: string;
+interface SwitchFlags {
+  dataDir: string;
+  timeout: string;
+  hooks: boolean;
 }
+
+/** An add-on may have to download its program. */
+const switchTimeoutMs = 300_000;
 
 export async function addonsCommand(
   context: CommandContext,
   flags: { dataDir: string; format: "pretty" | "json" },
 ): Promise<void> {
-  const { addons } = await callManagement<{ addons: AddonState[] }>(flags.dataDir, "GET", "addons");
+  const addons = await listAddons(flags.dataDir);
   if (flags.format === "json") context.print(JSON.stringify({ addons }, undefined, 2));
   else
     context.print(
@@ -29,48 +35,75 @@ export async function addonsCommand(
 
 export async function enableCommand(
   context: CommandContext,
-  names: string[],
-  flags: { dataDir: string },
+  words: string[],
+  flags: SwitchFlags & Omit<AddonSource, "source"> & { dryRun?: boolean },
 ): Promise<void> {
-  const { addons, nextSteps } = await change(flags.dataDir, { enable: names });
-  report(context, addons, names, "enabled", nextSteps);
+  const { dataDir, timeout, dryRun, hooks, ...ofSource } = flags;
+  const timeoutMs = parseTimeoutMs(timeout);
+  const sources = words.filter((word) => flags.repo !== undefined || isSource(word));
+  const names = words.filter((word) => !sources.includes(word));
+  if (names.length > 0) refuseMistakenNames(await listAddons(dataDir), names);
+  const flag = dryRun ? "dry-run" : Object.keys(ofSource)[0]?.replace(/[A-Z]/g, "-$&").toLowerCase();
+  if (flag !== undefined && (sources.length !== 1 || names.length > 0))
+    throw new Error(`--${flag} goes with one directory or chart, and nothing beside it`);
+  if (names.length > 0) await switchBuiltIn(context, dataDir, "enable", names);
+  for (const source of sources) {
+    const { planCustomAddon } = await import("./custom-addons/enable.ts");
+    const plan = await planCustomAddon(context, dataDir, { ...ofSource, source, hooks });
+    for (const change of plan.changes) context.print(`  ${change}`);
+    if (!dryRun) await plan.apply(timeoutMs);
+    context.print(`${plan.name} ${dryRun ? "can be enabled; nothing was changed" : "is enabled"}`);
+  }
 }
 
 export async function disableCommand(
   context: CommandContext,
-  names: string[],
-  flags: { dataDir: string },
+  words: string[],
+  flags: SwitchFlags,
 ): Promise<void> {
-  const { addons } = await change(flags.dataDir, { disable: names });
-  report(context, addons, names, "disabled", []);
+  const { dataDir, hooks } = flags;
+  const timeoutMs = parseTimeoutMs(flags.timeout);
+  const addons = await listAddons(dataDir);
+  const custom = words.map((word) => customAddonCalled(addons, word));
+  const names = words.filter((_, index) => custom[index] === undefined);
+  if (names.length > 0) await switchBuiltIn(context, dataDir, "disable", names);
+  for (const name of custom.filter((each) => each !== undefined)) {
+    const { disableCustomAddon } = await import("./custom-addons/disable.ts");
+    await disableCustomAddon(context, dataDir, name, { timeoutMs, hooks });
+    context.print(`${name} is disabled`);
+  }
 }
 
-async function change(
-  dataDir: string,
-  wish: { enable?: string[]; disable?: string[] },
-): Promise<{ addons: AddonState[]; nextSteps: string[] }> {
-  return callManagement(dataDir, "POST", "addons", wish);
+function refuseMistakenNames(addons: readonly AddonState[], names: readonly string[]): void {
+  for (const name of names) {
+    const addon = addons.find((each) => each.name === name);
+    if (addon?.origin !== undefined)
+      throw new Error(`"${name}" is ${stateOf(addon)}: to change it, enable ${addon.origin} again`);
+    if (addon === undefined && existsSync(name))
+      throw new Error(`there is no add-on "${name}": for the directory, write ./${name}`);
+  }
 }
 
 /** The change is the cluster's even where this node has trouble with it, and then it tries again by itself. */
-function report(
+async function switchBuiltIn(
   context: CommandContext,
-  addons: AddonState[],
+  dataDir: string,
+  verb: "enable" | "disable",
   names: string[],
-  what: string,
-  nextSteps: string[],
-): void {
+): Promise<void> {
+  type Answer = { addons: AddonState[]; nextSteps: string[] };
+  const { addons, nextSteps } = await callManagement<Answer>(
+    dataDir,
+    "POST",
+    "addons",
+    { [verb]: names },
+    switchTimeoutMs,
+  );
   const changed = addons.filter(({ name }) => names.includes(name));
-  const lines = changed.map(({ name }) => `${name} is ${what}`);
+  const lines = changed.map(({ name }) => `${name} is ${verb}d`);
   context.print([...lines, ...nextSteps.map((each) => `  ${each}`)].join("\n"));
   for (const { name, trouble } of changed.filter((each) => each.trouble !== "")) {
     context.progress.line(`${name}: ${trouble} (this node goes on trying)`);
     process.exitCode = 1;
   }
-}
-
-function stateOf({ enabled, running, trouble }: AddonState): string {
-  if (trouble !== "") return `${enabled ? "enabled" : "disabled"}, in trouble: ${trouble}`;
-  if (enabled) return running ? "enabled" : "enabled, starting";
-  return "disabled";
 }

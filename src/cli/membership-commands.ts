@@ -9,8 +9,7 @@ import { removeNodeFromMachine, requireNode } from "./node-commands.ts";
 import { readStatus } from "./status.ts";
 import { requireLinux, requirePort, requireRoot } from "./system.ts";
 import type { NodeFlags } from "./up.ts";
-import { describeNode, prepareMachine, requireFreePorts, startAndWait } from "./up.ts";
-import { kubectlUsers } from "./user-kubeconfig.ts";
+import { describeNode, prepareMachine, requireFreePorts, startForUsers } from "./up.ts";
 
 /** Leadership may have to move first. */
 const leaveTimeoutMs = 30_000;
@@ -73,7 +72,7 @@ export async function joinCommand(
     await joinCluster(node, invitation, role, context.version);
     return `admitted as ${role} "${node.name}"`;
   });
-  await startAndWait(context, flags, kubectlUsers());
+  await startForUsers(context, flags);
   if (flags.start) context.print(`node ${node.name} has joined the cluster; see "trivet status"`);
 }
 

@@ -10,6 +10,7 @@ import { findNode, isStarted, stopNode, stopTimeoutMs } from "./process-control.
 import { attempt } from "./progress.ts";
 import { requireRoot } from "./system.ts";
 import { hasUnit, removeUnits } from "./systemd.ts";
+import { unlinkCommands } from "./tools/links.ts";
 import { startAndWait } from "./up.ts";
 import { kubectlUsers, removeKubeconfig } from "./user-kubeconfig.ts";
 
@@ -70,6 +71,8 @@ export async function resetCommand(
   requireRoot("reset");
   if (!existsSync(flags.dataDir) && !hasUnit(flags.dataDir)) {
     context.progress.line(`there is no node in ${flags.dataDir}: nothing to do`);
+    // "leave" keeps them, for the next "join".
+    if (flags.yes === true) unlinkCommands(context.launcher, flags.dataDir);
     return;
   }
   if (flags.yes !== true)
@@ -77,6 +80,7 @@ export async function resetCommand(
       `reset removes this node with all its containers and data (${flags.dataDir}) for good: say so with "trivet reset --yes"`,
     );
   await removeNodeFromMachine(context, flags.dataDir);
+  unlinkCommands(context.launcher, flags.dataDir);
 }
 
 /** Stops the node and removes everything of it from this machine. */

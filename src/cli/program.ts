@@ -6,6 +6,8 @@ import { datastoreOptions } from "./datastore.ts";
 import type { CommandContext } from "./context.ts";
 import { defaultDataDir } from "./context.ts";
 import { podFailoverFlag } from "./pod-failover-time.ts";
+import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
+import { addToolCommands } from "./tools/commands.ts";
 import { parseVoters } from "./voter-count.ts";
 
 export function createProgram(context: CommandContext): Command {
@@ -150,16 +152,7 @@ export function createProgram(context: CommandContext): Command {
     .action(async (kind, name, flags) =>
       (await import("./history.ts")).historyCommand(context, kind, name, flags),
     );
-  program
-    .command("kubectl")
-    .description("run kubectl against this node")
-    .allowUnknownOption()
-    .passThroughOptions()
-    .helpOption(false)
-    .argument("[args...]")
-    .action(async (args: string[]) =>
-      (await import("./kubectl.ts")).kubectlCommand(process.env["TRIVET_DATA_DIR"] ?? defaultDataDir, args),
-    );
+  addToolCommands(program, context);
   dataDir(program.command("config").description("print the administrator's kubeconfig")).action(
     async (flags) => (await import("./kubectl.ts")).configCommand(context, flags),
   );
@@ -258,12 +251,12 @@ function addImageCommands(program: Command, context: CommandContext): void {
 }
 
 function addAddonCommands(program: Command, context: CommandContext): void {
-  dataDir(program.command("enable <addon...>").description("switch add-ons on, in the whole cluster")).action(
-    async (names, flags) => (await import("./addons.ts")).enableCommand(context, names, flags),
-  );
-  dataDir(
-    program.command("disable <addon...>").description("switch add-ons off, in the whole cluster"),
-  ).action(async (names, flags) => (await import("./addons.ts")).disableCommand(context, names, flags));
+  sourceFlags(dataDir(program.command("enable <addon...>")))
+    .description("switch add-ons on, in the whole cluster: built-in ones, a ./directory or a Helm chart")
+    .action(async (names, flags) => (await import("./addons.ts")).enableCommand(context, names, flags));
+  waitingFlags(dataDir(program.command("disable <addon...>")))
+    .description("switch add-ons off, in the whole cluster")
+    .action(async (names, flags) => (await import("./addons.ts")).disableCommand(context, names, flags));
   dataDir(program.command("addons").description("list the add-ons"))
     .addOption(formats(["pretty", "json"]))
     .action(async (flags) => (await import("./addons.ts")).addonsCommand(context, flags));

@@ -31,6 +31,7 @@ import { notTaken } from "./not-taken.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import { etcdSetting, rememberEtcdApi } from "./etcd-api.ts";
 import { initialSettings } from "./pod-failover-time.ts";
+import { isOnPath } from "./tools/links.ts";
 import { parseVoters } from "./voter-count.ts";
 import {
   defaultAddress,
@@ -95,7 +96,13 @@ export async function upCommand(context: CommandContext, flags: UpFlags): Promis
       return `created in ${flags.dataDir}`;
     });
   } else if (!isStarted(flags.dataDir)) await requireFreePorts(identity.ports);
-  printNextSteps(context, await startAndWait(context, flags, kubectlUsers()));
+  printNextSteps(context, await startForUsers(context, flags));
+}
+
+/** The end of `up` and `join`: a Ready node, and what its users need to speak with it. Returns their kubeconfig. */
+export async function startForUsers(context: CommandContext, flags: NodeFlags): Promise<string> {
+  const kubeconfig = await startAndWait(context, flags, kubectlUsers());
+  return kubeconfig;
 }
 
 /** Packages and disk: the same for `up` and `join`. */
@@ -197,7 +204,7 @@ async function copyKubeconfig(
 }
 
 function printNextSteps(context: CommandContext, kubeconfig: string): void {
-  const trivet = `${process.env["SUDO_USER"] ? "sudo " : ""}${context.launcher}`;
+  const trivet = `${process.env["SUDO_USER"] ? "sudo " : ""}${isOnPath(context.launcher) ? "trivet" : context.launcher}`;
   const kubectl = findProgram("kubectl") === undefined ? `${trivet} kubectl` : "kubectl";
   context.print(
     [

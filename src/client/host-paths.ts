@@ -39,7 +39,7 @@ export function canonicalPath(path: string): string {
     : join(canonicalPath(dirname(absolute)), basename(absolute));
 }
 
-function isProgram(path: string): boolean {
+export function isProgram(path: string): boolean {
   try {
     accessSync(path, constants.X_OK);
     return statSync(path).isFile();

@@ -176,7 +176,9 @@ function entering(lab: LabState, host: HostState, argv: readonly string[]): stri
 /** The caller's, without what holds on the machine only: who is behind sudo, and proxies, which a host can't reach. */
 function hostEnvironment(): NodeJS.ProcessEnv {
   const ofMachine = /^(SUDO_.*|DOAS_USER|(https?|all)_proxy)$/i;
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofMachine.test(name)));
+  const kept = Object.entries(process.env).filter(([name]) => !ofMachine.test(name));
+  // /usr/local is the machine's.
+  return { ...Object.fromEntries(kept), TRIVET_COMMANDS_PREFIX: "/var/lib/trivet-lab-local" };
 }
 
 export interface RunOptions {

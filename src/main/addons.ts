@@ -7,6 +7,7 @@ import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
 import type { ApiServer } from "#api/server.ts";
+import type { Backend } from "#base/backend.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
@@ -24,6 +25,7 @@ const catalogue = [
 /** `apiUrl` is where users reach this API. The server must be ready. */
 export function startAddons(options: {
   api: Pick<ApiServer, "addRoute" | "addResources">;
+  backend: Pick<Backend, "onLeadership">;
   client: ApiClient;
   apiUrl: string;
   logger: Logger;
@@ -36,6 +38,11 @@ export function startAddons(options: {
     logger,
     addRoute: (route) => api.addRoute(route),
     addResources: (resources) => api.addResources(resources),
+    followCustom: async () =>
+      (await import("#addons/custom/follower.ts")).followCustomAddons(
+        { client, clock: systemClock, logger },
+        options.backend,
+      ),
   });
   api.addRoute({
     prefix: addonsPath,

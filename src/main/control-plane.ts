@@ -102,7 +102,7 @@ export async function startControlPlane(
       authorize: true,
       handler: (request) => api.management({ ...request, user: masters }),
     });
-    const addons = startAddons({ api, client: as(masters), apiUrl, logger });
+    const addons = startAddons({ api, backend: replica.backend, client: as(masters), apiUrl, logger });
     serving.addons = addons;
     running.push(addons);
     if (!options.apiOnly) {

@@ -10,6 +10,7 @@ await Promise.all([
   import("./node-components.ts"),
   import("./external-datastore.ts"),
   import("#manager/manager.ts"),
+  import("#addons/custom/follower.ts"),
   import("jose"),
   import("yaml"),
   import("#cluster/signing.ts"),

@@ -1,0 +1,128 @@
+/** Add-ons of one's own, as they are typed: each kind of source against one API server, and a cluster that loses its leader. */
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { startMirror } from "#release/tools/mirror.test-suite.ts";
+import { commandLines } from "../scripts/clients.ts";
+import { Kubectl, launcher, must, root, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import { serveApi } from "./serving.ts";
+
+const skip = commandLines.areThere ? false : needs.condaForge;
+const home = mkdtempSync(join(tmpdir(), "trivet-custom-addons-"));
+after(() => rmSync(home, { recursive: true }));
+
+function write(files: Record<string, string>): void {
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(home, path)), { recursive: true });
+    writeFileSync(join(home, path), text);
+  }
+}
+
+function configMap(name: string, value = "a"): string {
+  return `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\ndata:\n  key: ${value}\n`;
+}
+
+test("manifests, a kustomization and charts", { skip }, async (context) => {
+  const serving = await serveApi(`${home}/data`);
+  context.after(() => serving.end());
+  const kubectl = new Kubectl(`${home}/data/kubeconfig`);
+  const env = { HOME: home, TRIVET_DATA_DIR: `${home}/data` };
+  const trivet = (line: string) => must("sh", ["-c", `cd && "$0" ${line} 2>&1`, launcher], { env });
+  const valueOf = (name: string, namespace = "default") =>
+    kubectl.ok(["get", "cm", name, "-n", namespace, "--ignore-not-found", "-o", "jsonpath={.data.key}"]);
+
+  await context.test("a directory is applied, pruned and removed; a mistake changes nothing", async () => {
+    write({ "site/a.yaml": configMap("a"), "site/more/b.yml": configMap("b"), "site/README.md": "text" });
+    assert.match(await trivet("enable ./site"), /add ConfigMap default\/b\nsite is enabled/);
+    assert.match(await trivet("addons"), /^site +enabled +Manifests from \/.*site$/m);
+    write({
+      "site/a.yaml": configMap("a", "new"),
+      "site/more/b.yml": "a: b: c",
+      "other/site/c.yaml": configMap("c"),
+    });
+    await assert.rejects(trivet("enable ./site"), /trivet: site\/more\/b.yml, line 1: /);
+    await assert.rejects(trivet("enable other/site"), /add-on "site" came from/);
+    assert.equal(await valueOf("a"), "a");
+    write({ "site/kustomization.yaml": "resources: [a.yaml]" });
+    assert.match(await trivet("enable ./site"), /change ConfigMap default\/a\n +remove ConfigMap default\/b/);
+    assert.deepEqual([await valueOf("a"), await valueOf("b")], ["new", ""]);
+    assert.equal(await trivet("disable ./site"), "site is disabled\n");
+    assert.equal(await valueOf("a"), "");
+  });
+
+  await context.test("a chart from a repository, a registry and a file is the same add-on", async () => {
+    const kept = '{{ lookup "v1" "ConfigMap" "shop" "drawn" | dig "data" "key" (randAlpha 9) }}';
+    write({
+      "shop/Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0, kubeVersion: ~1.32}",
+      "shop/crds/offers.yaml": readFileSync(`${root}/e2e/helm/chart/crds/offers.yaml`, "utf8"),
+      "shop/templates/a.yaml": configMap("{{ .Release.Name }}", "{{ .Values.colour }}"),
+      "shop/templates/b.yaml": configMap("drawn", kept),
+      "shop/templates/c.yaml": "{apiVersion: shop.example/v1, kind: Offer, metadata: {name: a}}",
+      "red.yaml": "colour: red",
+    });
+    await trivet("helm package shop");
+    const { url, files } = await startMirror(context);
+    const blob = (type: string, content: Buffer) => {
+      const digest = `sha256:${hash("sha256", content)}`;
+      files.set(`${url}/v2/shop/blobs/${digest}`, content);
+      return { mediaType: `application/vnd.cncf.helm.${type}`, digest, size: content.length };
+    };
+    const layer = blob("chart.content.v1.tar+gzip", readFileSync(`${home}/shop-1.0.0.tgz`));
+    const entry = {
+      apiVersion: "v2",
+      name: "shop",
+      version: "1.0.0",
+      urls: [`${url}/v2/shop/blobs/${layer.digest}`],
+    };
+    files.set(`${url}/index.yaml`, JSON.stringify({ apiVersion: "v1", entries: { shop: [entry] } }));
+    const config = blob("config.v1+json", Buffer.from(JSON.stringify(entry)));
+    const manifest = JSON.stringify({ schemaVersion: 2, config, layers: [layer] });
+    const headers = {
+      "content-type": "application/vnd.oci.image.manifest.v1+json",
+      "content-length": manifest.length,
+    };
+    files.set(`${url}/v2/shop/manifests/1.0.0`, (_, response) =>
+      response.writeHead(200, headers).end(manifest),
+    );
+
+    await trivet(`enable shop --repo ${url} --version 1.0.0 -n shop -f red.yaml`);
+    assert.equal(await valueOf("shop", "shop"), "red");
+    const drawn = await valueOf("drawn", "shop");
+    assert.equal(await trivet("enable shop-1.0.0.tgz -f red.yaml"), "shop is enabled\n");
+    await trivet(`enable ${url.replace("http", "oci")}/shop --plain-http --version 1.0.0 --set colour=blue`);
+    assert.deepEqual([await valueOf("shop", "shop"), await valueOf("drawn", "shop")], ["blue", drawn]);
+    await kubectl.ok(["create", "configmap", "mine", "-n", "shop"]);
+    assert.match(
+      await trivet("disable shop"),
+      /Namespace shop is kept: ConfigMap shop\/mine would be deleted/,
+    );
+  });
+});
+
+test(
+  "the next leader repairs an add-on whose node and directory are gone",
+  { skip: skipUnlessRoot || skip },
+  async (context) => {
+    context.after(() => TestLab.down());
+    const lab = await TestLab.up(3);
+    const leader = await lab.leader();
+    const other = lab.nodes.find(({ name }) => name !== leader)!.name;
+    const trivet = (node: string, ...args: string[]) => lab.do("exec", node, "--", launcher, ...args);
+    write({ "kept/a.yaml": configMap("a") });
+    await trivet(leader, "enable", `${home}/kept`, "-n", "kept");
+    rmSync(`${home}/kept`, { recursive: true });
+    await lab.do("kill", leader);
+    await lab.leader([leader]);
+    lab.talkTo(other);
+    await lab.kubectl.ok(["delete", "configmap", "a", "-n", "kept"]);
+    await waitFor("the repair", () => lab.kubectl.ok(["get", "configmap", "a", "-n", "kept"]));
+    assert.ok((await lab.status(other)).addons.enabled.includes("kept"));
+    await trivet(other, "disable", "kept");
+    await waitFor("the namespace's end", async () => !(await lab.kubectl.ok(["get", "ns"])).includes("kept"));
+  },
+);

@@ -1,0 +1,77 @@
+/** Runs on each control-plane node of a cluster that has custom add-ons: knows their states, and keeps them while it leads. */
+import type { Backend } from "#base/backend.ts";
+import { createInformer, dropManagedFields } from "#client/informer.ts";
+import type { AddonState, CustomAddons } from "../host.ts";
+import { Keeper } from "./keeper.ts";
+import type { KeeperPorts } from "./keeper.ts";
+import { isSettled, nameOf, recordIn, recordSelection, secrets } from "./record.ts";
+import type { RecordSecret } from "./record.ts";
+
+export function followCustomAddons(ports: KeeperPorts, backend: Pick<Backend, "onLeadership">): CustomAddons {
+  const records = createInformer({
+    ...ports,
+    ...recordSelection,
+    resource: secrets,
+    transform: withoutObjects,
+  });
+  let keeper: Keeper | undefined;
+  let closing: Promise<unknown> = Promise.resolve();
+  const resign = (): void => {
+    closing = Promise.all([closing, keeper?.close()]).then(() => undefined);
+    keeper = undefined;
+  };
+  records.onChange((secret, old) => {
+    if (secret?.data?.spec !== old?.data?.spec) keeper?.lookAfter(nameOf((secret ?? old)!));
+  });
+  const unsubscribe = backend.onLeadership(({ leading, term }) => {
+    resign();
+    if (!leading) return;
+    keeper = new Keeper(ports, term);
+    for (const secret of records.list()) keeper.lookAfter(nameOf(secret));
+  });
+  return {
+    list: () =>
+      records
+        .list()
+        .map(stateOf)
+        .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    async close() {
+      unsubscribe();
+      records.stop();
+      resign();
+      await closing;
+    },
+  };
+}
+
+function withoutObjects(secret: RecordSecret): RecordSecret {
+  delete secret.data?.objects;
+  return dropManagedFields(secret);
+}
+
+function stateOf(secret: RecordSecret): AddonState {
+  const common = { name: nameOf(secret), requires: [] };
+  try {
+    const record = recordIn(secret);
+    const { description, operation, origin } = record.spec;
+    const { trouble, waitsFor } = record.status;
+    return {
+      ...common,
+      description,
+      origin,
+      enabled: operation !== "delete",
+      running: isSettled(record),
+      trouble,
+      waitsFor,
+    };
+  } catch (error) {
+    return {
+      ...common,
+      description: "",
+      origin: "",
+      enabled: true,
+      running: false,
+      trouble: (error as Error).message,
+    };
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * One pass over a custom add-on: as far towards its spec as is possible now. It waits for nothing, and may end at any
+ * point: what the next pass must know, on whichever node, is in the status.
+ */
+import type { KubeObject } from "#kinds/object.ts";
+import { NotYet } from "./any-objects.ts";
+import type { AnyObjects } from "./any-objects.ts";
+import type { DriftWatch } from "./drift.ts";
+import { hooksAt, removeSpentHooks, runHook } from "./hooks.ts";
+import {
+  holdsObjects,
+  hookEventsOf,
+  inStages,
+  isJob,
+  isNamespace,
+  isOwnedBy,
+  keyOf,
+  notOwned,
+  referenceTo,
+  titleOf,
+} from "./manifest.ts";
+import type { AddonRecord, ObjectReference } from "./record.ts";
+import { removeObjects, stillThere } from "./removal.ts";
+
+export interface Pass extends AddonRecord {
+  objects: readonly KubeObject[];
+  api: AnyObjects;
+  drift: DriftWatch;
+  /** Stores `status` as the pass has changed it. */
+  save(): Promise<void>;
+}
+
+const autoscalers = { group: "autoscaling", version: "v2", plural: "horizontalpodautoscalers" };
+
+/** Returns when all is done; throws NotYet, or what is wrong. */
+export async function runPass(pass: Pass): Promise<void> {
+  const { spec, status } = pass;
+  if (status.observedRevision !== spec.revision) {
+    const inventory = extended(status.inventory, pass.objects);
+    Object.assign(status, {
+      observedRevision: spec.revision,
+      waitsFor: "",
+      trouble: "",
+      eventsDone: [],
+      inventory,
+    });
+    await pass.save();
+  }
+  await (spec.operation === "delete" ? uninstall(pass) : install(pass));
+}
+
+async function install(pass: Pass): Promise<void> {
+  const { api, name, spec, status, objects } = pass;
+  const ordinary = inStages(objects.filter((each) => hookEventsOf(each).length === 0)).flat();
+  if (status.appliedRevision === spec.revision) return applyAll(pass, ordinary);
+  await applyAll(pass, ordinary.filter(holdsObjects));
+  await runHooks(pass, `pre-${spec.operation}`);
+  await applyAll(
+    pass,
+    ordinary.filter((each) => !holdsObjects(each)),
+  );
+  const wanted = new Set(objects.map(keyOf));
+  const kept = await removeObjects(
+    api,
+    name,
+    status.inventory.filter((each) => !wanted.has(keyOf(each))),
+  );
+  status.inventory = status.inventory.filter((each) => wanted.has(keyOf(each)) || kept.includes(each));
+  await runHooks(pass, `post-${spec.operation}`);
+  status.appliedRevision = spec.revision;
+}
+
+async function uninstall(pass: Pass): Promise<void> {
+  const { api, name, status, objects } = pass;
+  const hooks = new Set(objects.filter((each) => hookEventsOf(each).length > 0).map(keyOf));
+  await runHooks(pass, "pre-delete");
+  await removeObjects(
+    api,
+    name,
+    status.inventory.filter((each) => !holdsObjects(each) && !hooks.has(keyOf(each))),
+  );
+  await runHooks(pass, "post-delete");
+  await removeObjects(api, name, status.inventory);
+}
+
+async function runHooks(pass: Pass, event: string): Promise<void> {
+  const { api, name, spec, status } = pass;
+  const hooks = spec.runsHooks ? hooksAt(event, pass.objects) : [];
+  if (hooks.length === 0) return;
+  // Two steps: a hook that is removed before its success is stored would run again.
+  const once = async (step: string, work: () => Promise<void>): Promise<void> => {
+    if (status.eventsDone.includes(step)) return;
+    await work();
+    status.eventsDone.push(step);
+    await pass.save();
+  };
+  await once(event, async () => {
+    for (const hook of hooks) await runHook(api, name, hook, `${event} ${spec.revision}`);
+  });
+  await once(`${event} removal`, () => removeSpentHooks(api, name, hooks));
+}
+
+/** One object that can't be applied keeps no other from being repaired. Throws the first failure, the likeliest cause. */
+async function applyAll(pass: Pass, objects: readonly KubeObject[]): Promise<void> {
+  const entries = new Map(pass.status.inventory.map((each) => [keyOf(each), each]));
+  let failure: Error | undefined;
+  for (const object of objects) {
+    try {
+      await applyOne(pass, object, entries.get(keyOf(object)) ?? referenceTo(object));
+    } catch (cause) {
+      const { message } = cause as Error;
+      if (cause instanceof NotYet) failure ??= cause;
+      // The add-on's own webhook answers only once its pods run.
+      else if (message.includes("failed calling webhook")) failure ??= new NotYet(`a webhook (${message})`);
+      else failure ??= new Error(`${titleOf(object)}: ${message}`, { cause });
+    }
+  }
+  if (failure !== undefined) throw failure;
+}
+
+async function applyOne(
+  { api, drift, name }: Pass,
+  object: KubeObject,
+  entry: ObjectReference,
+): Promise<void> {
+  if (drift.isIntact(await api.requireResource(object), object)) return;
+  const live = await api.get(entry);
+  if (live?.metadata.deletionTimestamp !== undefined) throw stillThere(live);
+  if (live !== undefined && !isOwnedBy(name, [entry], live)) {
+    // Another's namespace is used as it is.
+    if (isNamespace(live)) return;
+    throw new Error(notOwned(live));
+  }
+  // A Job that has run and was cleared away is no damage.
+  if (live === undefined && isJob(object) && entry.uid !== undefined) return;
+  const applied = await api.apply(live === undefined ? object : await asAutoscaled(api, object, live), live);
+  entry.uid = applied.metadata.uid;
+  drift.noteApplied(applied);
+}
+
+/** With the present number of replicas, where an autoscaler decides it. */
+async function asAutoscaled(api: AnyObjects, object: KubeObject, live: KubeObject): Promise<KubeObject> {
+  const [wanted, present] = [object, live].map((each) => each["spec"] as { replicas?: number } | undefined);
+  const { namespace, name } = object.metadata;
+  if (namespace === undefined || wanted?.replicas === undefined || wanted.replicas === present?.replicas)
+    return object;
+  const { items } = await api.client.list(autoscalers, { namespace });
+  const isScaled = items
+    .map((each) => (each["spec"] as { scaleTargetRef: ObjectReference }).scaleTargetRef)
+    .some((target) => target.kind === object.kind && target.name === name);
+  return isScaled ? { ...object, spec: { ...wanted, replicas: present?.replicas } } : object;
+}
+
+/** The inventory for a new revision, in which each Job may run once more. */
+function extended(inventory: readonly ObjectReference[], objects: readonly KubeObject[]): ObjectReference[] {
+  const entries = new Map(inventory.map((each) => [keyOf(each), each]));
+  for (const object of objects) {
+    const uid = isJob(object) ? undefined : entries.get(keyOf(object))?.uid;
+    entries.set(keyOf(object), { ...referenceTo(object), uid });
+  }
+  return [...entries.values()];
+}

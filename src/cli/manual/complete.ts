@@ -1,0 +1,43 @@
+/** `trivet __complete`, which the shells' scripts call at each Tab. It fetches nothing and does not hang. */
+import { spawnSync } from "node:child_process";
+import type { Command } from "commander";
+import { tools } from "#release/tools/origins.ts";
+import type { CommandContext } from "../context.ts";
+import { candidates, inCobraFormat } from "./candidates.ts";
+
+const timeoutMs = 10_000;
+
+export async function completeCommand(
+  context: CommandContext,
+  program: Command,
+  words: string[],
+): Promise<void> {
+  const [first, ...rest] = words;
+  const tool = tools.find((each) => each === first);
+  if (tool !== undefined && rest.length > 0) {
+    const path = (await import("../tools/places.ts")).findTool(context.launcher, tool);
+    const env = (await import("../kubectl.ts")).toolEnvironment();
+    if (path !== undefined)
+      spawnSync(path, ["__complete", ...rest], { stdio: "inherit", env, timeout: timeoutMs });
+    return;
+  }
+  const found = candidates(program, words);
+  const current = rest.at(-1) ?? "-";
+  if (
+    (first === "enable" || first === "disable") &&
+    !/^[-./~]/.test(current) &&
+    !rest.at(-2)?.startsWith("-")
+  )
+    found.words.push(...(await addonsTo(first)).filter(([name]) => name.startsWith(current)));
+  context.print(inCobraFormat({ ...found, takesFiles: found.takesFiles || first === "enable" }));
+}
+
+/** None where the node can't be asked. */
+async function addonsTo(verb: "enable" | "disable"): Promise<[string, string][]> {
+  const { listAddons } = await import("../addon-states.ts");
+  const { toolDataDir } = await import("../kubectl.ts");
+  const addons = await listAddons(toolDataDir(), timeoutMs).catch(() => []);
+  return addons
+    .filter(({ enabled }) => enabled === (verb === "disable"))
+    .map((each) => [each.name, each.description]);
+}

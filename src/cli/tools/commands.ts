@@ -1,0 +1,43 @@
+/** The commands for kubectl, Helm, completion and the man page. */
+import { Argument } from "commander";
+import type { Command } from "commander";
+import { tools } from "#release/tools/origins.ts";
+import type { Tool } from "#release/tools/origins.ts";
+import type { CommandContext } from "../context.ts";
+import type { Shell } from "../manual/completion-scripts.ts";
+
+export function addToolCommands(program: Command, context: CommandContext): void {
+  const manPage = async () => (await import("../manual/man-page.ts")).manPage(program, context.version);
+  for (const tool of tools)
+    takingAnything(program.command(tool))
+      .description(`run ${tool} against this node; it is fetched where none is installed`)
+      .action(async (args: string[]) => (await import("../kubectl.ts")).toolCommand(context, tool, args));
+  program
+    .command("completion")
+    .description("print the completion script for bash, zsh or fish")
+    .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"] satisfies Shell[]))
+    .action(async (shell: Shell) =>
+      context.print((await import("../manual/completion-scripts.ts")).completionScripts[shell]("trivet")),
+    );
+  takingAnything(program.command("__complete", { hidden: true })).action(async (words: string[]) =>
+    (await import("../manual/complete.ts")).completeCommand(context, program, words),
+  );
+  program.command("man", { hidden: true }).action(async () => context.print(await manPage()));
+  program
+    .command("fetch-tool", { hidden: true })
+    .addArgument(new Argument("<tool>").choices(tools))
+    .action(async (tool: Tool) => (await import("./provide.ts")).fetchToolCommand(context, tool));
+  program
+    .command("link-commands", { hidden: true })
+    .option("--for-node <directory>", "the data directory of the node whose reset removes them")
+    .option("--remove", "remove them, and the tools that were fetched")
+    .action(async (flags: { forNode?: string; remove?: boolean }) => {
+      const { linkCommands, unlinkCommands } = await import("./links.ts");
+      if (flags.remove) unlinkCommands(context.launcher);
+      else await linkCommands(context.launcher, await manPage(), flags.forNode);
+    });
+}
+
+function takingAnything(command: Command): Command {
+  return command.allowUnknownOption().passThroughOptions().helpOption(false).argument("[args...]");
+}

@@ -1,0 +1,84 @@
+/** Puts `trivet` and `kubectl` on PATH where they are missing, and takes them away. Another's file is never touched. */
+import { existsSync, readdirSync, realpathSync, rmdirSync, rmSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { canonicalPath } from "#client/host-paths.ts";
+import { readIfThere } from "#cluster/files.ts";
+import { writeWholeFile } from "#release/whole-file.ts";
+import { defaultDataDir } from "../context.ts";
+import { completionFiles, kubectlProgram, manFile, trivetProgram } from "./command-files.ts";
+import type { CommandFile } from "./command-files.ts";
+import { commandsPrefix, findInstalled, makeDirectories, ownerOf, toolsDirectory } from "./places.ts";
+
+interface Links {
+  /** Of the nodes that asked for them. */
+  dataDirs: string[];
+  /** Those that had to be made, outermost first. */
+  directories: string[];
+}
+
+export async function linkCommands(launcher: string, manPage: string, dataDir?: string): Promise<void> {
+  const links = readLinks();
+  links.directories.push(...makeDirectories(toolsDirectory()));
+  if (dataDir !== undefined) links.dataDirs = [...new Set([...links.dataDirs, canonicalPath(dataDir)])];
+  try {
+    for (const { path, text, mode, isNeeded } of allFiles(launcher, manPage)) {
+      if (!isNeeded) removeOwn(path);
+      else if (ownerOf(path) !== "another" && readIfThere(path) !== text) {
+        links.directories.push(...makeDirectories(dirname(path)));
+        await writeWholeFile(path, text, mode);
+      }
+    }
+  } finally {
+    await writeWholeFile(linksPath(), JSON.stringify(links), 0o644);
+  }
+}
+
+/** With the tools that were fetched. `dataDir`: for a node that was removed, unless they are another node's. */
+export function unlinkCommands(launcher: string, dataDir?: string): void {
+  const { dataDirs, directories } = readLinks();
+  if (dataDir !== undefined) {
+    if (dataDir !== defaultDataDir && !dataDirs.includes(canonicalPath(dataDir))) return;
+    if (dataDirs.some((each) => existsSync(join(each, "node.json")))) return;
+  }
+  for (const { path } of allFiles(launcher, "")) removeOwn(path);
+  rmSync(toolsDirectory(), { recursive: true, force: true });
+  for (const directory of directories.toReversed())
+    if (existsSync(directory) && readdirSync(directory).length === 0) rmdirSync(directory);
+}
+
+/** Whether typing "trivet" runs this launcher. */
+export function isOnPath(launcher: string): boolean {
+  const installed = findInstalled(launcher, "trivet");
+  if (installed !== undefined) return realpathSync(installed) === realpathSync(launcher);
+  const { path, text } = trivetProgram(launcher);
+  const file = join(commandsPrefix(), path);
+  return (process.env["PATH"] ?? "").split(":").includes(dirname(file)) && readIfThere(file) === text;
+}
+
+/** With absolute paths. */
+function allFiles(launcher: string, manPage: string): (CommandFile & { isNeeded: boolean })[] {
+  const lacks = (name: string): boolean => findInstalled(launcher, name) === undefined;
+  const group = (isNeeded: boolean, ...files: CommandFile[]) =>
+    files.map((file) => ({ ...file, path: join(commandsPrefix(), file.path), isNeeded }));
+  const hasPackagedHelp = completionFiles("trivet").some(({ path }) =>
+    statSync(join("/usr", path), { throwIfNoEntry: false })?.isFile(),
+  );
+  return [
+    ...group(lacks("trivet"), trivetProgram(launcher)),
+    ...group(!hasPackagedHelp, ...completionFiles("trivet"), manFile(manPage)),
+    ...group(lacks("kubectl"), kubectlProgram(launcher), ...completionFiles("kubectl")),
+  ];
+}
+
+function removeOwn(path: string): void {
+  if (ownerOf(path) === "trivet") rmSync(path);
+}
+
+export function readLinks(): Links {
+  const text = readIfThere(linksPath());
+  return text === undefined ? { dataDirs: [], directories: [] } : (JSON.parse(text) as Links);
+}
+
+function linksPath(): string {
+  return join(toolsDirectory(), "links.json");
+}

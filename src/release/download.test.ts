@@ -1,0 +1,70 @@
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import type { RequestListener } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { download, downloadText } from "./download.ts";
+import type { GetOptions } from "./http-get.ts";
+import { startMirror } from "./tools/mirror.test-suite.ts";
+
+async function start(context: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), "trivet-download-"));
+  context.after(() => rmSync(directory, { recursive: true }));
+  const mirror = await startMirror(context);
+  const file = join(directory, "file");
+  const request = { url: `${mirror.url}/file`, file, sha256: hash("sha256", "whole"), environment: {} };
+  return { mirror, directory, request };
+}
+
+test("two downloads at once give the file, clear what a killed one left, and are not repeated", async (context) => {
+  const { mirror, directory, request } = await start(context);
+  mirror.files.set(request.url, (_, response) => response.writeHead(302, { location: "moved" }).end());
+  mirror.files.set(`${mirror.url}/moved`, "whole");
+  writeFileSync(join(directory, ".trivet-part-99999999-a"), "wh");
+  await Promise.all([download(request), download(request)]);
+  mirror.files.clear();
+  await download(request);
+  assert.equal(readFileSync(request.file, "utf8"), "whole");
+  assert.deepEqual(readdirSync(directory), ["file"]);
+});
+
+const failures: [RegExp, RequestListener, GetOptions?][] = [
+  [/does not match its SHA-256/, (_, response) => response.end("wh")],
+  [/the connection broke off/, (_, response) => response.write("wh", () => response.destroy())],
+  [/the server answers 503/, (_, response) => response.writeHead(503).end()],
+  [/redirects more than 10 times/, (_, response) => response.writeHead(302, { location: "file" }).end()],
+  [/larger than 2 bytes/, (_, response) => response.end("whole"), { sizeBytesMax: 2 }],
+  [/no answer for 0.01 s/, () => undefined, { answerTimeoutMs: 10 }],
+  [
+    /no answer for 0.02 s/,
+    (_, response) => response.write("wh"),
+    { silenceTimeoutMs: 20, answerTimeoutMs: 60_000 },
+  ],
+  [/interrupted/, () => undefined, { signal: AbortSignal.abort(new Error("interrupted")) }],
+];
+for (const [message, answer, options] of failures)
+  test(`${message.source}: the old file stays, and no password is shown`, async (context) => {
+    const { mirror, directory, request } = await start(context);
+    mirror.files.set(request.url, answer);
+    writeFileSync(request.file, "old");
+    const failed = download({ ...request, ...options, url: request.url.replace("//", "//me:password@") });
+    await assert.rejects(failed, message);
+    await assert.rejects(failed, (error: Error) => !error.message.includes("password"));
+    assert.equal(readFileSync(request.file, "utf8"), "old");
+    assert.deepEqual(readdirSync(directory), ["file"]);
+  });
+
+test("a proxy is used, except for the hosts of NO_PROXY", async (context) => {
+  const [site, proxy] = [await startMirror(context), await startMirror(context)];
+  const url = `${site.url}/file`;
+  site.files.set(url, "direct");
+  proxy.files.set(url, "by proxy");
+  proxy.server.on("connect", (_, socket) => socket.end("HTTP/1.1 407 Log In\r\n\r\n"));
+  const environment = { http_proxy: proxy.url, HTTPS_PROXY: proxy.url };
+  assert.equal(await downloadText(url, { environment }), "by proxy");
+  assert.equal(await downloadText(url, { environment: { ...environment, NO_PROXY: "127.0.0.1" } }), "direct");
+  await assert.rejects(downloadText(url.replace("http", "https"), { environment }), /407 Log In/);
+});

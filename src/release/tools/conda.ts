@@ -1,0 +1,70 @@
+/** What it takes to get one self-contained program from a conda channel: its index, and the .conda format. */
+import { compose, Readable } from "node:stream";
+import { createZstdDecompress } from "node:zlib";
+import { DownloadError, httpGet } from "../http-get.ts";
+import type { GetOptions } from "../http-get.ts";
+import type { CondaOrigin } from "./origins.ts";
+
+export interface CondaPackage {
+  file: string;
+  version: string;
+  build_number: number;
+  sha256: string;
+}
+
+const recordLengthMax = 16_384;
+
+export async function newestPackage(origin: CondaOrigin, options: GetOptions): Promise<CondaPackage> {
+  const url = `${origin.directoryUrl}/repodata.json`;
+  const unpacked = compose(
+    Readable.from(httpGet(`${url}.zst`, options)),
+    createZstdDecompress({ chunkSize: 2 ** 20 }),
+  );
+  const newest = await newestIn(unpacked, origin.name).catch((error: unknown) => {
+    // A channel need not offer the compressed index.
+    if (error instanceof DownloadError && error.isNotFound)
+      return newestIn(httpGet(url, options), origin.name);
+    throw error;
+  });
+  if (newest === undefined) throw new Error(`the conda channel has no ${origin.name} for this architecture`);
+  return newest;
+}
+
+/** Leaves out pre-releases. The index is searched as it passes: parsed whole, conda-forge's takes gigabytes. */
+export async function newestIn(
+  index: AsyncIterable<Buffer>,
+  name: string,
+): Promise<CondaPackage | undefined> {
+  const entry = new RegExp(String.raw`"(${name}-[\d.]+-\w+\.conda)"\s*:\s*(\{(?:[^{}]|\{[^{}]*\})*\})`, "g");
+  const found: CondaPackage[] = [];
+  let window = "";
+  for await (const chunk of index) {
+    window = window.slice(-recordLengthMax) + chunk.toString("latin1");
+    for (const [, file = "", record = ""] of window.matchAll(entry))
+      found.push({ ...(JSON.parse(record) as CondaPackage), file });
+  }
+  const { compare } = new Intl.Collator("en", { numeric: true });
+  return found
+    .filter((each) => typeof each.sha256 === "string")
+    .sort((a, b) => compare(a.version, b.version) || a.build_number - b.build_number)
+    .at(-1);
+}
+
+/** The .tar.zst of a package's files. A .conda is a ZIP whose members are stored as they are (PKWARE's APPNOTE, 4.3). */
+export function payloadOf(zip: Buffer): Buffer {
+  const end = zip.lastIndexOf("PK\x05\x06");
+  let entry = end < 0 ? zip.length : zip.readUInt32LE(end + 16);
+  while (zip.toString("latin1", entry, entry + 4) === "PK\x01\x02") {
+    const nameEnd = entry + 46 + zip.readUInt16LE(entry + 28);
+    if (/^pkg-.*\.tar\.zst$/.test(zip.toString("latin1", entry + 46, nameEnd))) {
+      const header = zip.readUInt32LE(entry + 42);
+      const start = header + 30 + zip.readUInt16LE(header + 26) + zip.readUInt16LE(header + 28);
+      const sizeBytes = zip.readUInt32LE(entry + 20);
+      // Some builders give even small sizes in the Zip64 field, which then comes first.
+      const isZip64 = sizeBytes === 0xffffffff;
+      return zip.subarray(start, start + (isZip64 ? zip.readUInt32LE(nameEnd + 4) : sizeBytes));
+    }
+    entry = nameEnd + zip.readUInt16LE(entry + 30) + zip.readUInt16LE(entry + 32);
+  }
+  throw new Error("the conda package is not in the .conda format");
+}

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { newestIn } from "./conda.ts";
+import { fetchTool } from "./fetch.ts";
+import { startMirror } from "./mirror.test-suite.ts";
+import { condaOrigin, officialOrigin, tools } from "./origins.ts";
+import type { Tool } from "./origins.ts";
+
+async function start(context: TestContext, tool: Tool) {
+  const mirror = await startMirror(context);
+  const directory = mkdtempSync(join(tmpdir(), "trivet-fetch-"));
+  context.after(() => rmSync(directory, { recursive: true }));
+  const lines: string[] = [];
+  async function fetched(environment = mirror.environment): Promise<string> {
+    await fetchTool(tool, join(directory, tool), { environment, report: (line) => lines.push(line) });
+    assert.equal(statSync(join(directory, tool)).mode & 0o777, 0o755);
+    return readFileSync(join(directory, tool), "utf8");
+  }
+  return { mirror, directory, lines, fetched };
+}
+
+for (const tool of tools) {
+  test(`${tool}: conda-forge's where the project's own release is not reached`, async (context) => {
+    const { mirror, fetched } = await start(context, tool);
+    await mirror.offerConda(tool, "by the plain index", false);
+    assert.equal(await fetched(), "by the plain index");
+    await mirror.offerConda(tool, "of conda");
+    assert.equal(await fetched(), "of conda");
+    await mirror.offerOfficial(tool, "official");
+    assert.equal(await fetched(), "official");
+  });
+
+  test(`${tool}: what does not match its checksum is never installed`, async (context) => {
+    const { mirror, fetched, directory, lines } = await start(context, tool);
+    mirror.files.set(await mirror.offerOfficial(tool, "official"), "changed");
+    mirror.files.set(await mirror.offerConda(tool, "of conda"), "changed");
+    await assert.rejects(fetched(), /does not match its SHA-256.*\.conda does not match its SHA-256/);
+    assert.deepEqual(readdirSync(directory), []);
+    await mirror.offerConda(tool, "of conda");
+    assert.equal(await fetched(), "of conda");
+    assert.match(lines.at(-2) ?? "", /does not match/);
+  });
+}
+
+test("a login page is no checksum, and a mirror that is off is not asked", async (context) => {
+  const { mirror, fetched } = await start(context, "kubectl");
+  mirror.files.set(`${await mirror.offerOfficial("kubectl", "official")}.sha256`, "<html>");
+  await assert.rejects(fetched({ ...mirror.environment, TRIVET_CONDA_MIRROR: "off" }), /is no checksum\)/);
+  assert.equal(mirror.asked.length, 1);
+});
+
+test("the public addresses are the documented ones", () => {
+  assert.match(
+    officialOrigin("kubectl", {}, "x64")!.checksumUrl,
+    /^https:\/\/dl\.k8s\.io\/release\/v1\.\d+\.\d+\/bin\/linux\/amd64\/kubectl\.sha256$/,
+  );
+  assert.match(
+    officialOrigin("helm", {}, "arm64")!.checksumUrl,
+    /^https:\/\/get\.helm\.sh\/helm-v[\d.]+-linux-arm64\.tar\.gz\.sha256sum$/,
+  );
+  assert.match(condaOrigin("helm", {}, "arm64")!.directoryUrl, /^https:.*\/conda-forge\/linux-aarch64$/);
+});
+
+test("the newest package is found wherever the index is cut into chunks", async () => {
+  const files = ["a-1.9.0-h_0", "a-1.10.0-h_10", "a-1.10.0-h_2", "a-2.0rc1-h_0", "a-b-3-h_0", "b-a-3-h_0"];
+  const records = files.map((file) => [
+    `${file}.conda`,
+    { version: file.split("-").at(-2), build_number: Number(file.split("_")[1]), extra: {}, sha256: "0" },
+  ]);
+  const index = JSON.stringify({ "packages.conda": Object.fromEntries(records) }, undefined, 1);
+  const bytes = Array.from(index, (character) => Buffer.from(character));
+  assert.equal((await newestIn(Readable.from(bytes), "a"))?.file, "a-1.10.0-h_10.conda");
+});
