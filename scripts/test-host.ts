@@ -23,7 +23,7 @@ mkdir -p /run/etc/changes /run/etc/work
 cp /etc/hosts /run/etc/changes
 : > /run/etc/changes/resolv.conf
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/changes,workdir=/run/etc/work overlay /etc
-rm -rf /etc/default/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
+rm -rf /etc/trivet /etc/default/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
 # A test that clears its environment loses TRIVET_COMMANDS_PREFIX.
 for name in bin lib share; do
   mkdir -p /run/local/$name/changes /run/local/$name/work

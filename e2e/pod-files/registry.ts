@@ -1,4 +1,4 @@
-/** A private registry on loopback (the pull side of the OCI distribution API) in which every name is the pause image. */
+/** A private registry on this machine (the pull side of the OCI distribution API) in which every name is the pause image. */
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -19,13 +19,14 @@ export async function startRegistry(
   stack: AsyncDisposableStack,
   login: string,
   tls?: { cert: string; key: string },
+  host = "127.0.0.1",
 ): Promise<string> {
   const { manifest, blobs } = await image();
   const basic = `Basic ${btoa(login)}`;
   const token = randomUUID();
   const server = tls ? createTlsServer(tls, answer) : createServer(answer);
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const address = `127.0.0.1:${(stack.use(server).address() as AddressInfo).port}`;
+  await once(server.listen(0, host), "listening");
+  const address = `${host}:${(stack.use(server).address() as AddressInfo).port}`;
   return address;
 
   function answer({ url = "", headers }: IncomingMessage, response: ServerResponse): void {

@@ -10,7 +10,7 @@ import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
-import type { NodeStatus, Taint } from "kubernetes-types/core/v1.js";
+import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import { rotateLogs } from "./container-logs.ts";
 import type { AgentContext } from "./context.ts";
@@ -19,11 +19,13 @@ import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
 import { readHostDns } from "./host-dns.ts";
+import type { NodeLogins } from "./image-puller.ts";
 import { ImagePuller } from "./image-puller.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
+import type { RegistrationOptions } from "./node/registration.ts";
 import { Registration } from "./node/registration.ts";
 import { readNodeStatus } from "./node/status-reader.ts";
 import { AgentPaths } from "./paths.ts";
@@ -74,7 +76,8 @@ export interface AgentOptions {
   /** Read for pods that use the node's resolver. Default /etc/resolv.conf. */
   resolvConf?: string;
   staticLabels?: Readonly<Record<string, string>>;
-  taints?: readonly Taint[];
+  initialMarks?: RegistrationOptions["initialMarks"];
+  registryLogins?: NodeLogins;
   maxPods?: number;
   /** Memory that pods can't request. Default 100 MiB. */
   reservedMemoryBytes?: number;
@@ -179,7 +182,7 @@ class NodeAgent implements Agent {
         preempt: (uid) => this.#workers.get(uid)?.preempt(),
         onChange: (claims) => this.#weigh(claims),
       }),
-      images: new ImagePuller(runtime, clock, this.#imageSharing),
+      images: new ImagePuller(runtime, clock, this.#imageSharing, options.registryLogins),
       fencing: options.fencing,
       probes: new ProbeManager({
         runtime,
@@ -209,7 +212,7 @@ class NodeAgent implements Agent {
       logger,
       nodeName: options.nodeName,
       labels: { ...wellKnownLabels(options.nodeName, machine.architecture), ...options.staticLabels },
-      taints: options.taints ?? [],
+      initialMarks: options.initialMarks,
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,
       statusIntervalMs: options.statusIntervalMs ?? 10_000,

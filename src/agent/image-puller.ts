@@ -56,6 +56,9 @@ export interface SharedImages {
   standIn(name: string, always: boolean): Promise<Pick<ImportedImage, "node"> | undefined>;
 }
 
+/** The node's own logins for a registry (HOST[:PORT]), which are tried after the pod's. */
+export type NodeLogins = (registry: string) => ImageAuth[];
+
 interface Failure extends BackoffEntry {
   failedAtMs: number;
   message: string;
@@ -67,6 +70,7 @@ export class ImagePuller {
   #failures = new Map<string, Failure>();
   #pulling = new Map<string, Promise<string>>();
   #shared: SharedImages | undefined;
+  #nodeLogins: NodeLogins;
   /** Containers that wait for a registry because the node lacks their image. */
   #lacking = new Set<{ name: string; arrival: AbortController }>();
 
@@ -74,7 +78,9 @@ export class ImagePuller {
     runtime: Pick<RuntimeClient, "imageStatus" | "pullImage">,
     clock: Pick<Clock, "nowMs" | "monotonicMs">,
     shared?: SharedImages,
+    nodeLogins: NodeLogins = () => [],
   ) {
+    this.#nodeLogins = nodeLogins;
     this.#shared = shared;
     this.#runtime = runtime;
     this.#clock = clock;
@@ -188,7 +194,8 @@ export class ImagePuller {
   }
 
   async #transfer(request: ImageRequest, image: string): Promise<void> {
-    const credentials = pullCredentials(request, image);
+    const [registry = ""] = fullImageName(image).split("/");
+    const credentials = [...pullCredentials(request, image), ...this.#nodeLogins(registry)];
     const key = `${image} ${JSON.stringify(credentials)}`;
     let transfer = this.#pulling.get(key);
     if (!transfer) {

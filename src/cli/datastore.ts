@@ -1,24 +1,17 @@
 /** `--datastore` and its companions: an existing etcd instead of the nodes' own replicas. */
 import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync } from "node:fs";
-import type { ClusterSettings, DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
+import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import { writeIdentity } from "#cluster/identity.ts";
+import { MissingFileError } from "#config/input-files.ts";
 
 export interface DatastoreFlags {
-  datastore?: string;
-  datastoreCa?: string;
-  datastoreCert?: string;
-  datastoreKey?: string;
-  datastorePrefix?: string;
+  datastore?: string | undefined;
+  datastoreCa?: string | undefined;
+  datastoreCert?: string | undefined;
+  datastoreKey?: string | undefined;
+  datastorePrefix?: string | undefined;
 }
-
-export const datastoreOptions = [
-  ["--datastore <endpoints>", "use this etcd as the datastore: https://HOST:2379[,...]"],
-  ["--datastore-ca <file>", "the etcd's certificate authority"],
-  ["--datastore-cert <file>", "certificate for the etcd"],
-  ["--datastore-key <file>", "its key"],
-  ["--datastore-prefix <prefix>", "what all keys begin with (default /trivet/)"],
-] as const;
 
 /** As a part of a new cluster's settings: all nodes that join get them. Throws when they can't be used. */
 export function datastoreSetting(flags: DatastoreFlags): { datastore?: DatastoreSettings } {
@@ -45,7 +38,7 @@ export function datastoreSetting(flags: DatastoreFlags): { datastore?: Datastore
 export function correctDatastore(
   dataDir: string,
   identity: NodeIdentity,
-  { datastore }: ClusterSettings,
+  datastore: DatastoreSettings | undefined,
 ): NodeIdentity {
   if (!mayCorrect(identity) || datastore === undefined) return identity;
   const corrected = { ...identity, settings: { ...identity.settings, datastore } };
@@ -85,7 +78,9 @@ function pem<T>(
   try {
     text = readFileSync(file, "utf8");
   } catch (cause) {
-    throw new Error(`${flag}: ${file} can't be read: ${(cause as NodeJS.ErrnoException).code}`, { cause });
+    const { code } = cause as NodeJS.ErrnoException;
+    const message = `${flag}: ${file} can't be read: ${code}`;
+    throw code === "ENOENT" ? new MissingFileError(message, { cause }) : new Error(message, { cause });
   }
   try {
     return { text, parsed: parse(text) };

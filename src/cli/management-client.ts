@@ -1,8 +1,10 @@
 /** Calls the management API of the node of a data directory, as its administrator. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import type { StatusReason } from "#base/errors.ts";
 import { StatusError } from "#base/errors.ts";
 import type { HttpResponse } from "#base/http.ts";
+import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 
@@ -27,11 +29,19 @@ export async function callManagement<T>(
   const path = kubeconfigPath(dataDir);
   if (!existsSync(path))
     throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
-  const transport = httpsTransport({
-    ...readKubeconfig(path).transport,
-    connectTimeoutMs: 3_000,
-    ...(endpoints === undefined ? {} : { endpoints }),
-  });
+  const access = { ...readKubeconfig(path).transport, ...(endpoints === undefined ? {} : { endpoints }) };
+  return callManagementOver(access, method, pathAndQuery, body, timeoutMs);
+}
+
+/** The same, as whoever `access` says. */
+export async function callManagementOver<T>(
+  access: HttpsTransportOptions,
+  method: "GET" | "POST" | "DELETE",
+  pathAndQuery: string,
+  body?: unknown,
+  timeoutMs = 30_000,
+): Promise<T> {
+  const transport = httpsTransport({ ...access, connectTimeoutMs: 3_000 });
   const [pathPart = "", query = ""] = pathAndQuery.split("?");
   try {
     let response: HttpResponse;
@@ -53,9 +63,9 @@ export async function callManagement<T>(
       );
     }
     const text = await readText(response);
-    const value = JSON.parse(text) as T & { message?: string };
+    const value = JSON.parse(text) as T & { message?: string; reason?: StatusReason };
     if (response.status === 200) return value;
-    throw new StatusError("", value.message ?? text, { code: response.status });
+    throw new StatusError(value.reason ?? "", value.message ?? text, { code: response.status });
   } finally {
     await transport.close();
   }

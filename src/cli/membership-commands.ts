@@ -1,20 +1,16 @@
-/** Inviting, joining, leaving and removing nodes. */
-import { joinCluster } from "#cluster/join.ts";
+/** Inviting, leaving and removing nodes. */
 import { readIdentity } from "#cluster/identity.ts";
 import type { NodeRole } from "#cluster/token.ts";
-import { parseInvitation } from "#cluster/token.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement } from "./management-client.ts";
 import { removeNodeFromMachine, requireNode } from "./node-commands.ts";
 import { readStatus } from "./status.ts";
-import { requireLinux, requirePort, requireRoot } from "./system.ts";
-import type { NodeFlags } from "./up.ts";
-import { describeNode, prepareMachine, requireFreePorts, startForUsers } from "./up.ts";
+import { requireRoot } from "./system.ts";
 
 /** Leadership may have to move first. */
 const leaveTimeoutMs = 30_000;
 
-interface RoleFlags {
+export interface RoleFlags {
   worker?: boolean;
   witness?: boolean;
 }
@@ -45,35 +41,6 @@ export async function addNodeCommand(
         ...invitations.slice(1).map((each) => `  sudo ./trivet join${roleFlag} ${each}`),
       ].join("\n"),
     );
-}
-
-export async function joinCommand(
-  context: CommandContext,
-  text: string,
-  flags: NodeFlags & RoleFlags,
-): Promise<void> {
-  requireLinux();
-  requireRoot("join");
-  const invitation = parseInvitation(text);
-  const existing = readIdentity(flags.dataDir);
-  if (existing !== undefined)
-    throw new Error(
-      `this machine already is node "${existing.name}" of a cluster (${flags.dataDir}): run "trivet leave" or "trivet reset" first`,
-    );
-  const role = roleOf(flags);
-  const node = describeNode(flags);
-  // A witness serves no API and runs no containers.
-  if (role === "witness") await requirePort(node.ports.peer, "peer");
-  else {
-    await requireFreePorts(node.ports);
-    await prepareMachine(context, flags.dataDir);
-  }
-  await context.progress.step(`joining the cluster at ${invitation.endpoint}`, async () => {
-    await joinCluster(node, invitation, role, context.version);
-    return `admitted as ${role} "${node.name}"`;
-  });
-  await startForUsers(context, flags);
-  if (flags.start) context.print(`node ${node.name} has joined the cluster; see "trivet status"`);
 }
 
 export async function leaveCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
@@ -120,7 +87,7 @@ export async function removeNodeCommand(
   context.print(`node ${name} is removed from the cluster`);
 }
 
-function roleOf(flags: RoleFlags): NodeRole {
+export function roleOf(flags: RoleFlags): NodeRole {
   if (flags.witness === true && flags.worker === true)
     throw new Error("a node is a worker or a witness: give one of --worker and --witness");
   if (flags.witness === true) return "witness";

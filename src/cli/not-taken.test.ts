@@ -15,20 +15,17 @@ const present: NodeIdentity = {
   endpoints: [],
   state: "ready",
 };
-const same = { dataDir: "/d", name: "n1", address: "10.0.0.1", failureDomain: "", ports: defaultPorts };
 
 test("a second up with the same flags, or with none, says nothing", () => {
-  assert.deepEqual(notTaken(present, same, defaultSettings, { voters: "3" }), []);
-  const settings = { ...defaultSettings, voters: 5 };
-  assert.deepEqual(notTaken(present, same, settings, { voters: "5", name: "n1", apiPort: "16443" }), []);
+  assert.deepEqual(notTaken(present, {}), []);
+  assert.deepEqual(notTaken(present, { voters: 5, name: "n1", "api-port": 16443 }), []);
 });
 
 test("flags that a node which exists does not take are named, with what to do instead", () => {
   const lines = notTaken(
     present,
-    { ...same, address: "10.0.0.2", failureDomain: "rack-b" },
-    { ...defaultSettings, voters: 7, datastore: { endpoints: ["https://e:2379"], prefix: "/trivet/" } },
-    { voters: "7", address: "10.0.0.2", failureDomain: "rack-b" },
+    { voters: 7, address: "10.0.0.2", "failure-domain": "rack-b" },
+    { endpoints: ["https://e:2379"], prefix: "/trivet/" },
   );
   assert.deepEqual(lines, [
     '--address: this node keeps 10.0.0.1; use "trivet restart --address"',
@@ -45,7 +42,7 @@ test("a wrong datastore may be corrected until the first node has come up", () =
     state: "creating",
     settings: { ...present.settings, datastore },
   };
-  const settings = { ...defaultSettings, datastore: { ...datastore, endpoints: ["https://right:2379"] } };
-  assert.deepEqual(notTaken(creating, same, settings, { voters: "3" }), []);
-  assert.equal(notTaken({ ...creating, state: "ready" }, same, settings, { voters: "3" }).length, 1);
+  const right = { ...datastore, endpoints: ["https://right:2379"] };
+  assert.deepEqual(notTaken(creating, {}, right), []);
+  assert.equal(notTaken({ ...creating, state: "ready" }, {}, right).length, 1);
 });

@@ -1,64 +1,54 @@
-/** `trivet up` on a node that exists: which of its flags say something else than what the node was made with. Pure. */
-import type { ClusterSettings, NodeIdentity } from "#cluster/identity.ts";
-import type { NewNode } from "#cluster/join.ts";
+/**
+ * Flags of `trivet up` that describe a new node or cluster. On one that exists they change nothing and are no error,
+ * since scripts pass them at every boot: those that differ are named. Pure.
+ */
+import { equalJson } from "#base/json.ts";
+import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
+import type { SettingKey, Settings } from "#config/settings.ts";
+import { datastoreKeys, defaultVoters, identityKeys } from "#config/settings.ts";
 import { mayCorrect } from "./datastore.ts";
 
-interface GivenFlags {
-  name?: string;
-  address?: string;
-  failureDomain?: string;
-  apiPort?: string;
-  peerPort?: string;
-  agentPort?: string;
-  clusterCidr?: string;
-  serviceCidr?: string;
-  voters: string;
-  podFailover?: string;
+const forNewNodes: SettingKey[] = [
+  ...identityKeys,
+  ...datastoreKeys,
+  "cluster-cidr",
+  "service-cidr",
+  "voters",
+  "pod-failover",
+];
+
+/** Whether it is given as such a flag. `--etcd-api PORT` is kept for the next start, and causes none. */
+export function isLeftAlone(key: SettingKey, flags: Settings): boolean {
+  return key === "etcd-api" ? typeof flags[key] === "number" : key in flags && forNewNodes.includes(key);
 }
 
-const defaultVoters = "3";
-
-/** One line for each flag that is not taken, with what to do instead. */
-export function notTaken(
-  present: NodeIdentity,
-  node: NewNode,
-  settings: ClusterSettings,
-  given: GivenFlags,
-): string[] {
-  const { ports } = present;
-  const kept: [
-    flag: string,
-    given: string | undefined,
-    is: string | number,
-    wanted: string | number,
-    instead?: string,
-  ][] = [
-    ["--name", given.name, present.name, node.name],
-    ["--address", given.address, present.address, node.address, 'use "trivet restart --address"'],
-    ["--failure-domain", given.failureDomain, present.failureDomain, node.failureDomain],
-    ["--api-port", given.apiPort, ports.api, node.ports.api],
-    ["--peer-port", given.peerPort, ports.peer, node.ports.peer],
-    ["--agent-port", given.agentPort, ports.agent, node.ports.agent],
-    ["--cluster-cidr", given.clusterCidr, present.settings.clusterCidr, settings.clusterCidr],
-    ["--service-cidr", given.serviceCidr, present.settings.serviceCidr, settings.serviceCidr],
+/** One line for each flag that is not taken, with what to do instead. `datastore`: what its flags come to. */
+export function notTaken(present: NodeIdentity, flags: Settings, datastore?: DatastoreSettings): string[] {
+  const { ports, settings } = present;
+  const kept: [key: SettingKey, is: string | number, instead?: string][] = [
+    ["name", present.name],
+    ["address", present.address, 'use "trivet restart --address"'],
+    ["failure-domain", present.failureDomain],
+    ["api-port", ports.api],
+    ["peer-port", ports.peer],
+    ["agent-port", ports.agent],
+    ["cluster-cidr", settings.clusterCidr],
+    ["service-cidr", settings.serviceCidr],
   ];
   const lines = kept
-    .filter(([, flag, is, wanted]) => flag !== undefined && is !== wanted)
+    .filter(([key, is]) => key in flags && flags[key] !== is)
     .map(
-      ([flag, , is, , instead = "only a new node takes another"]) =>
-        `${flag}: this node keeps ${is === "" ? "none" : is}; ${instead}`,
+      ([key, is, instead = "only a new node takes another"]) =>
+        `--${key}: this node keeps ${is === "" ? "none" : is}; ${instead}`,
     );
-  const voters = present.settings.voters ?? Number(defaultVoters);
-  if (given.voters !== defaultVoters && settings.voters !== voters)
-    lines.push(`--voters: the cluster exists; use "trivet voters ${settings.voters}"`);
-  if (given.podFailover !== undefined)
-    lines.push(`--pod-failover: the cluster exists; use "trivet pod-failover ${given.podFailover}"`);
-  const { datastore } = settings;
-  if (datastore !== undefined && !mayCorrect(present) && !isSame(datastore, present.settings.datastore))
+  const { voters, "pod-failover": time } = flags;
+  if (voters !== undefined && voters !== (settings.voters ?? defaultVoters))
+    lines.push(`--voters: the cluster exists; use "trivet voters ${voters}"`);
+  if (time !== undefined)
+    lines.push(
+      `--pod-failover: the cluster exists; use "trivet pod-failover ${time === "off" ? time : `${time}s`}"`,
+    );
+  if (datastore !== undefined && !mayCorrect(present) && !equalJson(datastore, settings.datastore))
     lines.push("--datastore: the cluster keeps the datastore that it was made with");
   return lines;
-}
-
-function isSame(one: unknown, other: unknown): boolean {
-  return JSON.stringify(one) === JSON.stringify(other);
 }

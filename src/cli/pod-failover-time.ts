@@ -1,9 +1,10 @@
 /** The pod failover time as it is typed. */
-import { isPodFailover, podFailoverSeconds } from "#base/pod-failover.ts";
+import { podFailoverSeconds } from "#base/pod-failover.ts";
 import type { InitialSettings } from "#cluster/identity.ts";
-import { parseDuration } from "#kinds/time.ts";
+import { readNamed } from "#config/shapes.ts";
+import { podFailover as shape } from "#config/values.ts";
 
-const { least, most, ofNewClusters } = podFailoverSeconds;
+const { ofNewClusters } = podFailoverSeconds;
 
 export const podFailoverFlag = [
   "--pod-failover <duration>",
@@ -12,13 +13,8 @@ export const podFailoverFlag = [
 
 /** Seconds of "45s", "1m30s" or "45". Undefined for "off". */
 export function parsePodFailover(text: string): number | undefined {
-  if (text === "off") return undefined;
-  const duration = /^\d+$/.test(text) ? `${text}s` : text;
-  const seconds = /^(\d+(\.\d+)?[hms])+$/.test(duration) ? parseDuration(duration) / 1000 : NaN;
-  if (isPodFailover(seconds)) return seconds;
-  throw new Error(
-    `pod-failover takes whole seconds from ${least}s to ${most / 3600}h, such as 20s or 2m, or "off" for Kubernetes' 5 minutes, not "${text}"`,
-  );
+  const time = readNamed(shape, text, "/", () => "pod-failover");
+  return time === "off" ? undefined : time;
 }
 
 export function initialSettings(podFailover: string | undefined): InitialSettings {

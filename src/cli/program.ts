@@ -1,14 +1,12 @@
 /** The command line's words. What each command does stands in its own file, which is loaded when it is asked for. */
-import { resolve } from "node:path";
-import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
+import { Command, CommanderError } from "commander";
 import { FatalError, exitCodes } from "#base/errors.ts";
-import { datastoreOptions } from "./datastore.ts";
 import type { CommandContext } from "./context.ts";
-import { defaultDataDir } from "./context.ts";
-import { podFailoverFlag } from "./pod-failover-time.ts";
 import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
+import { dataDir, formats, nodeFlags } from "./flags.ts";
+import { addServeCommand } from "./serve-command.ts";
+import { addSetupCommands } from "./setup/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
-import { parseVoters } from "./voter-count.ts";
 
 export function createProgram(context: CommandContext): Command {
   const program = new Command("trivet")
@@ -17,15 +15,7 @@ export function createProgram(context: CommandContext): Command {
     .exitOverride()
     .enablePositionalOptions();
 
-  external(
-    nodeFlags(program.command("up").description("from nothing to a Ready node: packages, keys, start, wait")),
-  )
-    .option("--cluster-cidr <block>", "addresses of pods")
-    .option("--service-cidr <block>", "addresses of Services")
-    .option(...etcdApiFlag)
-    .option("--voters <count>", "how many nodes vote, once there are as many: 3, 5 or 7", "3")
-    .option(...podFailoverFlag)
-    .action(async (flags) => (await import("./up.ts")).upCommand(context, flags));
+  addSetupCommands(program, context);
   dataDir(program.command("start").description("start the node in the background and wait until it is Ready"))
     .option("--timeout <seconds>", "how long to wait", "120")
     .option("--address <ip>", "the address that this node has moved to")
@@ -52,37 +42,7 @@ export function createProgram(context: CommandContext): Command {
     .command("version")
     .description("print the version")
     .action(() => context.print(`trivet ${context.version}`));
-  external(dataDir(program.command("serve").description("run the node in the foreground")))
-    .option(
-      "--components <list>",
-      'what to run: "all", or "api" for the API server and its store alone',
-      "all",
-    )
-    .option("--port <port>", "with --components api: port of the API server, 0 for any")
-    .option("--service-cidr <block>", "with --components api: addresses of Services")
-    .option("--name <name>", "name of the node, where the data directory holds none yet")
-    .option("--address <ip>", "its address, where the data directory holds none yet")
-    .option("--failure-domain <name>", "its failure domain, where the data directory holds none yet")
-    .option(...etcdApiFlag)
-    .option("--voters <count>", "how many nodes vote, where the data directory holds none yet", "3")
-    .option(...podFailoverFlag)
-    .option("--no-create", "refuse a data directory that holds no node, instead of making a cluster there")
-    .action((flags) =>
-      context.hooks.serve({
-        dataDir: flags.dataDir,
-        create: flags.create,
-        components: String(flags.components).split(","),
-        ...(flags.name === undefined ? {} : { name: flags.name }),
-        ...(flags.address === undefined ? {} : { address: flags.address }),
-        ...(flags.failureDomain === undefined ? {} : { failureDomain: flags.failureDomain }),
-        voters: parseVoters(flags.voters),
-        ...(flags.etcdApi === undefined ? {} : { etcdApi: flags.etcdApi }),
-        podFailover: flags.podFailover,
-        external: flags,
-        ...(flags.port === undefined ? {} : { port: Number(flags.port) }),
-        ...(flags.serviceCidr === undefined ? {} : { serviceCidr: flags.serviceCidr }),
-      }),
-    );
+  addServeCommand(program, context);
   dataDir(program.command("demo").description("deploy a small web application that needs no image registry"))
     .option("--remove", "remove it again")
     .option("--kubeconfig <file>", "use this cluster instead of this machine's node")
@@ -99,14 +59,6 @@ export function createProgram(context: CommandContext): Command {
     .option("--witness", "for a node that only votes")
     .addOption(formats(["pretty", "json", "short"]))
     .action(async (flags) => (await import("./membership-commands.ts")).addNodeCommand(context, flags));
-  nodeFlags(
-    program.command("join <invitation>").description("make this machine a node of an existing cluster"),
-  )
-    .option("--worker", "join without control plane")
-    .option("--witness", "join as a node that only votes")
-    .action(async (invitation, flags) =>
-      (await import("./membership-commands.ts")).joinCommand(context, invitation, flags),
-    );
   dataDir(
     program.command("leave").description("take this node out of its cluster and remove its data"),
   ).action(async (flags) => (await import("./membership-commands.ts")).leaveCommand(context, flags));
@@ -153,9 +105,6 @@ export function createProgram(context: CommandContext): Command {
       (await import("./history.ts")).historyCommand(context, kind, name, flags),
     );
   addToolCommands(program, context);
-  dataDir(program.command("config").description("print the administrator's kubeconfig")).action(
-    async (flags) => (await import("./kubectl.ts")).configCommand(context, flags),
-  );
   addRecoveryCommands(program, context);
   addImageCommands(program, context);
   addAddonCommands(program, context);
@@ -260,48 +209,4 @@ function addAddonCommands(program: Command, context: CommandContext): void {
   dataDir(program.command("addons").description("list the add-ons"))
     .addOption(formats(["pretty", "json"]))
     .action(async (flags) => (await import("./addons.ts")).addonsCommand(context, flags));
-}
-
-function dataDir(command: Command): Command {
-  return command.addOption(
-    new Option("--data-dir <directory>", "where the node keeps its data")
-      .env("TRIVET_DATA_DIR")
-      .default(defaultDataDir)
-      .argParser(absoluteDirectory),
-  );
-}
-
-/** The node has another working directory than the command that starts it. */
-function absoluteDirectory(text: string): string {
-  if (text === "") throw new InvalidArgumentError("It must not be empty.");
-  return resolve(text);
-}
-
-function nodeFlags(command: Command): Command {
-  return dataDir(command)
-    .option("--name <name>", "the node's name (default: the host name)")
-    .option(
-      "--address <ip>",
-      "the address that other nodes reach this one at (default: of the default route)",
-    )
-    .option("--failure-domain <name>", "nodes of one domain fail together (rack, site)")
-    .option("--api-port <port>", "port of the API server (default 16443)")
-    .option("--peer-port <port>", "port of the datastore (default 19001)")
-    .option("--agent-port <port>", "port of the node agent (default 10250)")
-    .option("--timeout <seconds>", "how long to wait until the node is Ready", "120")
-    .option("--no-start", "prepare the node without starting it");
-}
-
-function external(command: Command): Command {
-  for (const [flag, description] of datastoreOptions) command.option(flag, description);
-  return command;
-}
-
-const etcdApiFlag = [
-  "--etcd-api [port]",
-  "serve the etcd v3 API, to holders of a certificate (default port 12379)",
-] as const;
-
-function formats(choices: string[]): Option {
-  return new Option("--format <format>", "how to print").choices(choices).default("pretty");
 }

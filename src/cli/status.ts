@@ -46,7 +46,8 @@ export async function waitReady(
   }
 }
 
-async function notReadyReason(dataDir: string): Promise<string> {
+/** Empty when it is Ready. */
+export async function notReadyReason(dataDir: string): Promise<string> {
   const identity = readIdentity(dataDir);
   // The cluster calls a worker Ready for a while after it has ended.
   if (identity?.role === "worker")

@@ -1,12 +1,9 @@
-/** `trivet up`: everything from nothing to a Ready node. Every step can be repeated. */
+/** The steps from a bare machine to a Ready node, which `up`, `join`, `start` and `restore` share. Each can be repeated. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { isIPv4 } from "node:net";
-import { hostname } from "node:os";
-import { createCluster, requireNoDatastore } from "#cluster/join.ts";
 import type { NewNode } from "#cluster/join.ts";
-import { defaultPorts, defaultSettings, readIdentity } from "#cluster/identity.ts";
-import type { ClusterSettings, NodePorts } from "#cluster/identity.ts";
+import { readIdentity } from "#cluster/identity.ts";
+import type { NodePorts } from "#cluster/identity.ts";
 import { checkPki } from "#cluster/pki.ts";
 import type { CommandContext } from "./context.ts";
 import { kubeconfigPath } from "./management-client.ts";
@@ -14,38 +11,22 @@ import { whenStartFails } from "./failed-start.ts";
 import type { Account } from "./home-files.ts";
 import { ownAccount } from "./home-files.ts";
 import { stopIdleContainerd } from "./idle-containerd.ts";
-import {
-  findNode,
-  isStarted,
-  readRestarts,
-  runState,
-  startNode,
-  stopNode,
-  stopTimeoutMs,
-} from "./process-control.ts";
+import { isStarted, readRestarts, runState, startNode, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { attempt } from "./progress.ts";
 import { giveKubeconfig, kubectlUsers } from "./user-kubeconfig.ts";
-import { readStatus, waitReady } from "./status.ts";
-import { correctDatastore, datastoreSetting } from "./datastore.ts";
-import { notTaken } from "./not-taken.ts";
-import type { DatastoreFlags } from "./datastore.ts";
-import { etcdSetting, rememberEtcdApi } from "./etcd-api.ts";
-import { initialSettings } from "./pod-failover-time.ts";
+import { newNode, readGiven } from "./setup/given.ts";
+import { waitReady } from "./status.ts";
 import { isOnPath } from "./tools/links.ts";
-import { parseVoters } from "./voter-count.ts";
 import {
-  defaultAddress,
   findProgram,
   installPackages,
   missingPackages,
   parseTimeoutMs,
   requireDisk,
-  requireLinux,
   requirePort,
-  requireRoot,
 } from "./system.ts";
 
-/** Flags of `up` and `join` that describe the new node. */
+/** Flags that describe a new node and its start. */
 export interface NodeFlags {
   dataDir: string;
   name?: string;
@@ -58,51 +39,14 @@ export interface NodeFlags {
   timeout: string;
 }
 
-export interface UpFlags extends NodeFlags, DatastoreFlags {
-  clusterCidr?: string;
-  serviceCidr?: string;
-  voters: string;
-  podFailover?: string;
-  etcdApi?: string | true;
-}
-
-export async function upCommand(context: CommandContext, flags: UpFlags): Promise<void> {
-  requireLinux();
-  requireRoot("up");
-  const node = describeNode(flags);
-  const settings = clusterSettings(flags);
-  const initial = initialSettings(flags.podFailover);
-  const found = readIdentity(flags.dataDir);
-  if (found !== undefined)
-    for (const line of notTaken(found, node, settings, flags)) context.progress.line(`  ${line}`);
-  const corrected = found && correctDatastore(flags.dataDir, found, settings);
-  const identity = corrected && rememberEtcdApi(flags.dataDir, corrected, flags.etcdApi);
-  if (identity !== undefined && findNode(flags.dataDir) !== undefined) {
-    const status = await readStatus(flags.dataDir).catch(() => undefined);
-    if (status?.ready === true) {
-      const restart =
-        identity !== found ? `: "trivet restart" makes it serve the etcd API` : ": nothing to do";
-      context.progress.line(`node ${status.node} is already up and Ready${restart}`);
-      printNextSteps(context, await copyKubeconfig(context, flags.dataDir, kubectlUsers()));
-      return;
-    }
-  }
-  if (identity === undefined) requireNoDatastore(flags.dataDir);
-  await prepareMachine(context, flags.dataDir);
-  if (identity === undefined) {
-    await requireFreePorts(node.ports);
-    await context.progress.step("keys and identity", async () => {
-      await createCluster(node, settings, initial);
-      return `created in ${flags.dataDir}`;
-    });
-  } else if (!isStarted(flags.dataDir)) await requireFreePorts(identity.ports);
-  printNextSteps(context, await startForUsers(context, flags));
-}
-
 /** The end of `up` and `join`: a Ready node, and what its users need to speak with it. Returns their kubeconfig. */
 export async function startForUsers(context: CommandContext, flags: NodeFlags): Promise<string> {
-  const kubeconfig = await startAndWait(context, flags, kubectlUsers());
-  return kubeconfig;
+  return startAndWait(context, flags, kubectlUsers());
+}
+
+/** The same for a node that is Ready. */
+export async function equipUsers(context: CommandContext, flags: NodeFlags): Promise<string> {
+  return copyKubeconfig(context, flags.dataDir, kubectlUsers());
 }
 
 /** Packages and disk: the same for `up` and `join`. */
@@ -118,27 +62,10 @@ export async function prepareMachine(context: CommandContext, dataDir: string): 
   });
 }
 
+/** By flags, the environment and config.yaml. */
 export function describeNode(flags: NodeFlags): NewNode {
-  const name = (flags.name ?? hostname()).toLowerCase();
-  if (!/^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$/.test(name))
-    throw new Error(
-      `"${name}" can't be a node's name: lower-case letters, digits, "-" and "." are allowed (choose one with --name)`,
-    );
-  const address = flags.address ?? defaultAddress();
-  if (!isIPv4(address)) throw new Error(`--address takes an IPv4 address of this machine, not "${address}"`);
   parseTimeoutMs(flags.timeout);
-  return {
-    dataDir: flags.dataDir,
-    name,
-    address,
-    ...(flags.address === undefined ? {} : { addressGiven: true }),
-    failureDomain: flags.failureDomain ?? "",
-    ports: {
-      api: port(flags.apiPort, "--api-port", defaultPorts.api),
-      peer: port(flags.peerPort, "--peer-port", defaultPorts.peer),
-      agent: port(flags.agentPort, "--agent-port", defaultPorts.agent),
-    },
-  };
+  return newNode(flags.dataDir, readGiven(flags).all);
 }
 
 export async function requireFreePorts(ports: NodePorts): Promise<void> {
@@ -203,7 +130,7 @@ async function copyKubeconfig(
   return copies.at(-1) ?? original;
 }
 
-function printNextSteps(context: CommandContext, kubeconfig: string): void {
+export function printNextSteps(context: CommandContext, kubeconfig: string): void {
   const trivet = `${process.env["SUDO_USER"] ? "sudo " : ""}${isOnPath(context.launcher) ? "trivet" : context.launcher}`;
   const kubectl = findProgram("kubectl") === undefined ? `${trivet} kubectl` : "kubectl";
   context.print(
@@ -217,30 +144,4 @@ function printNextSteps(context: CommandContext, kubeconfig: string): void {
       `  ${trivet} status`,
     ].join("\n"),
   );
-}
-
-function clusterSettings(flags: UpFlags): ClusterSettings {
-  return {
-    ...defaultSettings,
-    clusterCidr: block(flags.clusterCidr, "--cluster-cidr", defaultSettings.clusterCidr),
-    serviceCidr: block(flags.serviceCidr, "--service-cidr", defaultSettings.serviceCidr),
-    voters: parseVoters(flags.voters),
-    ...etcdSetting(flags.etcdApi),
-    ...datastoreSetting(flags),
-  };
-}
-
-function block(text: string | undefined, flag: string, fallback: string): string {
-  if (text === undefined) return fallback;
-  if (!/^(\d{1,3}\.){3}\d{1,3}\/([89]|1\d|2[0-4])$/.test(text))
-    throw new Error(`${flag} takes an IPv4 block such as ${fallback}, not "${text}"`);
-  return text;
-}
-
-function port(text: string | undefined, flag: string, fallback: number): number {
-  if (text === undefined) return fallback;
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1 || value > 65535)
-    throw new Error(`${flag} takes a port number from 1 to 65535, not "${text}"`);
-  return value;
 }

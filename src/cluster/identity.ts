@@ -75,6 +75,7 @@ export const defaultSettings: ClusterSettings = {
 };
 
 export const defaultPorts: NodePorts = { api: 16443, peer: 19001, agent: 10250 };
+export const defaultEtcdApiPort = 12379;
 
 export function identityPath(dataDir: string): string {
   return join(dataDir, "node.json");

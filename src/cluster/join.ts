@@ -2,21 +2,17 @@
  * The joining side: asks a cluster for admission and turns the answer into this node's identity and
  * key material. Nothing is written before the cluster has agreed.
  */
-import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
-import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
-import { connect as tlsConnect } from "node:tls";
-import { FatalError, StatusError } from "#base/errors.ts";
-import { createRequest, fingerprint } from "./certificates.ts";
+import { FatalError } from "#base/errors.ts";
+import { createRequest } from "./certificates.ts";
 import type { NodeIdentity, NodePorts } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
-import type { JoinAnswer, JoinRequest } from "./management.ts";
+import type { JoinAnswer, JoinRequest } from "./admission.ts";
+import { askCluster, fetchAuthority } from "./join-calls.ts";
+import type { NodeTaint } from "./node-taints.ts";
 import { createAuthorities, writeAuthorities, writeWitnessPki, writeWorkerPki } from "./pki.ts";
 import type { Invitation, NodeRole } from "./token.ts";
-
-const connectTimeoutMs = 5_000;
-const answerTimeoutMs = 30_000;
 
 export interface NewNode {
   dataDir: string;
@@ -26,6 +22,15 @@ export interface NewNode {
   addressGiven?: boolean;
   failureDomain: string;
   ports: NodePorts;
+  taints?: NodeTaint[];
+}
+
+/** A way into a cluster whose CA is known to be the right one. */
+interface Entrance {
+  endpoint: string;
+  /** The CA's certificate. */
+  authority: string;
+  credentials: Pick<JoinRequest, "tokenId" | "secret" | "claim">;
 }
 
 /** Makes the identity and keys of the first node of a new cluster. */
@@ -62,14 +67,23 @@ export async function joinCluster(
   version: string,
 ): Promise<NodeIdentity> {
   requireNoDatastore(node.dataDir);
-  const authorityCertificate = await fetchAuthority(invitation);
+  const { endpoint, tokenId, secret } = invitation;
+  const authority = await fetchAuthority(invitation);
+  return enterCluster(node, { endpoint, authority, credentials: { tokenId, secret } }, role, version);
+}
+
+export async function enterCluster(
+  node: NewNode,
+  { endpoint, authority, credentials }: Entrance,
+  role: NodeRole,
+  version: string,
+): Promise<NodeIdentity> {
   const pending =
     role === "control-plane"
       ? undefined
       : await createRequest(role === "worker" ? `system:node:${node.name}` : node.name);
-  const answer = await requestAdmission(invitation.endpoint, authorityCertificate, {
-    tokenId: invitation.tokenId,
-    secret: invitation.secret,
+  const request: JoinRequest = {
+    ...credentials,
     name: node.name,
     role,
     address: node.address,
@@ -78,7 +92,9 @@ export async function joinCluster(
     failureDomain: node.failureDomain,
     version,
     ...(pending === undefined ? {} : { certificateRequest: pending.request }),
-  });
+    taints: node.taints ?? [],
+  };
+  const answer = await askCluster<JoinAnswer>(endpoint, "join", request, authority);
   const identity: NodeIdentity = {
     format: 1,
     name: node.name,
@@ -88,7 +104,7 @@ export async function joinCluster(
     failureDomain: node.failureDomain,
     ports: node.ports,
     settings: answer.settings,
-    endpoints: [...new Set([invitation.endpoint, ...answer.endpoints])],
+    endpoints: [...new Set([endpoint, ...answer.endpoints])],
     state: "creating",
     ...grantOf(answer),
   };
@@ -119,97 +135,4 @@ export function requireNoDatastore(dataDir: string): void {
       "badDataDir",
       `${dataDir} has a datastore but no node.json: restore node.json, or run "trivet reset --yes" to begin anew`,
     );
-}
-
-/** The authority's certificate that the endpoint presents, checked against the invitation's fingerprint. */
-async function fetchAuthority(invitation: Invitation): Promise<string> {
-  const [host = "", port = ""] = splitEndpoint(invitation.endpoint);
-  return new Promise((resolve, reject) => {
-    const socket = tlsConnect({
-      host,
-      port: Number(port),
-      rejectUnauthorized: false,
-      timeout: connectTimeoutMs,
-    });
-    const fail = (reason: string, cause?: unknown): void => {
-      socket.destroy();
-      reject(unreachable(invitation.endpoint, reason, cause));
-    };
-    socket.once("timeout", () => fail(`no answer within ${connectTimeoutMs / 1000} s`));
-    socket.once("error", (cause) => fail(cause.message, cause));
-    socket.once("secureConnect", () => {
-      let certificate = socket.getPeerX509Certificate();
-      while (certificate !== undefined && fingerprintOf(certificate) !== invitation.fingerprint)
-        certificate = certificate.issuerCertificate;
-      socket.destroy();
-      if (certificate === undefined)
-        reject(
-          new StatusError(
-            "Unauthorized",
-            `${invitation.endpoint} is not the cluster that this invitation is for (its certificate authority has another fingerprint)`,
-          ),
-        );
-      else resolve(certificate.toString());
-    });
-  });
-}
-
-async function requestAdmission(endpoint: string, ca: string, body: JoinRequest): Promise<JoinAnswer> {
-  const [host = "", port = ""] = splitEndpoint(endpoint);
-  return new Promise((resolve, reject) => {
-    const request = httpsRequest(
-      {
-        host,
-        port: Number(port),
-        path: "/trivet/v1/join",
-        method: "POST",
-        ca,
-        // The endpoint may be an address that the certificate doesn't list (NAT): the authority alone counts.
-        checkServerIdentity: () => undefined,
-        headers: { "content-type": "application/json" },
-        timeout: answerTimeoutMs,
-      },
-      (response) => {
-        const chunks: Buffer[] = [];
-        response.on("data", (chunk: Buffer) => chunks.push(chunk));
-        response.on("error", (cause) => reject(unreachable(endpoint, cause.message, cause)));
-        response.on("end", () => {
-          const text = Buffer.concat(chunks).toString("utf8");
-          try {
-            const value = JSON.parse(text) as JoinAnswer & {
-              message?: string;
-              reason?: string;
-              code?: number;
-            };
-            if (response.statusCode === 200) resolve(value);
-            else reject(new StatusError("", value.message ?? text, { code: response.statusCode ?? 500 }));
-          } catch (cause) {
-            reject(
-              unreachable(endpoint, `its answer is not JSON (HTTP status ${response.statusCode})`, cause),
-            );
-          }
-        });
-      },
-    );
-    request.on("timeout", () => request.destroy(new Error(`no answer within ${answerTimeoutMs / 1000} s`)));
-    request.on("error", (cause) => reject(unreachable(endpoint, cause.message, cause)));
-    request.end(JSON.stringify(body));
-  });
-}
-
-function fingerprintOf(certificate: X509Certificate): string {
-  return fingerprint(certificate.toString());
-}
-
-function unreachable(endpoint: string, reason: string, cause: unknown): StatusError {
-  return new StatusError(
-    "ServiceUnavailable",
-    `the cluster can't be reached at ${endpoint}: ${reason}; check the address and that its node runs`,
-    { cause },
-  );
-}
-
-function splitEndpoint(endpoint: string): string[] {
-  const colon = endpoint.lastIndexOf(":");
-  return [endpoint.slice(0, colon).replace(/^\[|\]$/g, ""), endpoint.slice(colon + 1)];
 }

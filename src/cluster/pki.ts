@@ -10,6 +10,7 @@ import { belongTogether, covers, createAuthority, isDue, issue } from "./certifi
 import { readIfThere, writePrivateFile } from "./files.ts";
 import type { NodeIdentity } from "./identity.ts";
 import { addressInBlock } from "./identity.ts";
+import { readNodeSettings } from "./node-settings.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
 const authorityDays = 3650;
@@ -41,6 +42,8 @@ const remedy =
   'bring the keys back from a backup ("trivet restore FILE --keys-only --yes"), or, with other nodes in the cluster, ' +
   'run "trivet reset --yes" to remove this node\'s data and join again';
 
+/** The common name of their serving certificates. */
+export const apiServerName = "kube-apiserver";
 /** The common name with which API servers call agents. */
 const apiClientName = "trivet:api-server";
 
@@ -138,10 +141,11 @@ export async function ensureNodePki(
     return issued;
   }
   const { cluster, peer } = authorities;
+  const apiHosts = [...new Set([...apiServerHosts(identity), ...readNodeSettings(dataDir).tlsSans])];
   const nodeHosts = [identity.name, identity.address];
   return {
     authorities,
-    apiServer: await leaf("api-server", cluster, "kube-apiserver", [], apiServerHosts(identity), ["server"]),
+    apiServer: await leaf("api-server", cluster, apiServerName, [], apiHosts, ["server"]),
     apiClient: await leaf("api-client", cluster, apiClientName, ["system:masters"], [], ["client"]),
     agent: await leaf("agent", cluster, `system:node:${identity.name}`, ["system:nodes"], nodeHosts, [
       "server",

@@ -52,11 +52,7 @@ export function parseInvitation(text: string): Invitation {
 
 /** Throws Unauthorized with one clear reason when the secret doesn't open the token now. */
 export function checkToken(record: TokenRecord | undefined, secret: string, nowMs: number): TokenRecord {
-  if (
-    record === undefined ||
-    !timingSafeEqual(Buffer.from(record.secretHash, "hex"), Buffer.from(hashSecret(secret), "hex"))
-  )
-    throw refused("is not known to this cluster");
+  if (record === undefined || !opens(record, secret)) throw refused("is not known to this cluster");
   if (record.usedBy !== "") throw refused(`was already used by node "${record.usedBy}"`);
   if (record.expiresAtMs <= nowMs) throw refused(`expired at ${new Date(record.expiresAtMs).toISOString()}`);
   return record;
@@ -69,6 +65,10 @@ function refused(reason: string): StatusError {
   );
 }
 
-function hashSecret(secret: string): string {
+export function opens({ secretHash }: { secretHash: string }, secret: string): boolean {
+  return timingSafeEqual(Buffer.from(secretHash, "hex"), Buffer.from(hashSecret(secret), "hex"));
+}
+
+export function hashSecret(secret: string): string {
   return createHash("sha256").update(secret).digest("hex");
 }

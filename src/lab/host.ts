@@ -28,7 +28,7 @@ import { makeWatchdogPipe, startWatchdog } from "./watchdog.ts";
  * Directories of the machine that every host has its own of. `/run` comes on top, in memory. /var/lib is
  * the last: the lab's own directory may be in it, and is hidden from then on.
  */
-const ownDirectories = ["/etc/cni", "/var/log", "/var/lib"];
+const ownDirectories = ["/etc/cni", "/etc/trivet", "/var/log", "/var/lib"];
 
 export function diskOf(lab: LabState, host: HostState): string {
   return join(lab.dir, "hosts", host.name);
@@ -119,7 +119,7 @@ function bootScript(host: HostState, disk: string): string {
     // With systemd-resolved or NetworkManager it is a link into /run.
     'case $resolver in /run/*) install -D /dev/null "$resolver" ;; esac',
     `test ! -f /etc/resolv.conf || mount --bind '${disk}/etc/resolv.conf' /etc/resolv.conf`,
-    ...ownDirectories.map((path) => `mount --bind '${disk}${path}' '${path}'`),
+    ...ownDirectories.map((path) => `mkdir -p '${path}'; mount --bind '${disk}${path}' '${path}'`),
     "echo $pid",
     "exec > /dev/null 2>&1",
     "while :; do sleep 2147483 & wait $!; done",

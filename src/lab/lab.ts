@@ -334,7 +334,7 @@ export class Lab {
     for (const { name } of this.#state.hosts) await attempt(() => unmountDisk(this.pathOf(name, "/var/lib")));
     await attempt(() => removeSwitch(this.#state));
     await attempt(() => removeCgroups(this.#state.id));
-    for (const path of this.#state.madePaths) await attempt(() => rmdir(path));
+    for (const path of this.#state.madePaths) await attempt(() => removeIfEmpty(path));
     if (failures.length > 0)
       throw new AggregateError(failures, `the lab is not quite removed: ${String(failures[0])}`);
     await rm(this.#state.dir, { recursive: true, force: true });
@@ -403,4 +403,11 @@ export class Lab {
       if (service.process !== undefined) await waitForExit(service.process, 10_000);
     }
   }
+}
+
+/** The machine may have found a use of its own for a mount point that the lab has made. */
+async function removeIfEmpty(path: string): Promise<void> {
+  await rmdir(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOTEMPTY" && error.code !== "ENOENT") throw error;
+  });
 }

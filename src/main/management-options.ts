@@ -7,6 +7,7 @@ import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient, ResourceName } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import type { ManagementOptions } from "#cluster/management.ts";
+import type { NodeTaint } from "#cluster/node-taints.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
@@ -18,6 +19,8 @@ import { composeStatus } from "./node-status.ts";
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 /** `trivet status` answers within a second, whatever the datastore is busy with. */
 const nodeAnswerMs = 700;
+
+type TaintedNode = KubeObject & { spec?: { taints?: NodeTaint[] } };
 
 /** What management needs and what exists only once the API serves. */
 export interface ServingNode {
@@ -74,6 +77,13 @@ export function managementOptions(
       exists: async (name) => (await getNode(name)) !== undefined,
       remove: async (name) => {
         if ((await getNode(name)) !== undefined) await started().delete(nodes, undefined, name);
+      },
+      editTaints: async (name, edit) => {
+        const { metadata, spec } = await started().get<TaintedNode>(nodes, undefined, name);
+        await started().patch(nodes, undefined, name, "merge", {
+          metadata: { resourceVersion: metadata.resourceVersion },
+          spec: { taints: await edit(spec?.taints ?? []) },
+        });
       },
       apiEndpoints: async () => {
         const { members, memberId } = await replica.status();

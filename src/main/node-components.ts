@@ -10,6 +10,7 @@ import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { addressInBlock } from "#cluster/identity.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
 import { startDns } from "#dns/start.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { Reconciler } from "#network/reconciler.ts";
@@ -86,6 +87,8 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clusterDomain: settings.clusterDomain,
     fencing: options.fencing,
     staticLabels: options.labels,
+    initialMarks: () => readNodeSettings(paths.dataDir),
+    registryLogins: (registry) => readNodeSettings(paths.dataDir).registryLogins[registry] ?? [],
     version: kubernetesVersion,
     ...(options.isSeenByPeers ? leaseTimes.seenByPeers : leaseTimes.alone),
     clock,

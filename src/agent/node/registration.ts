@@ -17,7 +17,8 @@ export interface RegistrationOptions extends LeaseOptions {
   logger: Logger;
   random?: Random;
   labels: Readonly<Record<string, string>>;
-  taints: readonly Taint[];
+  /** What a new Node has besides. Unlike `labels`, it is not put back on one that exists. */
+  initialMarks?: (() => { labels: Record<string, string>; taints: readonly Taint[] }) | undefined;
   leaseRenewMs: number;
   statusIntervalMs: number;
   /** Is shown the Node, and renews the lease itself while it is bound. */
@@ -177,7 +178,7 @@ export class Registration {
   }
 
   async #register(): Promise<Node> {
-    const { client, nodeName, labels, taints } = this.#options;
+    const { client, nodeName, labels, initialMarks } = this.#options;
     const present = await client.get<Node>(nodes, undefined, nodeName).catch((error: unknown) => {
       if (error instanceof StatusError && error.code === 404) return undefined;
       throw error;
@@ -192,16 +193,17 @@ export class Registration {
     }
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
     const status = await this.#options.status(undefined);
+    const initial = initialMarks?.();
     const made = await client.create<Node>(nodes, {
       apiVersion: "v1",
       kind: "Node",
       metadata: {
         name: nodeName,
-        labels: { ...labels },
+        labels: { ...initial?.labels, ...labels },
         annotations: { "volumes.kubernetes.io/controller-managed-attach-detach": "true" },
       },
       // Until the node controller has seen it Ready, nothing is put here.
-      spec: { taints: [notReady, ...taints] },
+      spec: { taints: [notReady, ...(initial?.taints ?? [])] },
       status,
     });
     this.#options.onStatus(undefined, status);

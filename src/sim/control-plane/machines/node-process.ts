@@ -119,7 +119,6 @@ export class NodeProcess {
         "kubernetes.io/hostname": machine.name,
         ...(machine.isWorker ? {} : { "node-role.kubernetes.io/control-plane": "" }),
       },
-      taints: [],
       statusIntervalMs: 10_000,
       fencing: guard && {
         get isBound() {

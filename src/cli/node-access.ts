@@ -1,0 +1,29 @@
+/** How a command reaches the API from its machine: as the administrator, or on a worker, which has none, as the node. */
+import { version } from "#base/version.ts";
+import { createClient } from "#client/client.ts";
+import type { HttpsTransportOptions } from "#client/https-transport.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { Client } from "#client/types.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readWorkerPki } from "#cluster/pki.ts";
+import { kubeconfigPath } from "./management-client.ts";
+
+export function accessOf(dataDir: string, { role, endpoints }: NodeIdentity): HttpsTransportOptions {
+  if (role !== "worker") return readKubeconfig(kubeconfigPath(dataDir)).transport;
+  const { authorityCertificate: ca, agent } = readWorkerPki(dataDir);
+  return { endpoints, ca, cert: agent.certificate, key: agent.key, serverName: "kubernetes" };
+}
+
+export async function withClient<T>(
+  dataDir: string,
+  identity: NodeIdentity,
+  use: (client: Client) => Promise<T>,
+): Promise<T> {
+  const transport = httpsTransport(accessOf(dataDir, identity));
+  try {
+    return await use(createClient({ transport: transport.handler, userAgent: `trivet-cli/${version}` }));
+  } finally {
+    await transport.close();
+  }
+}

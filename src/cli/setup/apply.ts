@@ -1,0 +1,60 @@
+/** Carries a plan out. A group is remembered only once it is done, so the same command again finishes an interrupted one. */
+import { setTimeout as delay } from "node:timers/promises";
+import { StatusError } from "#base/errors.ts";
+import { mayPass } from "#cluster/shared-join.ts";
+import { noteApplied } from "#config/applied-record.ts";
+import { inDoubt } from "#config/changes.ts";
+import type { Site } from "./group.ts";
+import type { Change, Plan } from "./plan.ts";
+
+const retryMs = 250;
+
+export function writePlan({ file, changes, settled }: Plan, dataDir: string): void {
+  noteApplied(dataDir, file, settled);
+  for (const change of changes) {
+    if (change.write !== undefined) noteBegun(change, dataDir);
+    change.write?.();
+    if (change.send === undefined) noteApplied(dataDir, file, { [change.name]: change.applied });
+  }
+}
+
+export async function sendPlan(
+  { file, changes }: Plan,
+  { context, dataDir, timeoutMs }: Site,
+): Promise<void> {
+  for (const change of changes) {
+    const { name, send, difference, applied } = change;
+    if (send === undefined) continue;
+    await context.progress.step(name, async () => {
+      if (!change.isAtomic) noteBegun(change, dataDir);
+      await patiently(timeoutMs, () => send(difference));
+      noteApplied(dataDir, file, { [name]: applied });
+      return "applied";
+    });
+  }
+}
+
+/** Instead of sending: leaves that to the next `up`, also one without these flags. Returns the groups that wait. */
+export function postponePlan({ file, changes }: Plan, dataDir: string): string[] {
+  const waiting = changes.filter(({ send }) => send !== undefined);
+  for (const { name, applied, before, difference } of waiting)
+    noteApplied(dataDir, file, { [name]: { ...applied, facts: inDoubt(before.facts, difference) } });
+  return waiting.map(({ name }) => name);
+}
+
+function noteBegun({ name, before, difference }: Change, dataDir: string): void {
+  noteApplied(dataDir, undefined, { [name]: { ...before, facts: inDoubt(before.facts, difference) } });
+}
+
+/** A node is Ready a moment before all its routes serve, and the leader may change while others join. */
+async function patiently(timeoutMs: number, work: () => Promise<unknown>): Promise<unknown> {
+  const deadlineMs = performance.now() + Math.min(timeoutMs, 20_000);
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!(error instanceof StatusError && mayPass(error)) || performance.now() > deadlineMs) throw error;
+    }
+    await delay(retryMs);
+  }
+}

@@ -1,0 +1,23 @@
+/** `trivet config schema` and `check`: for whoever writes a config.yaml. They need neither root nor a node. */
+import { resolve } from "node:path";
+import { stringify } from "yaml";
+import { readInput } from "#config/input-files.ts";
+import { configSchema, machineConfigPath } from "#config/settings.ts";
+import { gather } from "#config/sources.ts";
+import type { CommandContext } from "../context.ts";
+
+export function schemaCommand(context: CommandContext): void {
+  context.print(JSON.stringify(configSchema(), undefined, 2));
+}
+
+export function checkCommand(context: CommandContext, file: string | undefined): void {
+  const path = resolve(file ?? (process.env["TRIVET_CONFIG"] || machineConfigPath));
+  const { all } = gather({
+    flags: {},
+    environment: {},
+    directory: "/",
+    file: { path, text: readInput(path) },
+  });
+  context.progress.line(`${path} is valid`);
+  if (Object.keys(all).length > 0) context.print(stringify(all).trimEnd());
+}

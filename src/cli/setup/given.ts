@@ -1,0 +1,55 @@
+/** The settings that a command is given, and which file it reads for them. */
+import { lstatSync } from "node:fs";
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import { canonicalPath } from "#client/host-paths.ts";
+import { defaultPorts } from "#cluster/identity.ts";
+import type { NewNode } from "#cluster/join.ts";
+import { readApplied } from "#config/applied-record.ts";
+import { readInput } from "#config/input-files.ts";
+import type { Settings } from "#config/settings.ts";
+import { machineConfigPath } from "#config/settings.ts";
+import type { Given } from "#config/sources.ts";
+import { gather, readTyped } from "#config/sources.ts";
+import { nodeName } from "#config/values.ts";
+import { defaultDataDir } from "../context.ts";
+import { defaultAddress } from "../system.ts";
+import { typedSettings } from "./setting-flags.ts";
+
+/** `flags`: all that the command has parsed. */
+export function readGiven(flags: { dataDir: string; config?: string }): Given {
+  const path = flags.config ? resolve(flags.config) : defaultFile(flags.dataDir);
+  return gather({
+    flags: typedSettings(flags),
+    environment: process.env,
+    directory: process.cwd(),
+    file: path === undefined ? undefined : { path, text: readInput(path) },
+  });
+}
+
+/** The node that these settings make on this machine. */
+export function newNode(dataDir: string, settings: Settings): NewNode {
+  return {
+    dataDir,
+    name: settings.name ?? readTyped(nodeName, "--name is needed: the host name", [hostname()]),
+    address: settings.address ?? defaultAddress(),
+    ...(settings.address === undefined ? {} : { addressGiven: true }),
+    failureDomain: settings["failure-domain"] ?? "",
+    ports: {
+      api: settings["api-port"] ?? defaultPorts.api,
+      peer: settings["peer-port"] ?? defaultPorts.peer,
+      agent: settings["agent-port"] ?? defaultPorts.agent,
+    },
+    taints: settings.taints ?? [],
+  };
+}
+
+/**
+ * The machine's file is for the machine's node, unless that was set up from another: everything would seem to have
+ * left the file. Nor is that other one read unasked, since its path may be another user's by now.
+ */
+function defaultFile(dataDir: string): string | undefined {
+  if (canonicalPath(dataDir) !== canonicalPath(defaultDataDir)) return undefined;
+  if ((readApplied(dataDir).file ?? machineConfigPath) !== machineConfigPath) return undefined;
+  return lstatSync(machineConfigPath, { throwIfNoEntry: false }) && machineConfigPath;
+}

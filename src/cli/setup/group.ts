@@ -1,0 +1,43 @@
+/** A group of settings that are applied together, and how. Each step can be repeated. */
+import type { NodeIdentity } from "#cluster/identity.ts";
+import type { NodeRole } from "#cluster/token.ts";
+import type { Difference, Fact } from "#config/changes.ts";
+import type { SettingKey, Settings } from "#config/settings.ts";
+import type { CommandContext } from "../context.ts";
+
+export interface Group {
+  /** In what is printed, and in the record of what was applied. */
+  name: string;
+  keys: readonly SettingKey[];
+  /** Other nodes pass it over, so that one file serves all. Default: all roles. */
+  roles?: readonly NodeRole[];
+  /** A node that joins leaves it as the cluster has it. */
+  isClusterWide?: true;
+  /** Reads the files that the values name. Changes nothing, and throws for what can't be used. */
+  prepare(values: Settings, site: Site): Prepared;
+}
+
+export interface Site {
+  context: CommandContext;
+  dataDir: string;
+  /** Undefined: the node is about to be made. */
+  identity: NodeIdentity | undefined;
+  timeoutMs: number;
+  warn: (text: string) => void;
+}
+
+export interface Prepared {
+  facts: Fact[];
+  /** What the node has, where that is known better than by what was applied last. */
+  present?: Fact[] | undefined;
+  /** Why it can't be changed. Counts only where there is a change. */
+  refusal?: string | undefined;
+  /** The node reads it at its start alone: it is stopped before `write`. */
+  needsRestart?: true;
+  /** When `send` fails, nothing has changed. */
+  isAtomic?: true;
+  /** To the data directory, which holds a node by then. */
+  write?(): void;
+  /** To the cluster, once the node is Ready. Undefined where making the node does all. */
+  send?: ((difference: Difference) => Promise<unknown>) | undefined;
+}

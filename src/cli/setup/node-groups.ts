@@ -1,0 +1,95 @@
+/** Settings of this node that change while it runs. A new node finds them in its data directory at its first start. */
+import { changeNodeSettings } from "#cluster/node-settings.ts";
+import type { NodeTaint, TaintChange } from "#cluster/node-taints.ts";
+import { taintId, taintText } from "#cluster/node-taints.ts";
+import { digestOf } from "#config/input-files.ts";
+import { registryHosts, requireNoForeignFiles, writeRegistryHosts } from "#config/registry-hosts.ts";
+import { callManagement, callManagementOver } from "../management-client.ts";
+import { accessOf, withClient } from "../node-access.ts";
+import type { Group } from "./group.ts";
+
+const nodes = { group: "", version: "v1", plural: "nodes" };
+const runningPods = ["control-plane", "worker"] as const;
+
+const labels: Group = {
+  name: "labels",
+  keys: ["labels"],
+  roles: runningPods,
+  prepare: ({ labels = {} }, { dataDir, identity }) => ({
+    facts: Object.entries(labels).map(([id, value]) => ({ id, text: `${id}=${value}` })),
+    write: () => changeNodeSettings(dataDir, { labels }),
+    send:
+      identity &&
+      (({ set, removed }) => {
+        const changed = [...set.map(({ id }) => [id, labels[id]]), ...removed.map(({ id }) => [id, null])];
+        const patch = { metadata: { labels: Object.fromEntries(changed) } };
+        return withClient(dataDir, identity, (client) =>
+          client.patch(nodes, undefined, identity.name, "merge", patch),
+        );
+      }),
+  }),
+};
+
+const taints: Group = {
+  name: "taints",
+  keys: ["taints"],
+  roles: runningPods,
+  prepare: ({ taints = [] }, { dataDir, identity, warn }) => ({
+    facts: taints.map((taint) => ({ id: taintId(taint), text: taintText(taint) })),
+    write: () => changeNodeSettings(dataDir, { taints }),
+    send:
+      identity &&
+      (async ({ set, removed }) => {
+        const change: TaintChange = {
+          node: identity.name,
+          set: taints.filter((taint) => set.some(({ id }) => id === taintId(taint))),
+          remove: removed.map(({ id }) => id),
+        };
+        const access = accessOf(dataDir, identity);
+        const { kept } = await callManagementOver<{ kept: NodeTaint[] }>(access, "POST", "taints", change);
+        for (const taint of kept)
+          warn(
+            `taint ${taintText(taint)} stays: an administrator has set it, and "kubectl taint" changes it`,
+          );
+      }),
+  }),
+};
+
+const certificateNames: Group = {
+  name: "tls-sans",
+  keys: ["tls-sans"],
+  roles: ["control-plane"],
+  prepare: ({ "tls-sans": tlsSans = [] }, { dataDir, identity }) => ({
+    facts: [...new Set(tlsSans)].map((id) => ({ id, text: id })),
+    write: () => changeNodeSettings(dataDir, { tlsSans }),
+    send: identity && (() => callManagement(dataDir, "POST", "certificates/renew")),
+  }),
+};
+
+const registries: Group = {
+  name: "registries",
+  keys: ["registries"],
+  roles: runningPods,
+  prepare({ registries = {} }, { dataDir, warn }) {
+    const hosts = registryHosts(registries, warn);
+    requireNoForeignFiles(dataDir, hosts);
+    return {
+      facts: hosts.map((each) => {
+        const mirrors = registries[each.host]?.mirrors?.join(", ");
+        return {
+          id: each.host,
+          text: each.host + (mirrors ? ` via ${mirrors}` : ""),
+          digest: digestOf(each),
+        };
+      }),
+      write() {
+        changeNodeSettings(dataDir, {
+          registryLogins: Object.fromEntries(hosts.map(({ host, logins }) => [host, logins])),
+        });
+        writeRegistryHosts(dataDir, hosts);
+      },
+    };
+  },
+};
+
+export const nodeGroups = [labels, taints, certificateNames, registries];

@@ -1,0 +1,165 @@
+/** `trivet up` and `trivet join`: make the machine what its settings say. Every step can be repeated. */
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readIdentity } from "#cluster/identity.ts";
+import { requireNoDatastore } from "#cluster/join.ts";
+import type { Invitation } from "#cluster/token.ts";
+import { parseInvitation } from "#cluster/token.ts";
+import { defaultTimeoutSeconds } from "#config/settings.ts";
+import type { Given } from "#config/sources.ts";
+import { readTyped } from "#config/sources.ts";
+import { apiEndpoint } from "#config/values.ts";
+import type { CommandContext } from "../context.ts";
+import { correctDatastore } from "../datastore.ts";
+import { rememberEtcdApi } from "../etcd-api.ts";
+import type { RoleFlags } from "../membership-commands.ts";
+import { roleOf } from "../membership-commands.ts";
+import { notTaken } from "../not-taken.ts";
+import { findNode, isStarted, stopNode, stopTimeoutMs } from "../process-control.ts";
+import { notReadyReason } from "../status.ts";
+import { requireLinux, requirePort, requireRoot } from "../system.ts";
+import type { NodeFlags } from "../up.ts";
+import { equipUsers, prepareMachine, printNextSteps, requireFreePorts, startForUsers } from "../up.ts";
+import { postponePlan, sendPlan, writePlan } from "./apply.ts";
+import { readGiven } from "./given.ts";
+import type { Site } from "./group.ts";
+import { declaredDatastore } from "./identity-groups.ts";
+import { begin, planBeginning } from "./new-node.ts";
+import type { Plan } from "./plan.ts";
+import { planSetup } from "./plan.ts";
+import { withSetupLock } from "./setup-lock.ts";
+
+/** Besides those of the settings. */
+interface SetupFlags {
+  dataDir: string;
+  start: boolean;
+  dryRun?: boolean;
+}
+
+/** One run of a command. */
+interface Run extends Site {
+  given: Given;
+  flags: SetupFlags & NodeFlags;
+}
+
+export async function upCommand(context: CommandContext, flags: SetupFlags): Promise<void> {
+  requireLinux();
+  if (!flags.dryRun) requireRoot("up");
+  const given = readGiven(flags);
+  const work = async (): Promise<void> => {
+    const run = runOf(context, flags, given);
+    await (run.identity === undefined ? makeNode(run) : changeNode(run, run.identity));
+  };
+  await (flags.dryRun ? work() : withSetupLock(flags.dataDir, work));
+}
+
+export async function joinCommand(
+  context: CommandContext,
+  target: string,
+  flags: SetupFlags & RoleFlags,
+): Promise<void> {
+  requireLinux();
+  requireRoot("join");
+  const given = readGiven({ ...flags, ...((flags.worker || flags.witness) && { role: roleOf(flags) }) });
+  const hasToken = "token-file" in given.all || "worker-token-file" in given.all;
+  const invitation = hasToken && !/\d\/./.test(target) ? undefined : parseInvitation(target);
+  if (invitation === undefined) given.all.join = [readTyped(apiEndpoint, "join", [target])];
+  await withSetupLock(flags.dataDir, async () => {
+    const run = runOf(context, flags, given);
+    if (run.identity !== undefined)
+      throw new Error(
+        `this machine already is node "${run.identity.name}" of a cluster (${flags.dataDir}): run "trivet leave" or "trivet reset" first`,
+      );
+    await makeNode(run, invitation);
+  });
+}
+
+async function makeNode(run: Run, invitation?: Invitation): Promise<void> {
+  const { context, dataDir, given, flags } = run;
+  requireNoDatastore(dataDir);
+  const beginning = planBeginning(given, run, invitation);
+  const { node, role, endpoints } = beginning;
+  const isJoining = endpoints.length > 0;
+  const plan = planSetup(given, run, { role, isJoining });
+  announce(run, plan);
+  if (flags.dryRun) {
+    const cluster = isJoining ? `the cluster at ${endpoints.join(", ")}` : "a new cluster";
+    return context.print(`dry run: this machine would become ${role} node ${node.name} of ${cluster}`);
+  }
+  await begin(beginning, run);
+  writePlan(plan, dataDir);
+  const kubeconfig = await startAndSend(run, plan);
+  if (!isJoining) printNextSteps(context, kubeconfig);
+  else if (flags.start) context.print(`node ${node.name} has joined the cluster; see "trivet status"`);
+}
+
+async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
+  const { context, dataDir, given, flags } = run;
+  const { datastore } = "datastore" in given.flags ? declaredDatastore(given.all) : {};
+  for (const line of notTaken(identity, given.flags, datastore)) run.warn(line);
+  const plan = planSetup(given, run, { role: identity.role, isJoining: false });
+  const hasChanges = plan.changes.length > 0;
+  const mustRestart = plan.changes.some((each) => each.needsRestart) && isStarted(dataDir);
+  if (mustRestart && !flags.start) throw new Error("these settings need a restart: leave out --no-start");
+  announce(run, plan);
+  if (flags.dryRun) {
+    const effect = mustRestart ? "the node would restart, and its pods keep running" : "no restart is needed";
+    return context.print(`dry run: ${hasChanges ? effect : "nothing would change"}`);
+  }
+  const etcdPort = given.flags["etcd-api"] || undefined;
+  const corrected = correctDatastore(dataDir, identity, datastore);
+  const awaitsRestart = rememberEtcdApi(dataDir, corrected, etcdPort?.toString()) !== identity;
+  if (mustRestart)
+    await context.progress.step("stopping the node (containers go on running)", () =>
+      stopNode(dataDir, stopTimeoutMs),
+    );
+  writePlan(plan, dataDir);
+  let kubeconfig: string;
+  if (findNode(dataDir) !== undefined && (await notReadyReason(dataDir)) === "") {
+    await sendPlan(plan, run);
+    const done = hasChanges ? "the changes are applied" : "nothing to do";
+    const next = awaitsRestart ? '"trivet restart" makes it serve the etcd API' : done;
+    context.progress.line(`node ${identity.name} is already up and Ready: ${next}`);
+    kubeconfig = await equipUsers(context, flags);
+  } else {
+    if (identity.role !== "witness") await prepareMachine(context, dataDir);
+    if (!isStarted(dataDir))
+      await (identity.role === "witness"
+        ? requirePort(identity.ports.peer, "peer")
+        : requireFreePorts(identity.ports));
+    kubeconfig = await startAndSend(run, plan);
+  }
+  if (identity.role === "control-plane" && !hasChanges) printNextSteps(context, kubeconfig);
+}
+
+/** Returns the user's kubeconfig. */
+async function startAndSend(run: Run, plan: Plan): Promise<string> {
+  const kubeconfig = await startForUsers(run.context, run.flags);
+  if (run.flags.start) await sendPlan(plan, run);
+  else for (const name of postponePlan(plan, run.dataDir)) run.warn(`${name}: left to the next "trivet up"`);
+  return kubeconfig;
+}
+
+/** The flags that make a new node are not read back to who has typed them. */
+function announce({ context, given, identity, flags }: Run, { changes }: Plan): void {
+  const isTyped = Object.keys(given.all).every((key) => key in given.flags);
+  if (changes.length === 0 || (identity === undefined && isTyped && !flags.dryRun)) return;
+  const title = `${identity === undefined ? "Settings" : "Changes"}${given.file ? ` (${given.file.path})` : ""}:`;
+  context.print([title, ...changes.flatMap(({ difference }) => difference.lines)].join("\n  "));
+}
+
+function runOf(context: CommandContext, flags: SetupFlags, given: Given): Run {
+  const { timeout = defaultTimeoutSeconds.ready } = given.all;
+  const warned = new Set<string>();
+  return {
+    context,
+    given,
+    flags: { ...flags, timeout: String(timeout) },
+    dataDir: flags.dataDir,
+    identity: readIdentity(flags.dataDir),
+    timeoutMs: timeout * 1000,
+    warn(text) {
+      if (!warned.has(text)) context.progress.line(`  ${text}`);
+      warned.add(text);
+    },
+  };
+}

@@ -1,0 +1,160 @@
+/** The cluster's side of a join, whatever the token: what is asked, and what each role is given. */
+import { isIP } from "node:net";
+import type { Backend } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import type { JoinGrant } from "#replica/types.ts";
+import { signAgent } from "./agent-certificates.ts";
+import type { ClusterSettings } from "./identity.ts";
+import type { NodeTaint, TaintedNodes } from "./node-taints.ts";
+import { checkTaints, noteOwnTaints } from "./node-taints.ts";
+import type { Authorities } from "./pki.ts";
+import type { NodeRole } from "./token.ts";
+import { signWitness } from "./witness-certificates.ts";
+
+export interface Member {
+  id: string;
+  name: string;
+  address: string;
+  online: boolean;
+}
+
+/** What joins and removals need of the replica. */
+export interface Membership {
+  members(): Promise<Member[]>;
+  add(member: {
+    name: string;
+    address: string;
+    apiAddress: string;
+    failureDomain: string;
+    witness: boolean;
+  }): Promise<JoinGrant>;
+  /** 3, 5 or 7. */
+  setVoters(voters: number): Promise<void>;
+  /** Idempotent. Rejects with Forbidden for the last member. */
+  remove(id: string): Promise<void>;
+}
+
+/** The cluster's Node objects. */
+export interface NodeDirectory extends TaintedNodes {
+  exists(name: string): Promise<boolean>;
+  /** Removes the Node object; nothing happens where there is none. */
+  remove(name: string): Promise<void>;
+  /** host:port of all API servers. */
+  apiEndpoints(): Promise<string[]>;
+}
+
+export interface AdmissionOptions {
+  backend: Backend;
+  membership: Membership;
+  nodes: NodeDirectory;
+  authorities: Authorities;
+  settings: ClusterSettings;
+  version: string;
+  nowMs(): number;
+}
+
+export interface JoinRequest {
+  tokenId: string;
+  secret: string;
+  name: string;
+  role: NodeRole;
+  /** IP address of the joining machine. */
+  address: string;
+  peerPort: number;
+  apiPort: number;
+  failureDomain: string;
+  version: string;
+  /** Workers: PKCS#10 request for the agent's certificate; witnesses: for the replica's. */
+  certificateRequest?: string;
+  /** What it is going to register with. */
+  taints?: NodeTaint[];
+  /** With a pre-shared token only: random, and the same each time that this machine asks. */
+  claim?: string;
+}
+
+export interface JoinAnswer {
+  settings: ClusterSettings;
+  endpoints: string[];
+  controlPlane?: {
+    authorities: Authorities;
+    grant: JoinGrant;
+  };
+  worker?: { authorityCertificate: string; agentCertificate: string };
+  /** What a replica needs, and nothing that opens the API. */
+  witness?: { peerAuthorityCertificate: string; peerCertificate: string; grant: JoinGrant };
+}
+
+export async function admit(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
+  const { authorities, settings } = options;
+  const endpoints = await options.nodes.apiEndpoints();
+  const { name, address, certificateRequest = "" } = request;
+  const wanted = { address, certificateRequest };
+  if (request.role === "worker") {
+    const agentCertificate = await signAgent(authorities.cluster, name, wanted, options.nowMs());
+    await noteOwnTaints(options.backend, name, request.taints ?? []);
+    // The key to an external etcd opens the whole cluster.
+    const { datastore: _, ...forWorkers } = settings;
+    return {
+      settings: forWorkers,
+      endpoints,
+      worker: { authorityCertificate: authorities.cluster.certificate, agentCertificate },
+    };
+  }
+  // Signed before the admission: a bad request leaves no member behind.
+  const peerCertificate =
+    request.role === "witness"
+      ? await signWitness(authorities.peer, name, wanted, options.nowMs())
+      : undefined;
+  const grant = await options.membership.add({
+    name,
+    address: `${address}:${request.peerPort}`,
+    apiAddress: request.role === "witness" ? "" : `${address}:${request.apiPort}`,
+    failureDomain: request.failureDomain,
+    witness: request.role === "witness",
+  });
+  if (peerCertificate !== undefined) {
+    const peerAuthorityCertificate = authorities.peer.certificate;
+    return { settings, endpoints, witness: { peerAuthorityCertificate, peerCertificate, grant } };
+  }
+  return { settings, endpoints, controlPlane: { authorities, grant } };
+}
+
+export function checkJoinRequest(options: AdmissionOptions, request: JoinRequest): void {
+  if (typeof request.name !== "string" || !/^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$/.test(request.name))
+    throw new StatusError(
+      "BadRequest",
+      `"${request.name}" can't be a node's name: lower-case letters, digits, "-" and "." are allowed (choose one with --name)`,
+    );
+  for (const field of ["tokenId", "secret", "address", "version"] as const)
+    if (typeof request[field] !== "string" || request[field] === "")
+      throw new StatusError("BadRequest", `the join request has no ${field}`);
+  if (isIP(request.address) === 0)
+    throw new StatusError("BadRequest", `${JSON.stringify(request.address)} is no IP address`);
+  for (const field of ["peerPort", "apiPort"] as const)
+    if (!Number.isInteger(request[field]) || request[field] < 1 || request[field] > 65_535)
+      throw new StatusError(
+        "BadRequest",
+        `the join request's ${field} is not a port: ${String(request[field])}`,
+      );
+  for (const field of ["failureDomain", "certificateRequest", "claim"] as const)
+    if (typeof (request[field] ?? "") !== "string")
+      throw new StatusError("BadRequest", `the join request's ${field} is no text`);
+  checkTaints(request.taints ?? []);
+  if (request.version !== options.version)
+    throw new StatusError(
+      "BadRequest",
+      `this node runs Trivet ${request.version} and the cluster runs ${options.version}: install the same version and join again`,
+    );
+}
+
+export function checkRole(role: NodeRole): void {
+  if (!["control-plane", "worker", "witness"].includes(role))
+    throw new StatusError("BadRequest", `a node can't join as ${String(role)}`);
+}
+
+export function nameTaken(name: string): StatusError {
+  return new StatusError(
+    "AlreadyExists",
+    `a node named "${name}" is already in this cluster: choose another with --name, or remove it first with "trivet remove-node ${name}"`,
+  );
+}

@@ -1,0 +1,80 @@
+/** The cluster's side of `add-node`: tokens that admit one node, for a while. */
+import { StatusError } from "#base/errors.ts";
+import type { AdmissionOptions, JoinAnswer, JoinRequest } from "./admission.ts";
+import { admit, checkRole, nameTaken } from "./admission.ts";
+import { fingerprint } from "./certificates.ts";
+import { decode, encode } from "./stored-json.ts";
+import type { NodeRole, TokenRecord } from "./token.ts";
+import { checkToken, createToken } from "./token.ts";
+
+const tokenPrefix = "/trivet/join-tokens/";
+const ttlSecondsMax = 7 * 24 * 3600;
+
+export async function issueToken(
+  options: AdmissionOptions,
+  request: { role: NodeRole; ttlSeconds: number },
+): Promise<{ token: string; fingerprint: string; endpoints: string[]; expiresAt: string }> {
+  checkRole(request.role);
+  if (!(request.ttlSeconds > 0 && request.ttlSeconds <= ttlSecondsMax))
+    throw new StatusError("BadRequest", "the lifetime of a token is between 1 s and 7 days");
+  const nowMs = options.nowMs();
+  const { record, token } = createToken(request.role, nowMs + request.ttlSeconds * 1000);
+  await removeEndedTokens(options, nowMs);
+  await options.backend.transact({
+    compare: [],
+    success: [{ type: "put", key: tokenPrefix + record.id, value: encode(record) }],
+    failure: [],
+  });
+  return {
+    token,
+    fingerprint: fingerprint(options.authorities.cluster.certificate),
+    endpoints: await options.nodes.apiEndpoints(),
+    expiresAt: new Date(record.expiresAtMs).toISOString(),
+  };
+}
+
+export async function admitInvited(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
+  const key = tokenPrefix + request.tokenId;
+  const found = (await options.backend.range({ key })).kvs[0];
+  const record = checkToken(
+    found === undefined ? undefined : decode<TokenRecord>(found.value),
+    request.secret,
+    options.nowMs(),
+  );
+  if (record.role !== request.role)
+    throw new StatusError(
+      "Forbidden",
+      `the join token is for a ${record.role} node, not for a ${request.role}: use "trivet add-node${request.role === "control-plane" ? "" : ` --${request.role}`}"`,
+    );
+  const members = await options.membership.members();
+  if (members.some((each) => each.name === request.name) || (await options.nodes.exists(request.name)))
+    throw nameTaken(request.name);
+  const used = await options.backend.transact({
+    compare: [{ key, operator: "=", target: "mod", number: found?.modRevision ?? 0 }],
+    success: [{ type: "put", key, value: encode({ ...record, usedBy: request.name }) }],
+    failure: [],
+  });
+  if (!used.succeeded) throw new StatusError("Conflict", "the join token was used by another node just now");
+  try {
+    return await admit(options, request);
+  } catch (error) {
+    // The cluster is left as it was: the token can be used again.
+    await options.backend.transact({
+      compare: [{ key, operator: "=", target: "mod", number: used.revision }],
+      success: [{ type: "put", key, value: encode(record) }],
+      failure: [],
+    });
+    throw error;
+  }
+}
+
+async function removeEndedTokens(options: AdmissionOptions, nowMs: number): Promise<void> {
+  const { kvs } = await options.backend.range({ key: tokenPrefix, end: tokenPrefix.slice(0, -1) + "0" });
+  const ended = kvs.filter((each) => decode<TokenRecord>(each.value).expiresAtMs < nowMs);
+  if (ended.length === 0) return;
+  await options.backend.transact({
+    compare: [],
+    success: ended.map((each) => ({ type: "delete", key: each.key })),
+    failure: [],
+  });
+}

@@ -1,0 +1,129 @@
+/** How a machine without a certificate speaks with a cluster. Every failure is a StatusError. */
+import type { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { request as httpsRequest } from "node:https";
+import type { PeerCertificate } from "node:tls";
+import { connect as tlsConnect } from "node:tls";
+import type { StatusReason } from "#base/errors.ts";
+import { StatusError } from "#base/errors.ts";
+import { isObject } from "#base/json.ts";
+import { fingerprint } from "./certificates.ts";
+import { apiServerName } from "./pki.ts";
+import type { Invitation } from "./token.ts";
+
+const connectTimeoutMs = 5_000;
+const answerTimeoutMs = 30_000;
+const answerLengthMax = 1024 * 1024;
+
+/** The authority's certificate that the endpoint presents, checked against the invitation's fingerprint. */
+export async function fetchAuthority(invitation: Invitation): Promise<string> {
+  const [host = "", port = ""] = splitEndpoint(invitation.endpoint);
+  return new Promise((resolve, reject) => {
+    const socket = tlsConnect({
+      host,
+      port: Number(port),
+      rejectUnauthorized: false,
+      timeout: connectTimeoutMs,
+    });
+    const fail = (reason: string, cause?: unknown): void => {
+      socket.destroy();
+      reject(unreachable(invitation.endpoint, reason, cause));
+    };
+    socket.once("timeout", () => fail(`no answer within ${connectTimeoutMs / 1000} s`));
+    socket.once("error", (cause) => fail(cause.message, cause));
+    socket.once("secureConnect", () => {
+      let certificate = socket.getPeerX509Certificate();
+      while (certificate !== undefined && fingerprintOf(certificate) !== invitation.fingerprint)
+        certificate = certificate.issuerCertificate;
+      socket.destroy();
+      if (certificate === undefined)
+        reject(
+          new StatusError(
+            "Unauthorized",
+            `${invitation.endpoint} is not the cluster that this invitation is for (its certificate authority has another fingerprint)`,
+          ),
+        );
+      else resolve(certificate.toString());
+    });
+  });
+}
+
+/** Posts to the management API. Without `ca` anybody may be listening and answering. */
+export async function askCluster<T>(endpoint: string, path: string, body: unknown, ca?: string): Promise<T> {
+  const [host = "", port = ""] = splitEndpoint(endpoint);
+  const timeoutMs = ca === undefined ? connectTimeoutMs : answerTimeoutMs;
+  const signal = AbortSignal.timeout(timeoutMs);
+  let answer: { code: number; value: unknown };
+  try {
+    const request = httpsRequest({
+      host,
+      port: Number(port),
+      path: `/trivet/v1/${path}`,
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      // Neither a connection nor a TLS session is shared between calls that trust differently.
+      agent: false,
+      signal,
+      ...(ca === undefined ? { rejectUnauthorized: false } : { ca, checkServerIdentity: requireApiServer }),
+    });
+    const [response] = (await once(request.end(JSON.stringify(body)), "response")) as [IncomingMessage];
+    request.on("error", (error) => response.destroy(error));
+    answer = { code: response.statusCode ?? 500, value: await readJson(response) };
+  } catch (cause) {
+    const { message, code = "" } = cause as NodeJS.ErrnoException;
+    throw unreachable(
+      endpoint,
+      signal.aborted ? `no answer within ${timeoutMs / 1000} s` : message || code,
+      cause,
+    );
+  }
+  const { code, value } = answer;
+  if (!isObject(value))
+    throw unreachable(endpoint, `its answer is not JSON (HTTP status ${code})`, undefined);
+  if (code === 200) return value as T;
+  const { reason = "", message = `HTTP status ${code}` } = value as {
+    reason?: StatusReason;
+    message?: string;
+  };
+  throw new StatusError(reason, message, { code });
+}
+
+/**
+ * The endpoint may be an address that the certificate doesn't list (NAT). The CA alone is too little: it also signs for
+ * workers, and those must not get to see a token that makes a control-plane node.
+ */
+function requireApiServer(_host: string, { subject }: PeerCertificate): Error | undefined {
+  return subject.CN === apiServerName ? undefined : new Error("its certificate is not an API server's");
+}
+
+/** Undefined for anything else. */
+async function readJson(response: IncomingMessage): Promise<unknown> {
+  let text = "";
+  for await (const chunk of response.setEncoding("utf8")) {
+    text += chunk;
+    if (text.length > answerLengthMax) return undefined;
+  }
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function fingerprintOf(certificate: X509Certificate): string {
+  return fingerprint(certificate.toString());
+}
+
+function unreachable(endpoint: string, reason: string, cause: unknown): StatusError {
+  return new StatusError(
+    "ServiceUnavailable",
+    `the cluster can't be reached at ${endpoint}: ${reason}; check the address and that its node runs`,
+    { cause },
+  );
+}
+
+function splitEndpoint(endpoint: string): string[] {
+  const colon = endpoint.lastIndexOf(":");
+  return [endpoint.slice(0, colon).replace(/^\[|\]$/g, ""), endpoint.slice(colon + 1)];
+}

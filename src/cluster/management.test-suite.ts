@@ -1,0 +1,107 @@
+/** The management API of a cluster in memory. */
+import { StatusError } from "#base/errors.ts";
+import type { HttpHandler, HttpUser } from "#base/http.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import type { JoinRequest, Member } from "./admission.ts";
+import { defaultSettings } from "./identity.ts";
+import { createManagement } from "./management.ts";
+import type { NodeTaint } from "./node-taints.ts";
+import { createAuthorities } from "./pki.ts";
+
+const authorities = await createAuthorities();
+export const admin: HttpUser = { name: "kubernetes-admin", groups: ["system:masters"] };
+
+export async function cluster(settings = defaultSettings): Promise<Cluster> {
+  const members: Member[] = [{ id: "1", name: "n1", address: "10.0.0.1:19001", online: true }];
+  const state = { nowMs: 1000, members, failAdd: false, voters: 3, taints: [] as NodeTaint[] };
+  const handler = createManagement({
+    backend: new MemoryBackend(),
+    authorities,
+    settings,
+    version: "1",
+    nowMs: () => state.nowMs,
+    status: () => Promise.resolve({ ready: true }),
+    nodes: {
+      exists: (name) => Promise.resolve(name === "object-only"),
+      remove: () => Promise.resolve(),
+      editTaints: async (_, edit) => {
+        state.taints = await edit(state.taints);
+      },
+      apiEndpoints: () => Promise.resolve(["10.0.0.1:16443"]),
+    },
+    drill: {
+      status: () => Promise.reject(new StatusError("ServiceUnavailable", "there is no replica")),
+      outage: () => Promise.resolve(),
+      transferLeadership: () => Promise.resolve(),
+      logError: () => undefined,
+    },
+    renewCertificates: () => Promise.resolve(["peer"]),
+    membership: {
+      setVoters: (voters) => {
+        state.voters = voters;
+        return Promise.resolve();
+      },
+      members: () => Promise.resolve(members),
+      add: (member) => {
+        if (state.failAdd) return Promise.reject(new StatusError("ServiceUnavailable", "no leader"));
+        const record = { ...member, id: "2" };
+        members.push({ ...record, online: false });
+        return Promise.resolve({ clusterId: "c", member: record, peers: [record] });
+      },
+      remove: (id) => {
+        members.splice(
+          members.findIndex((each) => each.id === id),
+          1,
+        );
+        return Promise.resolve();
+      },
+    },
+  });
+  async function call<T>(
+    method: string,
+    path: string,
+    body?: unknown,
+    user?: HttpUser,
+    query = "",
+  ): Promise<T> {
+    const response = await handler({
+      method,
+      path: `/trivet/v1/${path}`,
+      query,
+      headers: {},
+      body: new TextEncoder().encode(body === undefined ? "" : JSON.stringify(body)),
+      signal: new AbortController().signal,
+      ...(user === undefined ? {} : { user }),
+    });
+    const value = JSON.parse(new TextDecoder().decode(response.body as Uint8Array)) as T & {
+      message: string;
+    };
+    if (response.status !== 200) throw new Error(`${response.status}: ${value.message}`);
+    return value;
+  }
+  async function invite(role = "control-plane"): Promise<JoinRequest> {
+    const { token } = await call<{ token: string }>("POST", "tokens", { role, ttlSeconds: 60 }, admin);
+    const [tokenId = "", secret = ""] = token.split(".");
+    return {
+      tokenId,
+      secret,
+      name: "n2",
+      role: role as "worker",
+      address: "10.0.0.2",
+      peerPort: 19001,
+      apiPort: 16443,
+      failureDomain: "",
+      version: "1",
+    };
+  }
+  return { call, invite, handler, state, members, authorities };
+}
+
+interface Cluster {
+  call<T>(method: string, path: string, body?: unknown, user?: HttpUser, query?: string): Promise<T>;
+  invite(role?: string): Promise<JoinRequest>;
+  state: { nowMs: number; failAdd: boolean; voters: number; taints: NodeTaint[] };
+  handler: HttpHandler;
+  members: Member[];
+  authorities: Awaited<ReturnType<typeof createAuthorities>>;
+}

@@ -1,0 +1,43 @@
+/**
+ * `node-settings.json`: what `trivet up` hands to its node. Commands write it; the node reads it at the moment of need
+ * (registering, issuing a certificate, pulling), so that a change needs neither a restart nor a watch.
+ */
+import { join } from "node:path";
+import { FatalError } from "#base/errors.ts";
+import { readIfThere, writePrivateFile } from "./files.ts";
+import type { NodeTaint } from "./node-taints.ts";
+
+export interface NodeSettings {
+  labels: Record<string, string>;
+  taints: NodeTaint[];
+  tlsSans: string[];
+  /** By the registry in an image's name: its mirrors' and its own. */
+  registryLogins: Record<string, RegistryLogin[]>;
+}
+
+export interface RegistryLogin {
+  /** containerd shows the login to no other host. */
+  serverAddress: string;
+  username: string;
+  password: string;
+}
+
+export function readNodeSettings(dataDir: string): NodeSettings {
+  const path = settingsPath(dataDir);
+  const text = readIfThere(path) ?? "{}";
+  try {
+    return { labels: {}, taints: [], tlsSans: [], registryLogins: {}, ...JSON.parse(text) };
+  } catch (cause) {
+    const remedy = 'remove it and applied-config.json beside it, then run "trivet up"';
+    throw new FatalError("badDataDir", `${path} is damaged: ${remedy}`, { cause });
+  }
+}
+
+export function changeNodeSettings(dataDir: string, change: Partial<NodeSettings>): void {
+  const changed = { ...readNodeSettings(dataDir), ...change };
+  writePrivateFile(settingsPath(dataDir), `${JSON.stringify(changed, undefined, 2)}\n`);
+}
+
+function settingsPath(dataDir: string): string {
+  return join(dataDir, "node-settings.json");
+}

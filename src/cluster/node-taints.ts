@@ -1,0 +1,93 @@
+/**
+ * Taints that a node's configuration declares. NodeRestriction forbids a kubelet to change taints, lest a broken-into node
+ * shed those that keep pods away from it. So the cluster notes which taints a worker has brought itself, and lets it
+ * change only these.
+ */
+import type { Backend } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import type { HttpUser } from "#base/http.ts";
+import { changeStored, readStored } from "./stored-json.ts";
+
+export interface NodeTaint {
+  key: string;
+  value?: string;
+  effect: string;
+}
+
+export interface TaintChange {
+  node: string;
+  set: NodeTaint[];
+  /** By `taintId`. */
+  remove: string[];
+}
+
+export interface TaintedNodes {
+  /** Rejects with Conflict when the Node has changed meanwhile. */
+  editTaints(name: string, edit: (present: NodeTaint[]) => Promise<NodeTaint[]>): Promise<void>;
+}
+
+const ownPrefix = "/trivet/node-taints/";
+
+/** A Node has at most one taint of each. */
+export function taintId({ key, effect }: NodeTaint): string {
+  return `${key}:${effect}`;
+}
+
+export function taintText({ key, value, effect }: NodeTaint): string {
+  return `${key}${value ? `=${value}` : ""}:${effect}`;
+}
+
+export function isSystemTaint(key: string): boolean {
+  return key.startsWith("node.kubernetes.io/");
+}
+
+/** For an administrator, or for the node itself. Returns the taints that stay, since they are not the node's to change. */
+export async function changeTaints(
+  { backend, nodes }: { backend: Backend; nodes: TaintedNodes },
+  user: HttpUser | undefined,
+  { node, set, remove }: TaintChange,
+): Promise<{ kept: NodeTaint[] }> {
+  const isAdministrator = user?.groups.includes("system:masters") === true;
+  if (!isAdministrator && !(user?.name === `system:node:${node}` && user.groups.includes("system:nodes")))
+    throw new StatusError("Forbidden", "only a node itself or an administrator can declare its taints");
+  checkTaints(set);
+  if (!Array.isArray(remove)) throw new StatusError("BadRequest", '"remove" is a list of KEY:EFFECT');
+  const touched = new Set([...remove, ...set.map(taintId)]);
+  const goes = (taint: NodeTaint): boolean => touched.has(taintId(taint)) && !isAmong(set, taint);
+  let own = (await readStored<NodeTaint[]>(backend, ownPrefix + node)) ?? [];
+  let kept: NodeTaint[] = [];
+  await nodes.editTaints(node, async (present) => {
+    kept = isAdministrator ? [] : present.filter((taint) => goes(taint) && !isAmong(own, taint));
+    const staying = present.filter((taint) => !goes(taint) || kept.includes(taint));
+    const added = set.filter((taint) => !staying.map(taintId).includes(taintId(taint)));
+    // Before the Node is written: after a crash in between, the taints must not look like somebody else's.
+    own = [...own.filter((taint) => isAmong(present, taint)), ...added];
+    await noteOwnTaints(backend, node, own);
+    return [...staying, ...added];
+  });
+  await noteOwnTaints(
+    backend,
+    node,
+    own.filter((taint) => !goes(taint)),
+  );
+  return { kept };
+}
+
+export function noteOwnTaints(backend: Backend, node: string, taints: readonly NodeTaint[]): Promise<void> {
+  return changeStored(backend, ownPrefix + node, () => (taints.length === 0 ? undefined : taints));
+}
+
+/** Their syntax is checked with the Node. */
+export function checkTaints(taints: readonly (Partial<NodeTaint> | null)[]): void {
+  const isFine = (taint: Partial<NodeTaint> | null): boolean =>
+    typeof taint?.key === "string" && typeof taint.effect === "string" && !isSystemTaint(taint.key);
+  if (!Array.isArray(taints) || !taints.every(isFine))
+    throw new StatusError(
+      "BadRequest",
+      "a declared taint has an effect, and a key outside node.kubernetes.io",
+    );
+}
+
+function isAmong(taints: readonly NodeTaint[], taint: NodeTaint): boolean {
+  return taints.some((each) => taintText(each) === taintText(taint));
+}

@@ -1,0 +1,161 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import type { TestContext } from "node:test";
+import { test } from "node:test";
+import { issue } from "./certificates.ts";
+import { defaultPorts, defaultSettings } from "./identity.ts";
+import { admin, cluster } from "./management.test-suite.ts";
+import { apiServerName } from "./pki.ts";
+import type { SharedJoin } from "./shared-join.ts";
+import { joinBySharedToken } from "./shared-join.ts";
+import { deriveSharedToken, storedForm } from "./shared-token.ts";
+
+const token = deriveSharedToken("for control-plane nodes");
+const workerToken = deriveSharedToken("for workers");
+const set = { "control-plane": storedForm(token), worker: storedForm(workerToken) };
+
+/** A cluster on loopback. `wire` has what it was sent, and can lose an answer to a join. */
+async function served(t: TestContext, { commonName = apiServerName, settings = defaultSettings } = {}) {
+  const made = await cluster(settings);
+  const wire = { received: "", losesAnswer: false };
+  const { key, certificate } = await issue(
+    made.authorities.cluster,
+    { commonName, hosts: ["kubernetes"], usages: ["server"], validDays: 1 },
+    Date.now(),
+  );
+  const server = createServer({ key, cert: certificate }, async (request, response) => {
+    const body = await text(request);
+    wire.received += body;
+    const path = request.url ?? "";
+    const answer = await made.handler({
+      method: "POST",
+      path,
+      query: "",
+      headers: {},
+      body: Buffer.from(body),
+      signal: t.signal,
+    });
+    if (wire.losesAnswer && path.endsWith("/join")) response.destroy();
+    else response.writeHead(answer.status).end(answer.body);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  /** Returns its way to ask. */
+  function machine(name: string, options: Partial<SharedJoin> = {}) {
+    const dataDir = mkdtempSync(join(tmpdir(), "trivet-join-"));
+    t.after(() => rmSync(dataDir, { recursive: true }));
+    const node = { dataDir, name, address: "10.0.0.2", failureDomain: "", ports: defaultPorts };
+    const pause = (reason: string) => Promise.reject(new Error(`would wait: ${reason}`));
+    return () =>
+      joinBySharedToken({
+        node,
+        role: "control-plane",
+        version: "1",
+        token,
+        endpoints: [endpoint],
+        pause,
+        ...options,
+      });
+  }
+  const tokens = (change: object) => made.call<void>("POST", "shared-tokens", change, admin);
+  return { ...made, wire, endpoint, machine, tokens };
+}
+
+test("machines wait for the cluster's token, and one token admits many until it is revoked", async (t) => {
+  const { machine, tokens, members, call } = await served(t);
+  await machine("n2", { pause: () => tokens({ set }) })();
+  await machine("n3", { role: "witness" })();
+  assert.deepEqual(
+    members.map(({ name }) => name),
+    ["n1", "n2", "n3"],
+  );
+  await tokens({ revoke: [token.id, workerToken.id] });
+  await assert.rejects(machine("n4"), { reason: "Unauthorized" });
+  await assert.rejects(call("POST", "shared-tokens", { set }), /403/);
+});
+
+test("a worker token makes nothing but a worker, which gets no key to the datastore", async (t) => {
+  const datastore = { endpoints: ["https://etcd.test"], prefix: "/t/", key: "the key" };
+  const { machine, tokens } = await served(t, { settings: { ...defaultSettings, datastore } });
+  await tokens({ set });
+  for (const role of ["control-plane", "witness"] as const)
+    await assert.rejects(machine("n2", { token: workerToken, role }), /admits workers only/);
+  const worker = { token: workerToken, role: "worker" } as const;
+  await assert.rejects(machine("kubernetes", worker), /a name of the API server/);
+  assert.deepEqual((await machine("n2", worker)()).settings, defaultSettings);
+});
+
+test("what the cluster stores of a token admits nobody", async (t) => {
+  const { machine, tokens } = await served(t);
+  await tokens({ set });
+  await assert.rejects(machine("n2", { token: { ...token, secret: storedForm(token).secretHash } }), {
+    reason: "Unauthorized",
+  });
+});
+
+test("the secret goes to no server that can't prove the token, nor to one with a worker's certificate", async (t) => {
+  const stranger = await served(t);
+  await stranger.tokens({ set: { "control-plane": { ...storedForm(workerToken), id: token.id } } });
+  await assert.rejects(stranger.machine("n2"), /can't prove that it knows the token/);
+  const worker = await served(t, { commonName: "system:node:w" });
+  await worker.tokens({ set });
+  await assert.rejects(worker.machine("n2"), /not an API server's/);
+  const real = await served(t);
+  await real.tokens({ set });
+  const all = [stranger, worker, real];
+  await real.machine("n2", { endpoints: all.map(({ endpoint }) => endpoint) })();
+  assert.deepEqual(
+    all.map(({ wire }) => wire.received.includes(token.secret)),
+    [false, false, true],
+  );
+});
+
+test("a machine whose answer was lost may ask again, and no other takes its name", async (t) => {
+  const { machine, tokens, wire, members } = await served(t);
+  await tokens({ set });
+  const ask = machine("n2");
+  wire.losesAnswer = true;
+  await assert.rejects(ask, /would wait/);
+  wire.losesAnswer = false;
+  for (const name of ["n1", "n2"]) await assert.rejects(machine(name), { reason: "AlreadyExists" });
+  await ask();
+  assert.deepEqual(
+    members.map(({ name }) => name),
+    ["n1", "n2"],
+  );
+});
+
+test("of two clones that ask at once one gets the name, until remove-node frees it", async (t) => {
+  const { machine, tokens, call } = await served(t);
+  await tokens({ set });
+  const clone = () => machine("debian", { role: "worker" })();
+  const outcomes = await Promise.allSettled([clone(), clone()]);
+  assert.deepEqual(outcomes.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
+  await call("DELETE", "nodes/debian", undefined, admin);
+  assert.equal((await clone()).name, "debian");
+});
+
+test("a worker changes the taints that it has declared, and no others", async () => {
+  const { call, state } = await cluster();
+  const taint = (key: string, value = "1") => ({ key, value, effect: "NoSchedule" });
+  const worker = { name: "system:node:w", groups: ["system:nodes"] };
+  const change = (wish: object) =>
+    call("POST", "taints", { node: "w", set: [], remove: [], ...wish }, worker);
+  state.taints = [taint("quarantine")];
+  await change({ set: [taint("gpu"), taint("quarantine")] });
+  await change({ set: [taint("gpu", "2"), taint("quarantine", "2")] });
+  assert.deepEqual(state.taints, [taint("quarantine"), taint("gpu", "2")]);
+  assert.deepEqual(await change({ remove: ["gpu:NoSchedule", "quarantine:NoSchedule"] }), {
+    kept: [taint("quarantine")],
+  });
+  assert.deepEqual(state.taints, [taint("quarantine")]);
+  await assert.rejects(change({ node: "other" }), /403/);
+  await assert.rejects(change({ set: [taint("node.kubernetes.io/out-of-service")] }), /400/);
+});

@@ -1,0 +1,122 @@
+/**
+ * Turns the setting `registries` into containerd's files per registry (its docs/hosts.md) and the logins of the node.
+ * A mirror has its CA and login from the entry of its own host.
+ */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { readIfThere, writePrivateFile } from "#cluster/files.ts";
+import type { RegistryLogin } from "#cluster/node-settings.ts";
+import { readInput, readSecret } from "./input-files.ts";
+import type { Settings } from "./settings.ts";
+
+type Registries = NonNullable<Settings["registries"]>;
+type Registry = Registries[string];
+
+export interface RegistryHost {
+  host: string;
+  /** By name, in the order of writing. None where containerd's defaults do. */
+  files: Record<string, string>;
+  logins: RegistryLogin[];
+}
+
+const hostsFile = "hosts.toml";
+const header = '# Written by "trivet up" from the setting "registries".\n';
+const pemName = /^trivet-\d+-\w+\.pem$/;
+
+export function registryHosts(registries: Registries, warn: (text: string) => void): RegistryHost[] {
+  return Object.entries(registries).map(([host, registry]) => {
+    const scheme = registry["plain-http"] ? "http" : "https";
+    const own = { url: `${scheme}://${host === "docker.io" ? "registry-1.docker.io" : host}`, registry };
+    const mirrors = (registry.mirrors ?? []).map((url) => ({
+      url,
+      registry: registries[new URL(url).host] ?? {},
+    }));
+    const logins = [...mirrors, own].flatMap(({ url, registry: { username, "password-file": file } }) =>
+      username === undefined || file === undefined
+        ? []
+        : [{ serverAddress: url, username, password: readSecret(file, warn) }],
+    );
+    const isLoginOnly = Object.keys(registry).every((key) => ["username", "password-file"].includes(key));
+    return { host, files: isLoginOnly ? {} : filesOf(own, mirrors), logins };
+  });
+}
+
+/** Throws where writing would replace what somebody else has put there. */
+export function requireNoForeignFiles(dataDir: string, hosts: readonly RegistryHost[]): void {
+  for (const { host, files } of hosts) {
+    const path = join(hostsRoot(dataDir), host, hostsFile);
+    if (hostsFile in files && readIfThere(path)?.startsWith(header) === false)
+      throw new Error(`${path} configures ${host} already: remove that file, or this entry`);
+  }
+}
+
+/** containerd reads them at each pull. Removes those of registries that are gone. */
+export function writeRegistryHosts(dataDir: string, hosts: readonly RegistryHost[]): void {
+  const root = hostsRoot(dataDir);
+  for (const { host, files } of hosts)
+    for (const [name, content] of Object.entries(files)) writePrivateFile(join(root, host, name), content);
+  for (const entry of existsSync(root) ? readdirSync(root, { withFileTypes: true }) : []) {
+    const directory = join(root, entry.name);
+    if (!entry.isDirectory() || !readIfThere(join(directory, hostsFile))?.startsWith(header)) continue;
+    const wanted = hosts.find(({ host }) => host === entry.name)?.files ?? {};
+    const written = [...readdirSync(directory).filter((name) => pemName.test(name)), hostsFile];
+    for (const name of written) if (!(name in wanted)) rmSync(join(directory, name));
+    // Even an empty one would hide the directory of this name in /etc/containerd/certs.d.
+    if (readdirSync(directory).length === 0) rmdirSync(directory);
+  }
+}
+
+function hostsRoot(dataDir: string): string {
+  return join(dataDir, "containerd", "certs.d");
+}
+
+interface Server {
+  url: string;
+  registry: Registry;
+}
+
+function filesOf(own: Server, mirrors: readonly Server[]): Record<string, string> {
+  const quote = JSON.stringify;
+  const files: Record<string, string> = {};
+  const copy = (path: string | undefined, kind: "certificate" | "key"): string | undefined => {
+    if (path === undefined) return undefined;
+    const name = `trivet-${Object.keys(files).length}-${kind}.pem`;
+    files[name] = readPem(path, kind);
+    return name;
+  };
+  const tlsLines = ({ registry }: Server): string[] => {
+    const ca = copy(registry["ca-file"], "certificate");
+    const client = [copy(registry["cert-file"], "certificate"), copy(registry["key-file"], "key")];
+    return [
+      ...(ca === undefined ? [] : [`ca = ${quote(ca)}`]),
+      ...(client.includes(undefined) ? [] : [`client = ${quote([client])}`]),
+      ...(registry["skip-verify"] ? ["skip_verify = true"] : []),
+    ];
+  };
+  const lines = [
+    `server = ${quote(own.url)}`,
+    ...tlsLines(own),
+    // containerd 1.6 takes no file without a table of hosts.
+    "[host]",
+    ...[...new Map(mirrors.map((each) => [each.url, each])).values()].flatMap((mirror) => [
+      `[host.${quote(mirror.url)}]`,
+      'capabilities = ["pull", "resolve"]',
+      // A proxy project of Harbor or Artifactory lies below the API's root.
+      ...(new URL(mirror.url).pathname.includes("/v2/") ? ["override_path = true"] : []),
+      ...tlsLines(mirror),
+    ]),
+  ];
+  return { ...files, [hostsFile]: `${header}${lines.join("\n")}\n` };
+}
+
+function readPem(path: string, kind: "certificate" | "key"): string {
+  const text = readInput(path);
+  try {
+    if (kind === "key") createPrivateKey(text);
+    else new X509Certificate(text);
+    return text;
+  } catch (cause) {
+    throw new Error(`${path} is no PEM file of a ${kind}`, { cause });
+  }
+}

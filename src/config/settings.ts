@@ -1,0 +1,169 @@
+/**
+ * The one table of settings. A key is the same word in config.yaml, as a flag of `trivet up` (--api-port) and in the
+ * environment (TRIVET_API_PORT); the JSON schema is made from it, too.
+ */
+import type { JsonObject } from "#base/json.ts";
+import { podFailoverSeconds } from "#base/pod-failover.ts";
+import { defaultEtcdApiPort, defaultPorts, defaultSettings } from "#cluster/identity.ts";
+import { didYouMean } from "./did-you-mean.ts";
+import { labels, taints } from "./node-marks.ts";
+import type { Field, Shape, ValuesOf } from "./shapes.ts";
+import { checked, list, map, matching, oneOf, orEmpty, record } from "./shapes.ts";
+import * as value from "./values.ts";
+
+export type Settings = ValuesOf<typeof settings>;
+export type SettingKey = keyof Settings;
+
+export const machineConfigPath = "/etc/trivet/config.yaml";
+export const defaultVoters = 3;
+export const defaultTimeoutSeconds = { ready: 120, join: 1800 };
+
+const registryHost = matching(
+  "a registry's HOST or HOST:PORT, as in the names of its images",
+  /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:\d{1,5})?$/,
+);
+
+const registry = checked(
+  record({
+    mirrors: { shape: list(value.httpUrl), description: "URLs that are asked before the registry itself" },
+    "ca-file": { shape: value.path, description: "the CA of its certificate (PEM)" },
+    "cert-file": { shape: value.path, description: "a client certificate (PEM)" },
+    "key-file": { shape: value.path, description: "the key of the client certificate (PEM)" },
+    "plain-http": { shape: value.yesOrNo, description: "it speaks no TLS" },
+    "skip-verify": { shape: value.yesOrNo, description: "accept any certificate" },
+    username: { shape: value.text, description: "a login for all pods of this node" },
+    "password-file": { shape: value.path, description: "the file with its password or token" },
+  }),
+  (given) => {
+    if ("username" in given !== "password-file" in given) return "needs both username and password-file";
+    return "cert-file" in given !== "key-file" in given ? "needs both cert-file and key-file" : undefined;
+  },
+);
+
+export const builtInAddons = ["dashboard", "fencing", "image-sharing", "metrics", "rebalance"];
+
+const addonName = checked({ ...value.text, schema: { enum: builtInAddons } }, (name) =>
+  builtInAddons.includes(name)
+    ? undefined
+    : `names "${name}", which is no built-in add-on${didYouMean(name, builtInAddons)}`,
+);
+
+export const settings = {
+  name: setting("<name>", value.nodeName, "the node's name (default: the host name)"),
+  role: setting(
+    "<role>",
+    oneOf("control-plane", "worker", "witness"),
+    "control-plane (default), worker or witness",
+  ),
+  address: setting(
+    "<ip>",
+    value.nodeAddress,
+    "the address that other nodes reach this one at (default: of the default route)",
+  ),
+  "failure-domain": setting("<name>", value.text, "nodes of one domain fail together (rack, site)"),
+  "api-port": setting("<port>", value.port, `port of the API server (default ${defaultPorts.api})`),
+  "peer-port": setting("<port>", value.port, `port of the datastore (default ${defaultPorts.peer})`),
+  "agent-port": setting("<port>", value.port, `port of the node agent (default ${defaultPorts.agent})`),
+  "tls-sans": setting(
+    "<names>",
+    list(value.certificateName),
+    "more DNS names and addresses for the API server's certificate",
+  ),
+  "etcd-api": setting(
+    "[port]",
+    value.etcdApi,
+    `serve the etcd v3 API, to holders of a certificate (default port ${defaultEtcdApiPort})`,
+  ),
+  labels: setting("<labels>", labels, "labels of this node: KEY=VALUE"),
+  taints: setting("<taints>", taints, "taints of this node: KEY=VALUE:EFFECT"),
+  registries: setting(
+    "<yaml>",
+    map(registryHost, registry, {}),
+    "mirrors, CAs and logins of image registries, by host",
+  ),
+
+  join: setting(
+    "<hosts>",
+    list(value.apiEndpoint),
+    "join the cluster of these control-plane nodes instead of making one",
+  ),
+  "token-file": setting(
+    "<file>",
+    value.path,
+    "the pre-shared token to join with; on a control-plane node it admits nodes of any role",
+  ),
+  "worker-token-file": setting("<file>", value.path, "a pre-shared token that admits workers only"),
+  timeout: setting(
+    "<seconds>",
+    value.seconds,
+    `how long to wait until the node is Ready (default ${defaultTimeoutSeconds.ready}), and for the cluster to join (default ${defaultTimeoutSeconds.join})`,
+  ),
+
+  "cluster-cidr": setting(
+    "<block>",
+    value.addressBlock,
+    `addresses of pods (default ${defaultSettings.clusterCidr})`,
+  ),
+  "service-cidr": setting(
+    "<block>",
+    value.addressBlock,
+    `addresses of Services (default ${defaultSettings.serviceCidr})`,
+  ),
+  voters: setting(
+    "<count>",
+    oneOf(3, 5, 7),
+    "how many nodes vote, once there are as many: 3 (default), 5 or 7",
+  ),
+  "pod-failover": setting(
+    "<duration>",
+    value.podFailover,
+    `how soon pods of a dead node run elsewhere, or "off" for Kubernetes' 5 minutes (default ${podFailoverSeconds.ofNewClusters}s)`,
+  ),
+  addons: setting(
+    "<names>",
+    map(addonName, value.yesOrNo, "true"),
+    "built-in add-ons to enable; NAME=false disables one",
+  ),
+
+  datastore: setting(
+    "<endpoints>",
+    list(value.httpUrl),
+    "use this etcd as the datastore: https://HOST:2379[,...]",
+  ),
+  "datastore-ca": setting("<file>", value.path, "the etcd's certificate authority"),
+  "datastore-cert": setting("<file>", value.path, "certificate for the etcd"),
+  "datastore-key": setting("<file>", value.path, "its key"),
+  "datastore-prefix": setting(
+    "<prefix>",
+    matching("a path such as /trivet/", /^\/([\w.-]+\/)+$/),
+    "what all keys begin with (default /trivet/)",
+  ),
+};
+
+export const settingKeys = Object.keys(settings) as SettingKey[];
+export const identityKeys = [
+  "name",
+  "address",
+  "failure-domain",
+  "api-port",
+  "peer-port",
+  "agent-port",
+] as const;
+export const datastoreKeys = settingKeys.filter((key) => key.startsWith("datastore"));
+
+export function variableOf(key: SettingKey): string {
+  return `TRIVET_${key.toUpperCase().replaceAll("-", "_")}`;
+}
+
+export function configSchema(): JsonObject {
+  return {
+    $schema: "http://json-schema.org/draft-07/schema#",
+    title: `Trivet's ${machineConfigPath}`,
+    ...orEmpty(record(settings).schema),
+  };
+}
+
+/** `argument`: of its flag, as the help shows it. */
+function setting<T>(argument: string, shape: Shape<T>, description: string): Field<T> & { argument: string } {
+  return { argument, shape, description };
+}

@@ -1,0 +1,134 @@
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { parse } from "yaml";
+import { configSchema, settingKeys } from "./settings.ts";
+import type { Sources } from "./sources.ts";
+import { gather } from "./sources.ts";
+
+const documentation = (name: string) => new URL(`../../docs/${name}`, import.meta.url);
+
+function read(text: string, more: Partial<Sources> = {}) {
+  return gather({
+    flags: {},
+    environment: {},
+    directory: "/work",
+    file: { path: "/etc/c.yaml", text },
+    ...more,
+  });
+}
+
+test("a file without settings is valid", () => {
+  for (const text of [
+    "",
+    "# name: a\n",
+    "---\n# a\n...\n",
+    "{}",
+    "labels:\n  # a: b\nname: ~\n",
+    "---\n---\n",
+  ])
+    assert.deepEqual(read(text).all, {}, text);
+});
+
+test("a flag counts more than a variable, and that more than the file; paths begin where they were written", () => {
+  const { all, originOf } = read("name: a\nvoters: 3\ntoken-file: t\nlabels: {a: b}\njoin: [first]", {
+    environment: { TRIVET_NAME: "b", TRIVET_VOTERS: "5", TRIVET_TOKEN_FILE: "" },
+    flags: { name: ["c"], "worker-token-file": ["w"], labels: ["c=d,e", "{f: g}"], join: [""] },
+  });
+  assert.deepEqual(all, {
+    name: "c",
+    voters: 5,
+    "token-file": "/etc/t",
+    "worker-token-file": "/work/w",
+    labels: { c: "d", e: "", f: "g" },
+    join: [],
+  });
+  assert.deepEqual((["name", "voters", "token-file"] as const).map(originOf), [
+    "--name",
+    "TRIVET_VOTERS",
+    "/etc/c.yaml:3: token-file",
+  ]);
+});
+
+test("values are taken as typed, in each of their usual forms", () => {
+  const taints = [{ key: "a", value: "b", effect: "NoSchedule" }];
+  const cases: [string, unknown][] = [
+    [
+      "labels: {v: 1.10, rack: 007, gpu: True, node-role.kubernetes.io/edge: }",
+      { v: "1.10", rack: "007", gpu: "True", "node-role.kubernetes.io/edge": "" },
+    ],
+    ["labels:\r\n- a=b\r\n", { a: "b" }],
+    ["taints: a=b:NoSchedule", taints],
+    ["taints: [{key: a, value: b, effect: NoSchedule}]", taints],
+    ["join: [10.0.0.1, 'https://CP.example:443/']", ["10.0.0.1:16443", "cp.example:443"]],
+    ["addons: [metrics, rebalance=false]", { metrics: true, rebalance: false }],
+    ["addons: {metrics: yes, rebalance: off}", { metrics: true, rebalance: false }],
+    ["pod-failover: false", "off"],
+    ["pod-failover: 1m30s", 90],
+    ["etcd-api: true", 12379],
+    ["voters: '5'", 5],
+    [
+      "registries: {a.test: &x {plain-http: true}, b.test: {<<: *x}}",
+      { "a.test": { "plain-http": true }, "b.test": { "plain-http": true } },
+    ],
+  ];
+  for (const [text, value] of cases) assert.deepEqual(Object.values(read(text).all), [value], text);
+});
+
+test("a mistake is one line with its place and the remedy", () => {
+  const cases: [string, string][] = [
+    ["\nlables: {}", '2: lables is not a setting; did you mean "labels"?'],
+    ["clusterCIDR: x", '1: clusterCIDR is not a setting; did you mean "cluster-cidr"?'],
+    ["node-taint: x", '1: node-taint is not a setting; did you mean "taints"?'],
+    ["token: secret", '1: token is not a setting; did you mean "token-file"?'],
+    ["constructor: x", "1: constructor is not a setting"],
+    [
+      "registries:\n  a.test:\n    mirror: x",
+      '3: registries["a.test"].mirror is not a setting; did you mean "mirrors"?',
+    ],
+    ["registries:\n  ../x: {}", `2: registries["../x"] takes a registry's HOST`],
+    ["registries:\n  a: {username: me}", "2: registries.a needs both username and password-file"],
+    [
+      "registries: {a: {mirrors: ['https://me:pw@m']}}",
+      "1: registries.a.mirrors[0] must not contain a login",
+    ],
+    [
+      "addons:\n- metrics\n- dashbord",
+      '3: addons[1] names "dashbord", which is no built-in add-on; did you mean "dashboard"?',
+    ],
+    ["voters: 4", '1: voters takes 3, 5 or 7, not "4"'],
+    ["name: [a]", "1: name takes a name, not a list"],
+    ["cluster-cidr: 10.300.0.0/16", "1: cluster-cidr takes an IPv4 block"],
+    ["taints:\n- a=b", "2: taints[0] needs a key and an effect"],
+    ["taints:\n- a:Never", "2: taints[0].effect takes NoSchedule, PreferNoSchedule or NoExecute"],
+    ["taints: [a=1:NoExecute, a=2:NoExecute]", "1: taints has a:NoExecute twice"],
+    ["labels: [node-role.kubernetes.io/control-plane]", "1: labels[0] is refused: Trivet sets"],
+    ["name: a\nname: b", "2: invalid YAML: Map keys must be unique"],
+    ["labels:\n\ta: b", "2: invalid YAML: Tabs"],
+    ["tls-sans:\n- *.example", "2: invalid YAML: put *.example in quotes"],
+    ["name: a\n---\nvoters: 3", "2: a second YAML document"],
+    ["name=a", '1: the file takes entries of the form "key: value"'],
+  ];
+  for (const [text, start] of cases)
+    assert.throws(() => read(text), { message: new RegExp(`^/etc/c.yaml:${RegExp.escape(start)}.*$`) });
+  assert.throws(() => read("", { environment: { TRIVET_API_PORT: "x" } }), /TRIVET_API_PORT takes a port/);
+});
+
+test("the schema for editors is the table's (UPDATE_GOLDEN=1 rewrites it)", () => {
+  const file = documentation("config.schema.json");
+  if (process.env["UPDATE_GOLDEN"]) writeFileSync(file, `${JSON.stringify(configSchema(), undefined, 2)}\n`);
+  assert.deepEqual(JSON.parse(readFileSync(file, "utf8")), configSchema());
+});
+
+test("the manual names every setting, and its examples are valid", () => {
+  const manual = ["configuration.md", "unattended.md"]
+    .map((name) => readFileSync(documentation(name), "utf8"))
+    .join("");
+  assert.deepEqual(
+    settingKeys.filter((key) => !manual.includes(`\`${key}\``)),
+    [],
+  );
+  const cloudInit = parse(readFileSync(documentation("cloud-init.yaml"), "utf8"));
+  const examples = [...manual.matchAll(/```yaml\n(.*?)```/gs)].map((match) => match[1]);
+  for (const text of [...examples, cloudInit.write_files[0].content]) assert.notDeepEqual(read(text).all, {});
+});

@@ -1,0 +1,54 @@
+/** YAML as shapes want it: scalars as they were typed, and the line of every place. Pure. */
+import { isMap, isNode, isScalar, isSeq, LineCounter, parseAllDocuments, visit } from "yaml";
+import type { Place } from "./shapes.ts";
+
+export interface YamlText {
+  /** Null for a text that has only comments. */
+  value: unknown;
+  /** Of the place, or of the nearest one above it that the text has. */
+  lineOf(path: Place["path"]): number;
+}
+
+/** Throws one line that begins with NAME:LINE. */
+export function readYaml(text: string, name: string): YamlText {
+  const lineCounter = new LineCounter();
+  const lineAt = (offset: number): number => Math.max(1, lineCounter.linePos(offset).line);
+  const documents = parseAllDocuments(text.replaceAll(/\r\n?/g, "\n"), {
+    lineCounter,
+    merge: true,
+    prettyErrors: false,
+    logLevel: "error",
+  });
+  const [fault] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
+  if (fault !== undefined) throw new Error(`${name}:${lineAt(fault.pos[0])}: invalid YAML: ${fault.message}`);
+  const [document, second] = documents.filter(
+    ({ contents }) => !(isScalar(contents) && contents.value === null),
+  );
+  if (second !== undefined)
+    throw new Error(
+      `${name}:${lineAt(second.range[0])}: a second YAML document begins here; remove the "---"`,
+    );
+  if (document === undefined) return { value: null, lineOf: () => 1 };
+  visit(document, {
+    Scalar(_, node) {
+      // The merge key is a symbol.
+      if (node.value !== null && typeof node.value !== "symbol") node.value = node.source;
+    },
+    Alias(_, node) {
+      if (node.resolve(document) !== undefined) return;
+      throw new Error(`${name}:${lineAt(node.range?.[0] ?? 0)}: invalid YAML: put *${node.source} in quotes`);
+    },
+  });
+  try {
+    return { value: document.toJS(), lineOf: (path) => lineAt(offsetOf(document.contents, path)) };
+  } catch (cause) {
+    throw new Error(`${name}: invalid YAML: ${(cause as Error).message}`, { cause });
+  }
+}
+
+function offsetOf(node: unknown, [step, ...rest]: Place["path"], mark: unknown = node): number {
+  if (isSeq(node) && typeof step === "number") return offsetOf(node.items[step], rest);
+  const pair = isMap(node) && node.items.find(({ key }) => isScalar(key) && key.value === step);
+  if (pair) return offsetOf(pair.value, rest, pair.key);
+  return isNode(mark) ? (mark.range?.[0] ?? 0) : 0;
+}
