@@ -1,6 +1,7 @@
 /** What every command is given: where it writes, which Trivet it belongs to, and what `main` lends it. */
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
+import type { ReleaseManifest } from "#release/manifest.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import type { ImageOverview, ShareOutcome } from "./image-texts.ts";
 import type { Progress } from "./progress.ts";
@@ -35,6 +36,9 @@ export interface Hooks {
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
   /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
   checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport>;
+  releaseFacts(): Promise<Pick<ReleaseManifest, "formats" | "kubernetesVersion" | "apis">>;
+  /** Of the node's replica; undefined where it has none. */
+  storedFormat(dataDir: string): Promise<number | undefined>;
   /** Ends the pods that a node which no longer runs has promised to end, and stops its watchdog. */
   standDown(dataDir: string, report: (detail: string) => void): Promise<void>;
   /** Ends the pods of a stopped node, and its containerd. */
@@ -57,7 +61,7 @@ export interface ImageHooks {
 }
 
 export interface CommandContext {
-  /** Path of ./trivet. */
+  /** Path of the installed ./trivet, also where that has handed over to the node's own release. */
   launcher: string;
   version: string;
   hooks: Hooks;

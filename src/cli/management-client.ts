@@ -71,7 +71,7 @@ export async function callManagementOver<T>(
   }
 }
 
-async function readText(response: HttpResponse): Promise<string> {
+export async function readText(response: HttpResponse): Promise<string> {
   if (response.body instanceof Uint8Array) return new TextDecoder().decode(response.body);
   const chunks: Uint8Array[] = [];
   for await (const chunk of response.body) chunks.push(chunk);

@@ -1,8 +1,9 @@
 /** What `trivet status` knows of a node: its JSON and YAML forms. */
 import type { Resilience } from "./resilience-status.ts";
 import type { RestartsSeen } from "./restarts.ts";
+import type { ReleaseStatus } from "./upgrade/release-status.ts";
 
-export interface NodeStatus {
+export interface NodeStatus extends ReleaseStatus {
   ready: boolean;
   node: string;
   version: string;

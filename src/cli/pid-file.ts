@@ -1,24 +1,29 @@
 /** Files that name a process. Its id may have been given to another since: the boot and the start time tell them apart. */
 import { readFileSync, writeFileSync } from "node:fs";
+import { version } from "#base/version.ts";
 
 export interface NodeProcess {
   pid: number;
+  /** Of the release that wrote the file. */
+  version: string;
 }
 
 /** Undefined where there is no file, or its process has ended. */
 export function findProcess(path: string): NodeProcess | undefined {
-  let record: { pid: number; startTicks?: string; bootId?: string };
+  let record: { pid: number; startTicks?: string; bootId?: string; version?: string };
   try {
     record = JSON.parse(readFileSync(path, "utf8")) as typeof record;
   } catch {
     return undefined;
   }
   if (record.startTicks === undefined || record.startTicks !== startTicks(record.pid)) return undefined;
-  return record.bootId === undefined || record.bootId === bootId() ? { pid: record.pid } : undefined;
+  if (record.bootId !== undefined && record.bootId !== bootId()) return undefined;
+  // Only the first release wrote none.
+  return { pid: record.pid, version: record.version ?? "0.1.0" };
 }
 
 export function writeProcess(path: string, pid: number): void {
-  writeFileSync(path, JSON.stringify({ pid, startTicks: startTicks(pid), bootId: bootId() }), {
+  writeFileSync(path, JSON.stringify({ pid, startTicks: startTicks(pid), bootId: bootId(), version }), {
     mode: 0o600,
   });
 }

@@ -9,7 +9,8 @@ import type { NodeProcess } from "./pid-file.ts";
 import { findProcess, writeProcess } from "./pid-file.ts";
 import type { ServiceManager } from "./service-manager.ts";
 import { findSupervisor, supervisor } from "./supervisor.ts";
-import { hasUnit, systemd, systemdRuns } from "./systemd.ts";
+import { hasUnit, systemctl, systemd, systemdRuns } from "./systemd.ts";
+import { unitName } from "./systemd-units.ts";
 
 /** Asks a running worker or witness to renew its certificate now. */
 export const renewalSignal = "SIGUSR2";
@@ -55,6 +56,11 @@ export function findNode(dataDir: string): NodeProcess | undefined {
   return findProcess(nodePidPath(dataDir));
 }
 
+/** It may be another than this command's. Undefined where no node runs. */
+export function runningVersion(dataDir: string): string | undefined {
+  return findNode(dataDir)?.version;
+}
+
 /** Undefined where the node has not ended by itself since it was started. */
 export function readRestarts(dataDir: string): Restarts | undefined {
   try {
@@ -97,6 +103,15 @@ export async function stopNode(dataDir: string, timeoutMs: number): Promise<"sto
   removePidFile(dataDir);
   rmSync(restartsPath(dataDir), { force: true });
   return wasStarted ? "stopped" : "not running";
+}
+
+/** Returns once it has stopped and is starting. Its unit stays enabled, so a power cut in between does not keep it down. */
+export async function restartNode(dataDir: string, launcher: string): Promise<void> {
+  if (findSupervisor(dataDir) === undefined && hasUnit(dataDir) && systemd(dataDir).isActive()) {
+    systemctl("stop", unitName(dataDir));
+    rmSync(restartsPath(dataDir), { force: true });
+  } else if (isStarted(dataDir)) await stopNode(dataDir, stopTimeoutMs);
+  startNode(dataDir, launcher);
 }
 
 /** Stops a node that can't start, so that it is "failed" from then on. */

@@ -5,10 +5,11 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement, kubeconfigPath, NotRunningError } from "./management-client.ts";
-import { findNode, managerOf } from "./process-control.ts";
+import { findNode, managerOf, runningVersion } from "./process-control.ts";
 import { resilienceLines } from "./resilience-status.ts";
 import type { Resilience } from "./resilience-status.ts";
 import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
+import { releaseLines, releaseStatus } from "./upgrade/release-status.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
 import { workerNotReadyReason } from "./worker-status.ts";
 import { parseTimeoutMs } from "./system.ts";
@@ -73,7 +74,7 @@ export async function statusCommand(
       context.progress.line(`waiting: ${reason}`),
     );
   if (identity.role === "witness") return witnessStatus(context, options, identity);
-  if (identity.role === "worker") return workerStatus(context, options, identity.name);
+  if (identity.role === "worker") return workerStatus(context, options, identity);
   let status: NodeStatus;
   try {
     status = await readStatus(options.dataDir);
@@ -82,6 +83,8 @@ export async function statusCommand(
     if (!(error instanceof NotRunningError)) throw error;
     status = stoppedStatus(identity.name, context.version, options.dataDir);
   }
+  const asksCluster = status.ready && options.format !== "short";
+  Object.assign(status, await releaseStatus(options.dataDir, identity, context.version, asksCluster));
   context.print(format(withRestarts(status, options.dataDir), options.format));
   // Who has waited was told the truth, also where a busy node has fallen silent since.
   if (!status.ready && options.waitReady !== true) process.exitCode = 1;
@@ -113,15 +116,17 @@ async function witnessStatus(
   const status =
     (await readWitnessStatus(options.dataDir)) ??
     stoppedStatus(identity.name, context.version, options.dataDir);
+  Object.assign(status, await releaseStatus(options.dataDir, identity, context.version, false));
   context.print(format(withRestarts(status, options.dataDir), options.format));
   if (!status.ready) process.exitCode = 1;
 }
 
-function workerStatus(
+async function workerStatus(
   context: CommandContext,
   options: { dataDir: string; format: StatusFormat },
-  name: string,
-): void {
+  identity: NodeIdentity,
+): Promise<void> {
+  const { name } = identity;
   const running = findNode(options.dataDir) !== undefined;
   const restarts = restartsSeen(options.dataDir);
   const value = {
@@ -129,7 +134,8 @@ function workerStatus(
     role: "worker",
     running,
     ...(running ? {} : { reason: silenceReason(options.dataDir) }),
-    version: context.version,
+    version: runningVersion(options.dataDir) ?? context.version,
+    ...(await releaseStatus(options.dataDir, identity, context.version, false)),
     ...(restarts === undefined ? {} : { restarts }),
   };
   if (options.format === "json") context.print(JSON.stringify(value, undefined, 2));
@@ -140,6 +146,7 @@ function workerStatus(
         ? `worker ${name} is running; ask a control-plane node for the cluster's status`
         : `worker ${name} is not running: ${value.reason}`,
     );
+  if (options.format === "pretty") for (const line of releaseLines(value)) context.print(line);
   if (!running) process.exitCode = 1;
 }
 
@@ -176,7 +183,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
     ? `trivet is ready on node ${status.node}`
     : `trivet is not ready on node ${status.node}: ${status.reason}`;
   if (as === "short") return headline;
-  const lines = [headline, `version: ${status.version}`];
+  const lines = [headline, `version: ${status.version}`, ...releaseLines(status)];
   if (status.addons.enabled.length > 0) lines.push(`add-ons: ${status.addons.enabled.join(", ")}`);
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);

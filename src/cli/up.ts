@@ -5,6 +5,7 @@ import type { NewNode } from "#cluster/join.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { NodePorts } from "#cluster/identity.ts";
 import { checkPki } from "#cluster/pki.ts";
+import { keepOwnRelease } from "#release/kept-releases.ts";
 import type { CommandContext } from "./context.ts";
 import { kubeconfigPath } from "./management-client.ts";
 import { whenStartFails } from "./failed-start.ts";
@@ -88,9 +89,10 @@ export async function startAndWait(
   // Whoever has mended the cause need not wait for the pause to end.
   if (runState(flags.dataDir).phase === "restarting") await stopNode(flags.dataDir, stopTimeoutMs);
   const endedBefore = isStarted(flags.dataDir) ? readRestarts(flags.dataDir) : undefined;
-  await context.progress.step("compile cache", () => {
+  await context.progress.step("compile cache", async () => {
+    if (!isStarted(flags.dataDir)) await keepOwnRelease(flags.dataDir, context.launcher);
     // A node runs without it, too, and says itself what keeps it from running.
-    spawnSync(context.launcher, ["--compile"], { stdio: "ignore" });
+    spawnSync(context.launcher, ["--compile", "--data-dir", flags.dataDir], { stdio: "ignore" });
     return "done";
   });
   await context.progress.step("node", () =>

@@ -3,8 +3,19 @@ import { readFileSync, readlinkSync } from "node:fs";
 
 /** Empty for one that has ended, also while nobody has reaped it. */
 export function commandLineOf(pid: number): string[] {
+  return wordsOf(pid, "cmdline");
+}
+
+/** As it was when the process began. Empty for one that has ended. */
+export function environmentOf(pid: number): Record<string, string> {
+  return Object.fromEntries(
+    wordsOf(pid, "environ").map((each) => each.split(/=(.*)/s, 2) as [string, string]),
+  );
+}
+
+function wordsOf(pid: number, file: string): string[] {
   try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0").slice(0, -1);
+    return readFileSync(`/proc/${pid}/${file}`, "utf8").split("\0").slice(0, -1);
   } catch {
     return [];
   }

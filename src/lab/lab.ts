@@ -22,6 +22,7 @@ import {
 import type { RunOptions } from "./host.ts";
 import { delayOf, layOut } from "./layout.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
+import { findNodeProcess } from "./node-process.ts";
 import { childrenOf, identify, isAlive, programName, signal, waitForExit } from "./processes.ts";
 import type { CommandResult } from "./processes.ts";
 import { changeFaults, loadState, saveHost, saveRelay, saveState } from "./state.ts";
@@ -174,6 +175,7 @@ export class Lab {
   async start(name: string): Promise<void> {
     const host = this.#host(name);
     if (!isAlive(host.init)) await this.switchOn(name);
+    this.#followNode(host);
     for (const service of Object.values(host.services)) {
       if (!service.once && !isAlive(service.process))
         service.process = await spawnOn(this.#state, host, service);
@@ -184,6 +186,7 @@ export class Lab {
   /** Ends the host's services gracefully, the last started first; containers stay. */
   async stop(name: string): Promise<void> {
     const host = this.#host(name);
+    this.#followNode(host);
     for (const [service, { process, logFile }] of Object.entries(host.services).toReversed()) {
       if (!isAlive(process)) continue;
       signal(process, "SIGTERM");
@@ -307,6 +310,7 @@ export class Lab {
 
   status(): HostStatus[] {
     return this.#state.hosts.map((host) => {
+      this.#followNode(host);
       const process = host.services[nodeService]?.process;
       const running = isAlive(process);
       const { cuts } = this.#state.faults;
@@ -365,6 +369,14 @@ export class Lab {
     throw new Error(`there is no node ${name} in the lab; it has ${names}`);
   }
 
+  /** An upgrade or a restart on the host puts another process in the place of the one that the lab has started. */
+  #followNode(host: HostState): void {
+    const service = host.services[nodeService];
+    if (service === undefined || isAlive(service.process)) return;
+    const found = findNodeProcess(this.#state.id, host.name);
+    if (found !== undefined) service.process = found;
+  }
+
   #mustBeOn(host: HostState): void {
     if (!isAlive(host.init)) throw new Error(`node ${host.name} is off`);
   }
@@ -391,6 +403,7 @@ export class Lab {
 
   async #killBesideContainers(host: HostState): Promise<void> {
     this.#mustBeOn(host);
+    this.#followNode(host);
     // The host's own: the process that reaps, what it sleeps in, and the one that made the namespaces.
     const sleepers = childrenOf(host.init!.pid).filter(({ pid }) => programName(pid) === "sleep");
     const own = new Set([host.init!.pid, ...sleepers.map(({ pid }) => pid)]);

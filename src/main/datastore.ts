@@ -61,6 +61,7 @@ function replicaOptions(
           peerAddresses: readPeerAddresses(paths.dataDir),
         }),
     tls: peerTls(pki),
+    formatHold: paths.previousRelease,
     mode:
       identity.state === "ready"
         ? { type: "restart" }

@@ -16,6 +16,7 @@ import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
+import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
@@ -73,6 +74,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       cert: options.agentCertificate.certificate,
       key: options.agentCertificate.key,
       clientCa: options.authorityCertificate,
+      guest: { protocol: doorProtocol, accept: (socket) => openDoor(paths.dataDir, socket) },
     },
     imageSharing: {
       ...sharingPlace(paths, identity.name),

@@ -5,6 +5,8 @@ import type { SharingPlace } from "#agent/image-sharing/context.ts";
 export interface NodePaths {
   dataDir: string;
   replica: string;
+  /** Is there while an upgrade may still go back. */
+  previousRelease: string;
   agent: string;
   podLogs: string;
   containerd: string;
@@ -19,6 +21,7 @@ export function nodePaths(dataDir: string): NodePaths {
   return {
     dataDir,
     replica: join(dataDir, "replica"),
+    previousRelease: join(dataDir, "releases", "previous"),
     agent: join(dataDir, "agent"),
     podLogs: join(dataDir, "pod-logs"),
     containerd: join(dataDir, "containerd"),

@@ -3,11 +3,12 @@ import { join } from "node:path";
 import type { CommandContext } from "#cli/context.ts";
 import { Progress } from "#cli/progress.ts";
 import { createProgram, runProgram } from "#cli/program.ts";
+import { addUpgradeCommands } from "#cli/upgrade/commands.ts";
 import { addLabCommands } from "#lab/program.ts";
 import { version } from "#base/version.ts";
 
 const context: CommandContext = {
-  launcher: join(process.env["TRIVET_ROOT"] ?? join(import.meta.dirname, "../.."), "trivet"),
+  launcher: process.env["TRIVET_COMMAND"] ?? join(import.meta.dirname, "../../trivet"),
   version,
   progress: new Progress((text) => process.stderr.write(text), performance.now.bind(performance)),
   print: (text) => process.stdout.write(`${text}\n`),
@@ -18,6 +19,9 @@ const context: CommandContext = {
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
     checkResilience: async (kubeconfig, isFencing) =>
       (await import("./resilience.ts")).checkResilience(kubeconfig, isFencing),
+    releaseFacts: async () => (await import("./release-facts.ts")).releaseFacts(),
+    storedFormat: async (dataDir) =>
+      (await import("#store/stored-format.ts")).readStoredFormat(join(dataDir, "replica/state.db")),
     standDown: async (dataDir, report) => (await import("./stand-down.ts")).standDown(dataDir, report),
     stopPods: async (dataDir, graceSecondsMax, report) =>
       (await import("./stop-pods.ts")).stopPods(dataDir, graceSecondsMax, report),
@@ -32,5 +36,6 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 });
 
 const program = createProgram(context);
+addUpgradeCommands(program, context);
 addLabCommands(program, context);
 await runProgram(program, process.argv.slice(2));

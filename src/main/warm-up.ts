@@ -27,6 +27,7 @@ await Promise.all([
   import("./resilience.ts"),
   import("#cli/program.ts"),
   import("#cli/progress.ts"),
+  import("#cli/upgrade/local-steps.ts"),
   import("#lab/program.ts"),
   import("#etcd/server.ts"),
   import("#web/dashboard.ts"),

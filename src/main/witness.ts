@@ -14,6 +14,7 @@ import { readWitnessPki, writeWitnessPki } from "#cluster/pki.ts";
 import type { ReplicaSettings } from "#replica/open-replica.ts";
 import { openInterruptible } from "#replica/open-interruptible.ts";
 import type { PeerTls } from "#replica/types.ts";
+import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { expiryWarnings } from "./expiry.ts";
 import { composeWitnessStatus } from "./node-status.ts";
@@ -36,6 +37,12 @@ export async function startWitness(
     listen: { host: "0.0.0.0", port: ports.peer },
     advertise: `${address}:${ports.peer}`,
     tls: tlsOf(pki),
+    formatHold: nodePaths(dataDir).previousRelease,
+    // The server name has said all that the request would.
+    guest: {
+      serverName: doorProtocol,
+      accept: (socket) => socket.once("data", () => openDoor(dataDir, socket)),
+    },
     mode: identity.state === "ready" || grant === undefined ? { type: "restart" } : { type: "join", grant },
     ...(settings.voters === undefined ? {} : { targets: { voters: settings.voters } }),
   } satisfies ReplicaSettings;

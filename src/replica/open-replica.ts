@@ -22,6 +22,7 @@ import { keepIdentity, newestKnown } from "./identity-keeper.ts";
 import { newMemberId, parseMemberId } from "./member-id.ts";
 import { ReplicaMonitor } from "./metrics/monitor.ts";
 import { TlsTransport } from "./peers/peer-transport.ts";
+import type { TlsTransportOptions } from "./peers/peer-transport.ts";
 import { recoverIfAsked, requestRecovery } from "./backup/recover.ts";
 import { realClock, realRandom } from "./real-ports.ts";
 import { defaultTiming } from "./replica-config.ts";
@@ -36,8 +37,8 @@ import {
 import type { MemberRecord, PeerTls, ReplicaOptions } from "./types.ts";
 import type { Succession } from "./peers/peer-messages.ts";
 
-/** The parts of ReplicaOptions that can be sent to a thread. */
-export type ReplicaSettings = Omit<ReplicaOptions, "logger" | "onFatal">;
+/** The parts of ReplicaOptions that can be sent to a thread; a `guest` only where there is none. */
+export type ReplicaSettings = Omit<ReplicaOptions, "logger" | "onFatal"> & Pick<TlsTransportOptions, "guest">;
 
 export interface OpenReplica {
   node: ReplicaNode;
@@ -129,6 +130,7 @@ async function open(
     logger,
     ...(settings.advertise === undefined ? {} : { address: settings.advertise }),
     ...(settings.formats === undefined ? {} : { formats: settings.formats }),
+    guest: settings.guest,
     addresses: new AddressBook(
       new Map(Object.entries(settings.peerAddresses ?? {})),
       new Map(identity.peers.map(({ name, address }) => [name, address])),
@@ -163,6 +165,7 @@ async function open(
       config: {
         memberId,
         timing: { ...defaultTiming, ...settings.timing },
+        holdsFormat: () => settings.formatHold !== undefined && existsSync(settings.formatHold),
         ...(settings.formats === undefined ? {} : { formats: settings.formats }),
       },
       ports: monitor.ports,

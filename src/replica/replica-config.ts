@@ -21,6 +21,8 @@ export interface ReplicaConfig {
   timeoutMs: number;
   /** What this release reads and writes. */
   formats: FormatRange;
+  /** While it says so, the cluster's format is not raised. */
+  holdsFormat?: () => boolean;
 }
 
 export const defaultTiming: ReplicaTiming = { tickMs: 50, heartbeatTicks: 2, electionTicks: 10 };

@@ -174,6 +174,7 @@ export class Replica {
     this.#formatKeeper = new FormatKeeper({
       id: this.id,
       formats: config.formats,
+      isHeld: () => config.holdsFormat?.() === true,
       clock,
       logger,
       calls: this.calls,

@@ -179,6 +179,8 @@ export interface ReplicaOptions {
   slowRequestMs?: number;
   /** What this release reads and writes. Default: what it does; tests pretend to be another release. */
   formats?: FormatRange;
+  /** While this path exists the cluster's format is not raised: the node may have to go back to an older release. */
+  formatHold?: string;
   /** Called when the replica has died by itself (corrupt log, lost disk): the process must not go on. */
   onFatal?: (error: Error) => void;
 }

@@ -5,6 +5,7 @@
 import { createServer } from "node:https";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { StatusError } from "#base/errors.ts";
 import { exposition } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
@@ -33,6 +34,8 @@ export interface ServingOptions {
   key: string | Buffer;
   /** Certificates of those who may sign clients. */
   clientCa: string | Buffer;
+  /** Takes the connections that ask to switch to its protocol, and decides itself who may. */
+  guest?: { protocol: string; accept(socket: TLSSocket): void };
 }
 
 export interface AgentServer {
@@ -88,6 +91,8 @@ export async function startAgentServer(
   server.on("upgrade", (request, socket: Socket, head) => {
     sockets.get(socket)?.onUpgrade();
     socket.on("error", () => socket.destroy());
+    const { guest } = options;
+    if (guest && request.headers.upgrade === guest.protocol) return guest.accept(socket as TLSSocket);
     const upgraded = admit(request).then(() =>
       openSession(context, route(node, new URL(request.url ?? "/", "https://agent")), {
         request,

@@ -37,6 +37,8 @@ export interface TlsTransportOptions {
   successor?(): Succession | undefined;
   /** A peer belongs to a cluster that took the place of this one. */
   onSucceeded?(succession: Succession): void;
+  /** Takes the connections that ask for its TLS server name, and decides itself who may. */
+  guest?: { serverName: string; accept(socket: TLSSocket): void } | undefined;
 }
 
 type Channel = "raft" | "bulk";
@@ -71,6 +73,7 @@ export class TlsTransport implements PeerTransport {
   /** Names of the known members. */
   #names = new Map<NodeId, string>();
   readonly #incoming = new Set<PeerConnection>();
+  readonly #guests = new Set<TLSSocket>();
   readonly #addresses: AddressBook;
   /** As they were set, with the addresses of their records. */
   #peers: Peer[] = [];
@@ -168,6 +171,7 @@ export class TlsTransport implements PeerTransport {
       this.#server.close(() => resolve());
     });
     for (const connection of this.#incoming) connection.close("this node stops");
+    for (const socket of this.#guests) socket.destroy();
     await closed;
   }
 
@@ -294,6 +298,12 @@ export class TlsTransport implements PeerTransport {
   #accept(socket: TLSSocket): void {
     if (this.#closed) {
       socket.destroy();
+      return;
+    }
+    const { guest } = this.#options;
+    if (guest !== undefined && socket.servername === guest.serverName) {
+      this.#guests.add(socket);
+      guest.accept(socket.on("error", () => socket.destroy()).on("close", () => this.#guests.delete(socket)));
       return;
     }
     let from: NodeId | undefined;

@@ -20,6 +20,8 @@ interface FormatParts {
   calls: Calls;
   state: ReplicaState;
   isLeading(): boolean;
+  /** This member may yet go back to the release before. */
+  isHeld(): boolean;
   /** Makes it the cluster's format, by a command that all replicas apply. */
   raise(format: number): Promise<void>;
 }
@@ -57,15 +59,20 @@ export class FormatKeeper {
 
   /** The answer to another member's question. */
   answer(): Uint8Array {
-    return Buffer.from(JSON.stringify(this.#parts.formats));
+    return Buffer.from(JSON.stringify(this.#offered()));
+  }
+
+  #offered(): FormatRange {
+    const { formats, state } = this.#parts;
+    return this.#parts.isHeld() ? { min: formats.min, max: state.format } : formats;
   }
 
   async #raiseIfAllKnow(): Promise<void> {
-    const { id, formats, state, logger } = this.#parts;
+    const { id, state, logger } = this.#parts;
     const members = state.cluster?.members ?? [];
     const others = members.map((member) => parseMemberId(member.id)).filter((member) => member !== id);
     const known = await Promise.all(others.map((member) => this.#ask(member)));
-    const common = Math.min(formats.max, ...known.map(({ max }) => max));
+    const common = Math.min(this.#offered().max, ...known.map(({ max }) => max));
     // Who was admitted meanwhile was not asked.
     const isSame = state.cluster?.members.length === members.length;
     if (common <= state.format || !isSame || !this.#parts.isLeading()) return;

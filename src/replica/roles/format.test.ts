@@ -90,6 +90,22 @@ test("a node of the next release joins a cluster of this one; the format rises o
   assert.equal(count, 3, "nothing is lost");
 });
 
+test("the format waits for a leader or a follower that may still go back", async () => {
+  const world = new ManualWorld(11, { config: { memberId: "", ...old } });
+  let holder = 0;
+  world.bootstrap();
+  await world.until(() => world.leader() === 0, "the leader");
+  await world.join({}, { ...next, holdsFormat: () => holder === 1 });
+  world.kill(0);
+  restart(world, 0, { ...next, holdsFormat: () => holder === 0 });
+  const format = () => Number(world.node(0).replica.store.note("format"));
+  for (; holder < 2; holder++) {
+    await world.run(12_000);
+    assert.equal(format(), max);
+  }
+  await world.until(() => format() === max + 1, "the next format");
+});
+
 test("leases, which a release before them can't read, are refused until all nodes are upgraded", async () => {
   const before = { formats: { min: 1, max: 1 } };
   const world = new ManualWorld(12, { config: { memberId: "", ...before } });

@@ -1,0 +1,101 @@
+/** What the command can see and reach of the cluster, which depends on the role of the node that it is typed on. */
+import type { ApiClient } from "#client/types.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readAuthorities } from "#cluster/pki.ts";
+import { nodeHealth } from "#upgrade/health.ts";
+import type { Health } from "#upgrade/health.ts";
+import { knock, makeDoorKey } from "#upgrade/knock.ts";
+import type { DoorAddress, DoorKey } from "#upgrade/knock.ts";
+import type { RemovedApi } from "#upgrade/plan.ts";
+import { findRemovedApis } from "#upgrade/removed-apis.ts";
+import { remoteSteps } from "#upgrade/step-stream.ts";
+import type { NodeSteps } from "#upgrade/steps.ts";
+import type { NodeStatus } from "../node-status.ts";
+import { readStatus } from "../status.ts";
+import { readWitnessStatus } from "../witness-status.ts";
+import { OwnApi, withOwnApi } from "./own-api.ts";
+
+export interface ClusterView {
+  health(): Promise<Health>;
+  kubernetesVersion?: string;
+  /** Only on a control-plane node. */
+  admin?: {
+    client: ApiClient;
+    otherNodes(): Promise<NodeSteps[]>;
+    removedApis(kept: readonly string[]): Promise<RemovedApi[]>;
+  };
+  close?(): Promise<void>;
+}
+
+const unknown: Health = { leader: "", members: [], nodes: [], pods: [] };
+
+/** From a node that does not answer. */
+export const blindView: ClusterView = { health: () => Promise.resolve(unknown) };
+
+export async function viewFrom(dataDir: string, identity: NodeIdentity): Promise<ClusterView> {
+  if (identity.role === "witness") return { health: () => witnessHealth(dataDir) };
+  const { gitVersion } = (await withOwnApi(dataDir, identity, (api) => api.client.getPath("/version"))) as {
+    gitVersion: string;
+  };
+  if (identity.role === "worker") return { ...blindView, kubernetesVersion: gitVersion };
+  const { members } = (await readStatus(dataDir)).highAvailability;
+  // All of them, since each restarts in its turn.
+  const endpoints = members.filter(({ online }) => online).flatMap(({ apiAddress }) => apiAddress || []);
+  const api = new OwnApi(dataDir, identity, { endpoints });
+  const metricsOf = (endpoint: string) =>
+    withOwnApi(dataDir, identity, (one) => one.metrics(), { endpoints: [endpoint] });
+  return {
+    kubernetesVersion: gitVersion,
+    health: async () => ({
+      nodes: (await api.nodes()).map(nodeHealth),
+      pods: await api.pods(),
+      ...datastoreHealth((await api.client.getPath("/trivet/v1/status")) as NodeStatus),
+    }),
+    admin: {
+      client: api.client,
+      async otherNodes() {
+        const { cluster, peer } = readAuthorities(dataDir);
+        const kubelets = (await kubeletDoors(api)).filter(({ name }) => name !== identity.name);
+        const witnesses = members.filter(({ witness }) => witness).map(witnessDoor);
+        return [
+          ...stepsBehind(kubelets, await makeDoorKey(cluster)),
+          ...stepsBehind(witnesses, await makeDoorKey(peer)),
+        ];
+      },
+      removedApis: (kept) =>
+        findRemovedApis(api.client, kept, async () =>
+          (await Promise.all(endpoints.map(metricsOf))).join("\n"),
+        ),
+    },
+    close: () => api.close(),
+  };
+}
+
+async function witnessHealth(dataDir: string): Promise<Health> {
+  const status = await readWitnessStatus(dataDir);
+  if (status === undefined) throw new Error("the witness does not answer");
+  return { ...unknown, ...datastoreHealth(status) };
+}
+
+function datastoreHealth({ highAvailability }: NodeStatus): Pick<Health, "leader" | "members"> {
+  const { leader, members, external } = highAvailability;
+  return { leader, members: external === undefined ? members : [] };
+}
+
+async function kubeletDoors(api: OwnApi): Promise<DoorAddress[]> {
+  return (await api.nodes()).flatMap((node) => {
+    const { name, version } = nodeHealth(node);
+    const host = node.status?.addresses?.find(({ type }) => type === "InternalIP")?.address;
+    const port = node.status?.daemonEndpoints?.kubeletEndpoint?.Port;
+    return version === undefined || host === undefined || port === undefined ? [] : [{ name, host, port }];
+  });
+}
+
+function witnessDoor({ name, address }: { name: string; address: string }): DoorAddress {
+  const { hostname, port } = new URL(`tcp://${address}`);
+  return { name, host: hostname, port: Number(port) };
+}
+
+function stepsBehind(doors: DoorAddress[], key: DoorKey): NodeSteps[] {
+  return doors.map((door) => remoteSteps(door.name, () => knock(door, key)));
+}

@@ -1,0 +1,40 @@
+/** The words of `trivet upgrade`, and of the two processes that do its work on a node. */
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import { Option } from "commander";
+import type { CommandContext } from "../context.ts";
+import { defaultDataDir } from "../context.ts";
+
+export function addUpgradeCommands(program: Command, context: CommandContext): void {
+  dataDir(
+    program.command("upgrade").description("move this node or all to another release; pods go on running"),
+  )
+    .argument("[file|version]", "a package file or a version (default: the release of this command)")
+    .option("--cluster", "all nodes, one after the other")
+    .option("--dry-run", "check and show the plan, change nothing")
+    .option("--force", "in spite of nodes that are away or not Ready, and of removed APIs that are in use")
+    .addOption(
+      new Option("--release-source <place>", "directory or https URL that has the packages of a version").env(
+        "TRIVET_RELEASE_SOURCE",
+      ),
+    )
+    .option("--timeout <seconds>", "how long a node may take to be Ready before it goes back", "120")
+    .action(async (wanted, flags) =>
+      (await import("./upgrade-command.ts")).upgradeCommand(context, wanted, flags),
+    );
+  dataDir(program.command("upgrade-step", { hidden: true })).action(async (flags) =>
+    (await import("./local-steps.ts")).stepCommand(context, flags),
+  );
+  dataDir(program.command("upgrade-move <move>", { hidden: true })).action(async (move, flags) =>
+    (await import("./mover.ts")).moverCommand(context, move, flags),
+  );
+}
+
+function dataDir(command: Command): Command {
+  return command.addOption(
+    new Option("--data-dir <directory>", "where the node keeps its data")
+      .env("TRIVET_DATA_DIR")
+      .default(defaultDataDir)
+      .argParser((text) => resolve(text)),
+  );
+}

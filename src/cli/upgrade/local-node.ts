@@ -1,0 +1,59 @@
+/** What the node of this machine runs and how it is, whatever its role and release. */
+import { once } from "node:events";
+import { connect } from "node:net";
+import { dirname } from "node:path";
+import { environmentOf } from "#client/host-processes.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readIdentity } from "#cluster/identity.ts";
+import { KeptReleases } from "#release/kept-releases.ts";
+import { versionOfTree } from "#release/tree.ts";
+import { nodeHealth } from "#upgrade/health.ts";
+import type { Site } from "#upgrade/staging.ts";
+import type { CommandContext } from "../context.ts";
+import { requireNode } from "../node-commands.ts";
+import { findNode, runningVersion } from "../process-control.ts";
+import { silenceReason } from "../restarts.ts";
+import { notReadyReason } from "../status.ts";
+import { withOwnApi } from "./own-api.ts";
+
+const connectMs = 3_000;
+
+export function identityOf(dataDir: string): NodeIdentity {
+  requireNode(dataDir);
+  return readIdentity(dataDir)!;
+}
+
+/** Of a node that is stopped: what it would run. */
+export function siteOf(context: CommandContext, dataDir: string): Site {
+  const releases = new KeptReleases(dataDir);
+  const installed = dirname(context.launcher);
+  const node = findNode(dataDir);
+  const tree = (node && environmentOf(node.pid)["TRIVET_ROOT"]) ?? releases.read("current") ?? installed;
+  const version = runningVersion(dataDir) ?? versionOfTree(tree) ?? context.version;
+  return { releases, installed, running: { tree, version } };
+}
+
+/** Why the node does not serve as this version; empty when it does. */
+export async function troubleOf(dataDir: string, version: string): Promise<string> {
+  const running = runningVersion(dataDir);
+  if (running === undefined) return silenceReason(dataDir);
+  if (running !== version) return `it runs ${running}`;
+  const identity = identityOf(dataDir);
+  const reason = await notReadyReason(dataDir);
+  if (reason !== "" || identity.role === "witness") return reason;
+  // A Node stays Ready over a restart: these two are signs of the present process.
+  const reported = nodeHealth(await withOwnApi(dataDir, identity, (api) => api.node(identity.name))).version;
+  return reported === version && (await listens(identity.ports.agent))
+    ? ""
+    : "its kubelet has not started yet";
+}
+
+function listens(port: number): Promise<boolean> {
+  const socket = connect(port, "127.0.0.1");
+  return once(socket, "connect", { signal: AbortSignal.timeout(connectMs) })
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}

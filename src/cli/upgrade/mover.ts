@@ -1,0 +1,107 @@
+/** The process that moves this machine's node. It belongs to neither the node nor the command, and outlives both. */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { environmentOf } from "#client/host-processes.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { readIfThere, writePrivateFile } from "#cluster/files.ts";
+import type { KeptReleases } from "#release/kept-releases.ts";
+import { ownTree, versionOfTree } from "#release/tree.ts";
+import { keepWayBack, treeFor } from "#upgrade/staging.ts";
+import type { Move, MoveOutcome } from "#upgrade/steps.ts";
+import { runTrial } from "#upgrade/trial.ts";
+import type { Trial } from "#upgrade/trial.ts";
+import type { CommandContext } from "../context.ts";
+import { findNode } from "../process-control.ts";
+import { claim } from "./claims.ts";
+import { identityOf, siteOf, troubleOf } from "./local-node.ts";
+import { withOwnApi } from "./own-api.ts";
+import { restarterOf } from "./restarter.ts";
+
+const outcomeName = "last-move.json";
+
+/** Resolves once it is at work. */
+export async function startMover(dataDir: string, move: Move): Promise<void> {
+  const words = ["upgrade-move", JSON.stringify(move), "--data-dir", dataDir];
+  const mover = fork(join(ownTree, "src/main/trivet.ts"), words, {
+    detached: true,
+    stdio: "ignore",
+    cwd: "/",
+  });
+  const ended = once(mover, "disconnect").then(() => ["the process that moves the node has ended"]);
+  const [refusal] = (await Promise.race([once(mover, "message"), ended])) as [string];
+  if (mover.connected) mover.disconnect();
+  mover.unref();
+  if (refusal !== "") throw new Error(refusal);
+}
+
+export function readLastMove(releases: KeptReleases): MoveOutcome | undefined {
+  const text = readIfThere(join(releases.directory, outcomeName));
+  return text === undefined ? undefined : (JSON.parse(text) as MoveOutcome);
+}
+
+export async function moverCommand(
+  context: CommandContext,
+  text: string,
+  { dataDir }: { dataDir: string },
+): Promise<void> {
+  const move = JSON.parse(text) as Move;
+  const { releases } = siteOf(context, dataDir);
+  const refusal = await claim(releases, "move").then(
+    () => "",
+    (error: Error) => error.message,
+  );
+  // Whoever has asked may be gone already.
+  process.send?.(refusal, () => undefined);
+  if (refusal !== "") return;
+  const failure = await prepareTrial(context, dataDir, move)
+    .then(runTrial)
+    .catch((error: Error) => `${identityOf(dataDir).name} can't move: ${error.message}`);
+  writePrivateFile(releases.place(outcomeName), JSON.stringify({ id: move.id, failure }));
+}
+
+async function prepareTrial(
+  context: CommandContext,
+  dataDir: string,
+  { to, timeoutMs }: Move,
+): Promise<Trial> {
+  const site = siteOf(context, dataDir);
+  const { releases } = site;
+  const identity = identityOf(dataDir);
+  const tree = to === "previous" ? releases.read("previous") : await treeFor(site, to);
+  if (tree === undefined || !existsSync(tree)) throw new Error("the release is no longer on its disk");
+  const from = { version: site.running.version, tree: await keepWayBack(site) };
+  const pods = async () =>
+    identity.role === "witness" ? [] : withOwnApi(dataDir, identity, (api) => api.pods(identity.name));
+  await releases.point("installation", site.installed);
+  if (to !== "previous") await releases.point("previous", from.tree);
+  adoptEnvironment(dataDir);
+  return {
+    node: {
+      name: identity.name,
+      ...restarterOf(dataDir, context.launcher),
+      trouble: (version) => troubleOf(dataDir, version),
+      pods,
+    },
+    releases,
+    clock: systemClock,
+    from,
+    to: { version: versionOfTree(tree) ?? "", tree },
+    // A node that is moved by force may not answer.
+    pods: to === "previous" ? [] : await pods().catch(() => []),
+    timeoutMs,
+  };
+}
+
+/** The node keeps its own log level and proxies, not those of the administrator's shell. */
+function adoptEnvironment(dataDir: string): void {
+  const node = findNode(dataDir);
+  if (node === undefined) return;
+  // Without what a launcher has set for its own tree.
+  const { NODE_OPTIONS = "", ...environment } = environmentOf(node.pid);
+  process.env = {
+    ...environment,
+    NODE_OPTIONS: NODE_OPTIONS.replaceAll(/--require "[^"]*strip-types\.cjs"/g, ""),
+  };
+}

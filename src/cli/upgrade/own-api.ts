@@ -1,0 +1,85 @@
+/** The Kubernetes API with the credentials of this machine's node: an administrator's, or on a worker its kubelet's. */
+import type { Node, Pod } from "kubernetes-types/core/v1.d.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import type { HttpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { ApiClient } from "#client/types.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readWorkerPki } from "#cluster/pki.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { podHealth } from "#upgrade/health.ts";
+import type { PodHealth } from "#upgrade/health.ts";
+import { kubeconfigPath, readText } from "../management-client.ts";
+
+const nodes = { group: "", version: "v1", plural: "nodes" };
+const pods = { group: "", version: "v1", plural: "pods" };
+
+interface ApiOptions {
+  /** Default: the node's own API server. */
+  endpoints?: readonly string[];
+  deadlineMs?: number;
+}
+
+export class OwnApi {
+  readonly client: ApiClient;
+  readonly #transport: HttpsTransport;
+
+  /** Not for a witness, which has no credentials. */
+  constructor(dataDir: string, identity: NodeIdentity, { deadlineMs = 10_000, ...where }: ApiOptions = {}) {
+    this.#transport =
+      identity.role === "worker"
+        ? workerTransport(dataDir, identity)
+        : httpsTransport({ ...readKubeconfig(kubeconfigPath(dataDir)).transport, ...where });
+    this.client = createClient({
+      transport: this.#transport.handler,
+      userAgent: "trivet-upgrade",
+      deadlineMs,
+    });
+  }
+
+  node(name: string): Promise<Node> {
+    return this.client.get<Node & KubeObject>(nodes, undefined, name);
+  }
+
+  async nodes(): Promise<Node[]> {
+    return (await this.client.list<Node & KubeObject>(nodes)).items;
+  }
+
+  /** Of one node, or of all. */
+  async pods(node?: string): Promise<PodHealth[]> {
+    const selection = node === undefined ? {} : { fieldSelector: `spec.nodeName=${node}` };
+    const { items } = await this.client.list<Pod & KubeObject>(pods, selection);
+    return items.flatMap((pod) => podHealth(pod, Date.now()) ?? []);
+  }
+
+  async metrics(): Promise<string> {
+    const request = { method: "GET", path: "/metrics", query: "", headers: {}, body: new Uint8Array(0) };
+    return readText(await this.#transport.handler({ ...request, signal: AbortSignal.timeout(10_000) }));
+  }
+
+  close(): Promise<void> {
+    return this.#transport.close();
+  }
+}
+
+export async function withOwnApi<T>(
+  dataDir: string,
+  identity: NodeIdentity,
+  use: (api: OwnApi) => Promise<T>,
+  options?: ApiOptions,
+): Promise<T> {
+  const api = new OwnApi(dataDir, identity, options);
+  return use(api).finally(() => api.close());
+}
+
+function workerTransport(dataDir: string, identity: NodeIdentity): HttpsTransport {
+  const pki = readWorkerPki(dataDir);
+  return httpsTransport({
+    endpoints: identity.endpoints,
+    ca: pki.authorityCertificate,
+    cert: pki.agent.certificate,
+    key: pki.agent.key,
+    serverName: "kubernetes",
+  });
+}

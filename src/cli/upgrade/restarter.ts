@@ -1,0 +1,55 @@
+/** Restarts the node in the way in which it was started: by systemd, by the supervisor, or bare with a log file, as in the lab. */
+import { spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
+import { openSync, statSync } from "node:fs";
+import { readTail } from "#client/file-tail.ts";
+import { awaitEnd } from "#client/host-processes.ts";
+import type { TrialNode } from "#upgrade/trial.ts";
+import {
+  findNode,
+  managerOf,
+  readRestarts,
+  restartNode,
+  stopNode,
+  stopTimeoutMs,
+} from "../process-control.ts";
+import { endReason, whyEnded } from "../restarts.ts";
+
+type Restarter = Pick<TrialNode, "restart" | "whyEnded">;
+
+const tailBytes = 32_768;
+
+/** A node that runs at a terminal or into a pipe goes on in the background. */
+export function restarterOf(dataDir: string, launcher: string): Restarter {
+  const output = `/proc/${findNode(dataDir)?.pid}/fd/2`;
+  if (!managerOf(dataDir).isActive() && statSync(output, { throwIfNoEntry: false })?.isFile())
+    return bare(dataDir, launcher, openSync(output, "a"));
+  return {
+    restart: () => restartNode(dataDir, launcher),
+    whyEnded() {
+      const ended = readRestarts(dataDir);
+      return ended === undefined ? "" : whyEnded(dataDir, ended.code);
+    },
+  };
+}
+
+function bare(dataDir: string, launcher: string, log: number): Restarter {
+  let child: ChildProcess | undefined;
+  const runs = (): boolean => child?.exitCode === null && child.signalCode === null;
+  return {
+    async restart() {
+      await stopNode(dataDir, stopTimeoutMs);
+      // It may hang before it has written its pid file.
+      child?.kill("SIGKILL");
+      await awaitEnd(runs, stopTimeoutMs);
+      const words = [launcher, "serve", "--data-dir", dataDir, "--no-create"];
+      child = spawn("/bin/sh", words, { detached: true, stdio: ["ignore", log, log] });
+      child.unref();
+    },
+    whyEnded() {
+      if (child === undefined || runs()) return "";
+      if (child.exitCode === null) return `it was killed by ${child.signalCode}`;
+      return endReason(child.exitCode, readTail(`/proc/self/fd/${log}`, tailBytes).split("\n"));
+    },
+  };
+}

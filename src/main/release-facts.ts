@@ -1,0 +1,14 @@
+/** What this release reads and serves, as its packages declare it and as an upgrade to it is checked by. */
+import { join } from "node:path";
+import { kubernetesVersion } from "#base/version.ts";
+import { allKinds } from "#kinds/all.ts";
+import type { ReleaseManifest } from "#release/manifest.ts";
+import { supportedFormats } from "#store/format.ts";
+
+export function releaseFacts(): Pick<ReleaseManifest, "formats" | "kubernetesVersion" | "apis"> {
+  return {
+    formats: supportedFormats,
+    kubernetesVersion: kubernetesVersion.replaceAll(/^v|\+.*/g, ""),
+    apis: allKinds.map(({ group, version, plural }) => join(group, version, plural)).toSorted(),
+  };
+}

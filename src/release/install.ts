@@ -1,0 +1,48 @@
+/** Brings the machine's installation, and with it the `trivet` command, to a release that its node runs already. */
+import { existsSync, renameSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { labWatchdogPath } from "#client/host-paths.ts";
+import { readManifest } from "./manifest.ts";
+import type { PackageKind } from "./manifest.ts";
+import { runToEnd } from "./run-program.ts";
+import { copyTree, flushTree } from "./tree.ts";
+
+/** Undefined for a clone. */
+export function installationKind(installed: string): PackageKind | undefined {
+  return basename(dirname(installed)) === "node_modules" ? "npm" : readManifest(installed)?.kind;
+}
+
+/** `tree` is what `file` unpacks to. Leaves an installation of another kind alone. Needs no network. */
+export async function installPackage(
+  installed: string,
+  tree: string,
+  file: string,
+  log: string,
+): Promise<void> {
+  const kind = installationKind(installed);
+  // The hosts of a lab share the installation with their machine.
+  if (kind !== readManifest(tree)?.kind || existsSync(labWatchdogPath)) return;
+  if (kind === "npm") await replaceTree(installed, tree);
+  else if (kind === "archive") await runToEnd(["/bin/sh", join(tree, "install")], log);
+  else if (installed === "/usr/lib/trivet")
+    await runToEnd(["dpkg", "--install", "--force-confold", file], log, {
+      DEBIAN_FRONTEND: "noninteractive",
+    });
+}
+
+/** npm itself would ask its registry for Node. It keeps no record of a global package besides the directory. */
+async function replaceTree(installed: string, tree: string): Promise<void> {
+  const fresh = join(installed, "../.trivet-new");
+  const stale = join(installed, "../.trivet-old");
+  const tidy = () => Promise.all([fresh, stale].map((path) => rm(path, { recursive: true, force: true })));
+  await tidy();
+  try {
+    await copyTree(tree, fresh);
+    await flushTree(fresh);
+    renameSync(installed, stale);
+    renameSync(fresh, installed);
+  } finally {
+    if (existsSync(installed)) await tidy();
+  }
+}

@@ -1,0 +1,69 @@
+/** A tree is a release on disk: the directory of its launcher, be that a clone or an unpacked package. */
+import { execFile } from "node:child_process";
+import {
+  constants,
+  existsSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  symlinkSync,
+} from "node:fs";
+import { copyFile, mkdir, open } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { promisify } from "node:util";
+import { readIfThere } from "#cluster/files.ts";
+import { readManifest } from "./manifest.ts";
+
+/** The one that this process runs from. */
+export const ownTree = join(import.meta.dirname, "../..");
+
+/** Of the files as they are now, which a running process may be older than. */
+export function versionOfTree(tree: string): string | undefined {
+  const text = readIfThere(join(tree, "package.json"));
+  return text === undefined ? undefined : (JSON.parse(text) as { version?: string }).version;
+}
+
+/** A package manager may replace it at any time, and a copy of it would run. */
+export function isPackaged(tree: string): boolean {
+  if (readManifest(tree) !== undefined) return true;
+  return basename(dirname(tree)) === "node_modules" && existsSync(join(tree, "node_modules/commander"));
+}
+
+/** By hard links where it can. What is there stays. Caches hold for one path and are left out. */
+export async function copyTree(from: string, to: string): Promise<void> {
+  const stats = lstatSync(from);
+  if (stats.isDirectory()) {
+    mkdirSync(to, { recursive: true });
+    for (const name of readdirSync(from))
+      if (name !== ".cache") await copyTree(join(from, name), join(to, name));
+    return;
+  }
+  if (existsSync(to)) return;
+  if (stats.isSymbolicLink()) return symlinkSync(readlinkSync(from), to);
+  try {
+    linkSync(from, to);
+  } catch {
+    await copyFile(from, to, constants.COPYFILE_FICLONE);
+  }
+}
+
+/** With its whole file system: a flush for each of thousands of files takes minutes on a busy disk. */
+export async function flushTree(tree: string): Promise<void> {
+  await promisify(execFile)("sync", ["-f", tree]);
+}
+
+/** Gives this process's Node to a tree that has none. */
+export async function provideNode(tree: string): Promise<void> {
+  const packages = ["node", `node-linux-${process.arch}`];
+  if (packages.some((name) => existsSync(join(tree, "node_modules", name, "bin/node")))) return;
+  await mkdir(join(tree, "bin"), { recursive: true });
+  await copyTree(process.execPath, join(tree, "bin/node"));
+}
+
+/** Of a file or a directory. */
+export async function flush(path: string): Promise<void> {
+  const handle = await open(path);
+  await handle.sync().finally(() => handle.close());
+}

@@ -1,0 +1,31 @@
+/** Nodes and a cluster that are well, for tests to change, and time that passes by itself. */
+import { setImmediate as turn } from "node:timers/promises";
+import type { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import type { Health, PodHealth } from "./health.ts";
+import type { NodeFacts } from "./steps.ts";
+
+export function factsOf(name: string, changes: Partial<NodeFacts> = {}): NodeFacts {
+  const machine = { architecture: "amd64", glibc: "2.36", nodeVersion: "26.10.0", freeBytes: 2 ** 32 };
+  const releases = { version: "1.0.0", installed: { version: "1.0.0" }, staged: [], hasWayBack: true };
+  return { name, role: "control-plane", trouble: "", storedFormat: 4, ...machine, ...releases, ...changes };
+}
+
+export function podOn(node: string): PodHealth {
+  return { uid: node, name: `default/on-${node}`, node, isReady: true, restarts: 0, isShaky: false };
+}
+
+/** All vote, and the first leads. */
+export function healthOf(...names: string[]): Health {
+  return {
+    leader: names[0] ?? "",
+    members: names.map((name) => ({ name, role: "voter", online: true, lagEntries: 0 })),
+    nodes: names.map((name) => ({ name, isReady: true, version: "1.0.0" })),
+    pods: names.map(podOn),
+  };
+}
+
+export async function during<T>(clock: SimulatedClock, work: Promise<T>): Promise<T> {
+  const ended = Promise.allSettled([work]);
+  while ((await Promise.race([ended, turn()])) === undefined) clock.time.step(clock.time.nowMs + 100);
+  return work;
+}

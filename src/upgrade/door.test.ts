@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { duplexPair, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import type { TLSSocket } from "node:tls";
+import { createAuthority, issue } from "#cluster/certificates.ts";
+import { factsOf } from "./cluster.test-suite.ts";
+import { openDoor } from "./door.ts";
+import { knock, makeDoorKey } from "./knock.ts";
+import { answerStep, remoteSteps } from "./step-stream.ts";
+import type { NodeSteps } from "./steps.ts";
+
+test("the door stays shut to the API server, to nodes, to a mere name and to another CA", async (t) => {
+  const authority = await createAuthority("ca", 1);
+  const ca = authority.certificate;
+  async function keyOf(commonName: string, group: string) {
+    const { certificate, key } = await issue(
+      authority,
+      { commonName, organizations: [group], hosts: ["n1"], usages: ["client", "server"], validDays: 1 },
+      Date.now(),
+    );
+    return { ca, cert: certificate, key };
+  }
+  const node = await keyOf("system:node:n1", "system:nodes");
+  const server = createServer({ ...node, requestCert: true, rejectUnauthorized: false });
+  server.on("upgrade", (_request, socket) => openDoor("/nowhere", socket as TLSSocket));
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const door = { name: "n1", host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+  const foreign = { ...(await makeDoorKey(await createAuthority("other", 1))), ca };
+  for (const key of [
+    node,
+    foreign,
+    await keyOf("trivet:api-server", "system:masters"),
+    await keyOf("trivet:upgrade", "users"),
+  ])
+    await assert.rejects(knock(door, key), /n1 refuses/);
+  await assert.rejects(knock({ ...door, name: "n2" }, await makeDoorKey(authority)), /ALTNAME/);
+});
+
+test("a package, an answer and a failure cross the stream; a broken stream is an error", async () => {
+  let received = "";
+  const steps: NodeSteps = {
+    inspect: async () => factsOf("n1"),
+    stage: async (_release, content) => void (received = await text(content!.read())),
+    move: () => Promise.reject(new Error("no")),
+    finish: () => assert.fail(),
+  };
+  const remote = remoteSteps("n1", async () => {
+    const [near, far] = duplexPair();
+    void answerStep(steps, far, far);
+    return near;
+  });
+  assert.deepEqual(await remote.inspect(), factsOf("n1"));
+  await remote.stage({ version: "1.1.0" }, { sizeBytes: 4, read: () => Readable.from(["a\n", "b\n"]) });
+  assert.equal(received, "a\nb\n");
+  await assert.rejects(remote.move({ id: "", to: "previous", timeoutMs: 1 }), { message: "no" });
+  const cut = remoteSteps("n1", async () => {
+    const [near, far] = duplexPair();
+    far.once("data", () => near.destroy(new Error("reset")));
+    return near;
+  });
+  await assert.rejects(cut.finish(), /the connection to n1 broke off \(reset\)/);
+});

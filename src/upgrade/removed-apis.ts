@@ -1,0 +1,74 @@
+/** Which of the built-in resources that the cluster serves a release no longer does, and who uses them. */
+import type { APIGroupList, APIResourceList } from "kubernetes-types/meta/v1.d.ts";
+import type { ApiClient, ResourceName } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { RemovedApi } from "./plan.ts";
+
+const definitions = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
+const apiServices = { group: "apiregistration.k8s.io", version: "v1", plural: "apiservices" };
+
+type Extension = KubeObject & { spec: { group?: string; service?: object } };
+
+/** `kept`: the `apis` of the release's manifest. `metrics`: those of all API servers, as text. */
+export async function findRemovedApis(
+  client: ApiClient,
+  kept: readonly string[],
+  metrics: () => Promise<string>,
+): Promise<RemovedApi[]> {
+  const removed = (await builtInResources(client)).filter((each) => !kept.includes(apiOf(each)));
+  const samples = removed.length === 0 ? [] : (await metrics()).split("\n");
+  return Promise.all(
+    removed.map(async (resource) => {
+      const livesOn = kept.some(
+        (api) => api === apiOf({ ...resource, version: api.split("/").at(-2) ?? "" }),
+      );
+      const { items } = await client.list(resource);
+      const users = items.flatMap((object) => useBy(object, resource, livesOn));
+      return { api: apiOf(resource), users, requests: countRequests(samples, resource) };
+    }),
+  );
+}
+
+/** Those that are stored. */
+async function builtInResources(client: ApiClient): Promise<ResourceName[]> {
+  const custom = (await client.list<Extension>(definitions)).items;
+  const aggregated = (await client.list<Extension>(apiServices)).items.filter(({ spec }) => spec.service);
+  const foreign = new Set([...custom, ...aggregated].map(({ spec }) => spec.group));
+  const { groups } = (await client.getPath("/apis")) as APIGroupList;
+  const found: ResourceName[] = [];
+  for (const { name: group, versions } of [{ name: "", versions: [{ version: "v1" }] }, ...groups])
+    for (const { version } of foreign.has(group) ? [] : versions) {
+      const path = group === "" ? `/api/${version}` : `/apis/${group}/${version}`;
+      const { resources } = (await client.getPath(path)) as APIResourceList;
+      for (const { name, verbs } of resources)
+        if (verbs.includes("watch")) found.push({ group, version, plural: name });
+    }
+  return found;
+}
+
+/** Where the resource lives on in another version, only those matter who write this one. */
+function useBy({ metadata }: KubeObject, resource: ResourceName, livesOn: boolean): string[] {
+  const writes = (metadata.managedFields ?? []).filter(
+    ({ apiVersion }) => `${apiVersion}/${resource.plural}` === apiOf(resource),
+  );
+  const managers = [...new Set(writes.map(({ manager }) => manager))];
+  const name = [metadata.namespace, metadata.name].filter(Boolean).join("/");
+  if (managers.length > 0) return [`${name} (written by ${managers.join(", ")})`];
+  return livesOn ? [] : [name];
+}
+
+function countRequests(samples: string[], { group, version, plural }: ResourceName): number {
+  const parts = [
+    "apiserver_request_total{",
+    `,group="${group}"`,
+    `,resource="${plural}"`,
+    `,version="${version}"`,
+  ];
+  return samples
+    .filter((line) => parts.every((part) => line.includes(part)) && !/verb="(LIST|WATCH)"/.test(line))
+    .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+}
+
+function apiOf({ group, version, plural }: ResourceName): string {
+  return [group, version, plural].filter(Boolean).join("/");
+}

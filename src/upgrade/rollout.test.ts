@@ -1,0 +1,131 @@
+/** The rollout over real trials of pretended nodes, and the lock around it. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { createClient } from "#client/client.ts";
+import { createFakeApi } from "#client/fake-api.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { during, factsOf, healthOf, podOn } from "./cluster.test-suite.ts";
+import type { Health } from "./health.ts";
+import { readUpgrade, UpgradeLock } from "./lock.ts";
+import { rollOut } from "./rollout.ts";
+import type { RolloutNode } from "./rollout.ts";
+import { runTrial } from "./trial.ts";
+
+const [old, fresh] = ["1.0.0", "1.1.0"];
+const timeoutMs = 5_000;
+
+/** What the new release does on node c. */
+type Fault = "none" | "ends" | "hangs" | "restarts a container";
+
+function clusterWith(fault: Fault, spoil: (health: Health, starts: string[]) => void = () => undefined) {
+  const clock = new SimulatedClock();
+  const starts: string[] = [];
+  const nodes = ["a", "b", "c"].map((name): RolloutNode => {
+    const facts = factsOf(name);
+    const links = new Map<string, string | undefined>();
+    const has = (asked: Fault) => name === "c" && facts.version === fresh && fault === asked;
+    const node = {
+      name,
+      async restart() {
+        facts.version = links.get("trial") ?? links.get("current") ?? "";
+        starts.push(`${name}${facts.version === fresh ? "+" : "-"}`);
+      },
+      whyEnded: () => (has("ends") ? "a bug" : ""),
+      trouble: async () => (has("hangs") ? "silence" : ""),
+      pods: async () => [{ ...podOn(name), restarts: Number(has("restarts a container")) }],
+    };
+    const releases = { point: async (link: string, tree: string | undefined) => void links.set(link, tree) };
+    const at = (version: string) => ({ version, tree: version });
+    return {
+      facts: { ...facts },
+      release: { version: fresh },
+      steps: {
+        inspect: async () => ({ ...facts }),
+        async move({ id, to }) {
+          facts.previous = old;
+          const way = { from: at(facts.version), to: at(to === "previous" ? old : fresh) };
+          const failure = await runTrial({ node, releases, clock, pods: [podOn(name)], timeoutMs, ...way });
+          facts.lastMove = { id, ...(failure && { failure }) };
+        },
+        stage: () => assert.fail(),
+        finish: () => assert.fail(),
+      },
+    };
+  });
+  async function health(): Promise<Health> {
+    const now = healthOf("a", "b", "c");
+    spoil(now, starts);
+    return now;
+  }
+  const step = async (_title: string, work: () => Promise<string>) => void (await work());
+  const run = (confirmLock = async () => {}) =>
+    during(
+      clock,
+      rollOut({ nodes, clock, health, step, confirmLock, timeoutMs, isForced: false, newId: randomUUID }),
+    );
+  return { run, starts: () => starts.join(" ") };
+}
+
+for (const [fault, reason] of [
+  ["ends", "it ended: a bug"],
+  ["hangs", "it was not Ready in time: silence"],
+  ["restarts a container", "a container of pod default/on-c was restarted"],
+] as const)
+  test(`a release that ${fault} takes the nodes before back too`, async () => {
+    const { run, starts } = clusterWith(fault);
+    assert.equal(await run(), `1.1.0 failed on c: ${reason}`);
+    assert.equal(starts(), "b+ c+ c- b-");
+  });
+
+test("all go back when a pod elsewhere stays unready", async () => {
+  const { run, starts } = clusterWith(
+    "none",
+    ({ pods }, sofar) => (pods[1]!.isReady = sofar.at(-1) !== "a+"),
+  );
+  assert.equal(await run(), "the cluster got worse with 1.1.0 on a: pod default/on-b is no longer Ready");
+  assert.equal(starts(), "b+ c+ a+ a- c- b-");
+});
+
+test("while a voter is away nobody restarts, in either direction; afterwards the rest follow", async () => {
+  let isBack = false;
+  const { run, starts } = clusterWith(
+    "none",
+    ({ members }, sofar) => (members[2]!.online = isBack || sofar.length === 0),
+  );
+  await assert.rejects(
+    run(),
+    /c is offline, and going back has stopped: the datastore would lose its quorum/,
+  );
+  assert.equal(starts(), "b+");
+  isBack = true;
+  assert.equal(await run(), undefined);
+  assert.equal(starts(), "b+ c+ a+");
+});
+
+test("a command that has lost the lock moves nobody", async () => {
+  const { run, starts } = clusterWith("none");
+  await assert.rejects(
+    run(() => Promise.reject(new Error("taken over"))),
+    /taken over/,
+  );
+  assert.equal(starts(), "");
+});
+
+test("the lock is refused while it is renewed, taken when it is not, and marks what is unfinished", async () => {
+  const [clock, frozen] = [new SimulatedClock(), new SimulatedClock()];
+  const client = createClient({ transport: createFakeApi().handler, userAgent: "test" });
+  const first = { version: fresh, node: "a", isCluster: true };
+  const dead = new UpgradeLock(client, frozen, first);
+  const alone = new UpgradeLock(client, clock, { ...first, node: "b", isCluster: false });
+  const last = new UpgradeLock(client, clock, { ...first, node: "c" });
+  assert.equal(await dead.acquire(), undefined);
+  assert.deepEqual(await during(clock, alone.acquire()), first);
+  await assert.rejects(dead.confirm(), /taken the upgrade over/);
+  await assert.rejects(during(clock, last.acquire()), /another upgrade is running, started on b/);
+  await alone.release("settled");
+  assert.deepEqual(await readUpgrade(client, clock.nowMs()), { ...first, isRunning: false });
+  await last.acquire();
+  await last.release("settled");
+  assert.equal(await readUpgrade(client, clock.nowMs()), undefined);
+});

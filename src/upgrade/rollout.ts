@@ -1,0 +1,123 @@
+/**
+ * Moves staged nodes one at a time, and all of them back when one fails or the cluster gets worse. Only programs are
+ * switched, never data, so no acknowledged write can be lost either way.
+ */
+import type { Clock } from "#base/ports.ts";
+import { quorumRisk, regression } from "./health.ts";
+import type { Health } from "./health.ts";
+import { insist, outwait, recoveryMs } from "./patience.ts";
+import { inOrder } from "./plan.ts";
+import type { Move, NodeFacts, NodeSteps, ReleaseName } from "./steps.ts";
+
+export interface RolloutNode {
+  /** As it was seen last. */
+  facts: NodeFacts;
+  release: ReleaseName;
+  steps: NodeSteps;
+}
+
+export interface Rollout {
+  nodes: RolloutNode[];
+  timeoutMs: number;
+  /** Restart voters even where that costs the quorum. */
+  isForced: boolean;
+  clock: Clock;
+  newId(): string;
+  health(): Promise<Health>;
+  /** Rejects when another command has taken over. */
+  confirmLock(): Promise<void>;
+  step(title: string, work: () => Promise<string>): Promise<void>;
+}
+
+/** The release is to blame. */
+class MoveFailure extends Error {}
+
+/** A node may take this long to stop. */
+const stopMs = 30_000;
+
+/**
+ * Resolves with why the nodes went back, or with nothing when all have moved. Rejects where it is safe neither to go
+ * on nor to go back: the upgrade is then unfinished.
+ */
+export async function rollOut(rollout: Rollout): Promise<string | undefined> {
+  try {
+    await moveAll(rollout);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof MoveFailure)) throw error;
+    await goBack(rollout).catch((cause: Error) => {
+      throw new Error(`${error.message}, and going back has stopped: ${cause.message}`, { cause });
+    });
+    return error.message;
+  }
+}
+
+async function moveAll(rollout: Rollout): Promise<void> {
+  for (;;) {
+    const due = rollout.nodes.filter((each) => !hasMoved(each));
+    if (due.length === 0) return;
+    const before = await insist(rollout.clock, patienceMs(rollout), () => rollout.health());
+    const node = ordered(due, before)[0]!;
+    const { name, version } = node.facts;
+    await rollout.step(`${name}: ${version} to ${node.release.version}`, async () => {
+      await move(rollout, node, node.release);
+      const worse = await outwait(rollout.clock, patienceMs(rollout), async () =>
+        regression(before, await rollout.health(), name),
+      );
+      if (worse !== "")
+        throw new MoveFailure(`the cluster got worse with ${node.release.version} on ${name}: ${worse}`);
+      return "Ready";
+    });
+  }
+}
+
+async function goBack(rollout: Rollout): Promise<void> {
+  const moved = rollout.nodes.filter((each) => hasMoved(each) && each.facts.previous !== undefined);
+  // The new release may be why nobody answers.
+  const health = await rollout.health().catch(() => ({ leader: "", members: [], nodes: [], pods: [] }));
+  for (const node of ordered(moved, health).toReversed())
+    await rollout.step(`${node.facts.name}: back to ${node.facts.previous}`, async () => {
+      await move(rollout, node, "previous");
+      return "Ready";
+    });
+  const stuck = rollout.nodes.find(({ facts }) => facts.trouble !== "")?.facts;
+  if (stuck !== undefined) throw new Error(`${stuck.name} is not Ready: ${stuck.trouble}`);
+}
+
+async function move(rollout: Rollout, node: RolloutNode, to: Move["to"]): Promise<void> {
+  const { clock, timeoutMs } = rollout;
+  const { name } = node.facts;
+  const risk = await outwait(clock, patienceMs(rollout), async () => {
+    // A cluster that does not answer has no quorum to lose by going back.
+    const isBack = to === "previous";
+    const health = await (isBack ? rollout.health().catch(() => undefined) : rollout.health());
+    if (health === undefined) return "";
+    await rollout.confirmLock();
+    return rollout.isForced ? "" : quorumRisk(health, name);
+  });
+  if (risk !== "") throw new Error(risk);
+  const id = rollout.newId();
+  await insist(clock, patienceMs(rollout), () => node.steps.move({ id, to, timeoutMs }));
+  // Time enough for the way there and the way back.
+  node.facts = await insist(clock, 2 * (timeoutMs + stopMs) + recoveryMs, () => node.steps.inspect());
+  const { lastMove, version } = node.facts;
+  if (lastMove?.id !== id) throw new Error(`${name} was interrupted while it moved, and runs ${version}`);
+  if (lastMove.failure !== undefined) throw new MoveFailure(lastMove.failure);
+  if (to !== "previous" && !hasMoved(node)) throw new Error(`${name} runs ${version} after its move`);
+}
+
+function hasMoved({ facts, release }: RolloutNode): boolean {
+  return facts.version === release.version;
+}
+
+function ordered(nodes: RolloutNode[], health: Health): RolloutNode[] {
+  const order = inOrder(
+    nodes.map(({ facts }) => facts),
+    health,
+  );
+  return nodes.toSorted((a, b) => order.indexOf(a.facts) - order.indexOf(b.facts));
+}
+
+function patienceMs({ timeoutMs }: Rollout): number {
+  return Math.min(timeoutMs, recoveryMs);
+}

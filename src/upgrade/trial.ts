@@ -1,0 +1,77 @@
+/**
+ * One node's move, as the process that watches it sees it through. The new release starts on trial, and becomes the one
+ * that the node starts from only when it has proved itself.
+ */
+import type { Clock } from "#base/ports.ts";
+import type { KeptReleases } from "#release/kept-releases.ts";
+import { podRegression } from "./health.ts";
+import type { PodHealth } from "./health.ts";
+import { pause, recoveryMs } from "./patience.ts";
+
+export interface TrialNode {
+  name: string;
+  /** Stops it in order, which hands leadership over and leaves pods running, and starts it. */
+  restart(): Promise<void>;
+  /** Why it has ended since; empty while it has not. */
+  whyEnded(): string;
+  /** Why it does not serve as this version; empty when it does. */
+  trouble(version: string): Promise<string>;
+  pods(): Promise<PodHealth[]>;
+}
+
+export interface Trial {
+  node: TrialNode;
+  releases: Pick<KeptReleases, "point">;
+  clock: Clock;
+  /** No tree: its files are gone. */
+  from: { version: string; tree: string | undefined };
+  to: { version: string; tree: string };
+  /** Pods that must stay as well as they are. */
+  pods: PodHealth[];
+  timeoutMs: number;
+}
+
+/** A release must hold this long: a node is Ready before it has looked at all its pods. */
+const steadyMs = 2_000;
+/** A hasty timeout must not make the proven release look broken. */
+const returnMsMin = 120_000;
+
+/** Resolves with why it has failed, or with nothing. */
+export async function runTrial(trial: Trial): Promise<string | undefined> {
+  const { node, releases, from, to } = trial;
+  await releases.point("current", from.tree ?? to.tree);
+  await releases.point("trial", to.tree);
+  const failure = await restartAs(trial, to.version)
+    .then(() => releases.point("current", to.tree))
+    .catch((error: Error) => `${to.version} failed on ${node.name}: ${error.message}`);
+  await releases.point("trial", undefined);
+  if (failure === undefined) return undefined;
+  if (from.tree === undefined) return `${failure}; the files of ${from.version} are gone`;
+  const timeoutMs = Math.max(trial.timeoutMs, returnMsMin);
+  return restartAs({ ...trial, pods: [], timeoutMs }, from.version).then(
+    () => failure,
+    (error: Error) => `${failure}; so did ${from.version} after it: ${error.message}`,
+  );
+}
+
+async function restartAs({ node, clock, pods, timeoutMs }: Trial, version: string): Promise<void> {
+  await node.restart();
+  let troubledMs = clock.monotonicMs();
+  let deadlineMs = troubledMs + timeoutMs;
+  async function look(): Promise<string> {
+    const trouble = await node.trouble(version);
+    if (trouble !== "") return `it was not Ready in time: ${trouble}`;
+    deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + recoveryMs);
+    return podRegression(pods, await node.pods(), node.name);
+  }
+  for (;;) {
+    await pause(clock);
+    const reason = await look().catch((error: Error) => `it does not answer: ${error.message}`);
+    const ended = node.whyEnded();
+    if (ended !== "") throw new Error(`it ended: ${ended}`);
+    const nowMs = clock.monotonicMs();
+    if (reason === "" && nowMs - troubledMs >= steadyMs) return;
+    if (reason !== "") troubledMs = nowMs;
+    if (troubledMs >= deadlineMs) throw new Error(reason);
+  }
+}
