@@ -102,6 +102,14 @@ describe("nodes over an etcd of their owner's", { skip }, () => {
     assert.match(refused.stderr, /external/);
   });
 
+  test("what is deleted comes back, on any node", async () => {
+    await lab.kubectl.ok(["create", "configmap", "colours", "--from-literal=sky=blue"]);
+    await lab.kubectl.ok(["delete", "configmap", "colours"]);
+    const { code, stderr } = await lab.exec("n2", "undelete", "cm/colours", "--yes");
+    assert.equal(code, 0, stderr);
+    assert.equal(await lab.kubectl.ok(["get", "cm/colours", "-o", "jsonpath={.data.sky}"]), "blue");
+  });
+
   test("the node with the controllers dies: the other one runs them, clients go on there", async () => {
     const leader = await lab.leader();
     const other = leader === "n1" ? "n2" : "n1";

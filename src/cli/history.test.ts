@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject } from "#kinds/object.ts";
-import { toVersions } from "./history.ts";
+import { olderRows, toVersions } from "./history.ts";
 
 const object = (kind: string, manager: string, content: object): KubeObject => ({
   apiVersion: "v1",
@@ -53,4 +53,19 @@ test("what a Secret holds is not shown, and long differences are cut", () => {
   ];
   const changes = toVersions(grown)[1]?.changes ?? [];
   assert.deepEqual([changes.length, changes.at(-1)], [21, "and 10 more"]);
+});
+
+test("the undo journal has the versions that the datastore has compacted", () => {
+  const [one, two] = ["1", "2"].map((value) => object("ConfigMap", "a", { data: { value } }));
+  const changes = [
+    { type: "changed" as const, revision: 10, timeMs: 0, identity: one!, before: () => one },
+    { type: "deleted" as const, revision: 20, timeMs: 1000, identity: one!, before: () => two },
+  ];
+  const rows = [
+    { revision: 9, time: "", object: one },
+    { revision: 10, time: "1970-01-01T00:00:00Z", object: two },
+    { revision: 20, time: "1970-01-01T00:00:01Z", object: undefined },
+  ];
+  assert.deepEqual(olderRows(changes, undefined), rows);
+  assert.deepEqual(olderRows(changes, rows[1]), rows.slice(0, 1));
 });

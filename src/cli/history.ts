@@ -1,8 +1,12 @@
 /** `trivet history`: each version of an object that is kept, when and by whom it was made, and what it changed. */
 import { allKinds } from "#kinds/all.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { readJournal } from "#undo/journal/read.ts";
+import { journalDirectory } from "#undo/journal/segments.ts";
+import { describeChanges } from "#undo/object-changes.ts";
+import { formatTime } from "#undo/plan/moment.ts";
+import type { Change } from "#undo/plan/timeline.ts";
 import type { CommandContext } from "./context.ts";
-import { describeChanges } from "./object-changes.ts";
 import { askState } from "./sql.ts";
 import { requireRoot } from "./system.ts";
 
@@ -12,6 +16,13 @@ interface Flags {
   dataDir: string;
   namespace: string;
   format: "pretty" | "json";
+}
+
+/** An undefined object is a deletion. */
+interface Row {
+  revision: number;
+  time: string;
+  object: KubeObject | undefined;
 }
 
 export interface Version {
@@ -36,25 +47,42 @@ export async function historyCommand(
     parameters: [kindOf(kind), name, flags.namespace, flags.namespace],
     rowsMax: versionsMax,
   });
-  if (rows.length === 0)
-    throw new Error(
-      `nothing is known of ${kind} "${name}" (namespace ${flags.namespace}; -n names another): history is kept for some minutes, the newest version for as long as the object exists`,
-    );
-  const versions = toVersions(
-    rows.map(([revision, time, object]) => ({
-      revision: Number(revision),
-      time: String(time ?? ""),
-      object: object === null ? undefined : (JSON.parse(String(object)) as KubeObject),
-    })),
+  const journal = await readJournal(journalDirectory(flags.dataDir));
+  const changes = (journal?.changes ?? []).filter(
+    ({ identity: { kind: its, metadata } }) =>
+      metadata.name === name &&
+      (metadata.namespace ?? flags.namespace) === flags.namespace &&
+      its?.toLowerCase() === kindOf(kind),
   );
+  if (rows.length === 0 && changes.length === 0)
+    throw new Error(
+      `nothing is known of ${kind} "${name}" (namespace ${flags.namespace}; -n names another): "trivet undo-history" says how far history reaches`,
+    );
+  const recent = rows.map(([revision, time, object]) => ({
+    revision: Number(revision),
+    time: String(time ?? ""),
+    object: object === null ? undefined : (JSON.parse(String(object)) as KubeObject),
+  }));
+  const versions = toVersions([...olderRows(changes, recent[0]), ...recent]);
   if (flags.format === "json") context.print(JSON.stringify(versions, undefined, 2));
   else context.print(versions.map(toText).join("\n"));
 }
 
-/** What each version has changed against the one before. An undefined object is a deletion. */
-export function toVersions(
-  rows: readonly { revision: number; time: string; object: KubeObject | undefined }[],
-): Version[] {
+/** The versions that only the undo journal still has. What a change made is what the next one found. */
+export function olderRows(changes: readonly Change[], oldest: Row | undefined): Row[] {
+  const rows = changes.map(({ type, revision, timeMs }, at) => ({
+    revision,
+    time: formatTime(timeMs),
+    object: type === "deleted" ? undefined : (changes[at + 1]?.before() ?? oldest?.object),
+  }));
+  const [first] = changes;
+  if (first?.before() !== undefined)
+    rows.unshift({ revision: first.revision - 1, time: "", object: first.before() });
+  return rows.filter(({ revision }) => revision < (oldest?.revision ?? Infinity));
+}
+
+/** What each version has changed against the one before. */
+export function toVersions(rows: readonly Row[]): Version[] {
   return rows.map(({ revision, time, object }, at) => ({
     revision,
     time,

@@ -7,6 +7,7 @@ import { dataDir, formats, nodeFlags } from "./flags.ts";
 import { addServeCommand } from "./serve-command.ts";
 import { addSetupCommands } from "./setup/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
+import { addUndoCommands } from "./undo/commands.ts";
 
 export function createProgram(context: CommandContext): Command {
   const program = new Command("trivet")
@@ -107,6 +108,7 @@ export function createProgram(context: CommandContext): Command {
   addToolCommands(program, context);
   addRecoveryCommands(program, context);
   addImageCommands(program, context);
+  addUndoCommands(program, context);
   addAddonCommands(program, context);
   return program;
 }

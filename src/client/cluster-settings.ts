@@ -12,8 +12,12 @@ interface Settings extends KubeObject {
 
 /** Seconds. Undefined: upstream's behaviour. */
 export async function readPodFailover(client: Client): Promise<number | undefined> {
+  return podFailoverIn(await readSettings(client));
+}
+
+export async function readSettings(client: Client): Promise<Settings["data"]> {
   try {
-    return podFailoverIn((await client.get<Settings>(configMaps, settingsNamespace, settingsName)).data);
+    return (await client.get<Settings>(configMaps, settingsNamespace, settingsName)).data;
   } catch (error) {
     if (error instanceof StatusError && error.reason === "NotFound") return undefined;
     throw error;
@@ -22,13 +26,18 @@ export async function readPodFailover(client: Client): Promise<number | undefine
 
 /** Undefined goes back to upstream's behaviour. Other settings stay as they are. */
 export async function writePodFailover(client: Client, seconds: number | undefined): Promise<void> {
-  const data = seconds === undefined ? {} : { [podFailoverKey]: String(seconds) };
+  await writeSetting(client, podFailoverKey, seconds?.toString());
+}
+
+/** Undefined removes it. */
+export async function writeSetting(client: Client, key: string, value: string | undefined): Promise<void> {
+  const data = value === undefined ? {} : { [key]: value };
   const metadata = { namespace: settingsNamespace, name: settingsName };
   try {
     await client.create<Settings>(configMaps, { apiVersion: "v1", kind: "ConfigMap", metadata, data });
   } catch (error) {
     if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
-    const patch = { data: { [podFailoverKey]: null, ...data } };
+    const patch = { data: { [key]: null, ...data } };
     await client.patch(configMaps, settingsNamespace, settingsName, "merge", patch);
   }
 }

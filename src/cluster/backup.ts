@@ -12,6 +12,8 @@ import type { ClusterSettings } from "./identity.ts";
 import type { Authorities } from "./pki.ts";
 import { requireAdministrator } from "./recovery.ts";
 
+export { readBackupValues } from "#replica/backup/backup-values.ts";
+
 export interface BackupOptions {
   replica: Pick<ReplicaHandle, "backup">;
   node: string;

@@ -25,7 +25,7 @@ export interface NodeRestore {
 }
 
 /** What a node consists of, in the order in which it is laid aside; without the last there is no node. */
-const parts = ["node.json", "kubeconfig", "replica", "pki", "applied-config.json"];
+const parts = ["node.json", "kubeconfig", "undo", "replica", "pki", "applied-config.json"];
 
 /**
  * Makes the restored node beside the present one, which may run meanwhile. Throws StatusError BadRequest when the

@@ -98,12 +98,7 @@ export class SnapshotWriter {
 
   /** Throws MalformedError for a damaged chunk; nothing of it is kept then. */
   add(chunk: Uint8Array): void {
-    const framed = new ByteReader(chunk);
-    checkFormat(framed.integer(), supportedFormats, "a snapshot that another node sends");
-    const sum = framed.integer();
-    const body = framed.bytes();
-    if (crc32(body) !== sum) throw new MalformedError("snapshot chunk with a wrong checksum");
-    const from = new ByteReader(body);
+    const from = openChunk(chunk);
     this.database.exec("BEGIN IMMEDIATE");
     try {
       from.list(() => this.#statements.setMeta.run(from.text(), from.text()));
@@ -149,6 +144,22 @@ export class SnapshotWriter {
 }
 
 type SentRow = Omit<HistoryRow, "checksum" | "previous" | "place" | "size">;
+
+/** In the order of changes. Throws MalformedError for a damaged chunk. */
+export function* rowsOfChunk(chunk: Uint8Array): Generator<SentRow> {
+  const from = openChunk(chunk);
+  from.list(() => [from.text(), from.text()]);
+  while (!from.done) yield readRow(from);
+}
+
+function openChunk(chunk: Uint8Array): ByteReader {
+  const framed = new ByteReader(chunk);
+  checkFormat(framed.integer(), supportedFormats, "a snapshot that another node sends");
+  const sum = framed.integer();
+  const body = framed.bytes();
+  if (crc32(body) !== sum) throw new MalformedError("snapshot chunk with a wrong checksum");
+  return new ByteReader(body);
+}
 
 function writeRow(out: ByteWriter, row: SentRow): void {
   out.integer(row.id).key(row.key).integer(row.revision).integer(row.create_revision);

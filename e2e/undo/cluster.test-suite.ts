@@ -1,0 +1,91 @@
+/** API server, controllers and undo journal in this process, with a hand on each of undo's requests. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import type { HttpRequest } from "#base/http.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { until } from "#base/until.test-suite.ts";
+import type { UndoFlags, Verb } from "#cli/undo/request.ts";
+import { planOf } from "#cli/undo/request.ts";
+import { createClient } from "#client/client.ts";
+import { systemClock as clock, systemRandom as random } from "#client/system-clock.ts";
+import { startManager } from "#manager/manager.ts";
+import { execute } from "#undo/execute.ts";
+import { readJournal } from "#undo/journal/read.ts";
+import { Recorder } from "#undo/journal/recorder.ts";
+import { rehearse } from "#undo/rehearse.ts";
+import { survey } from "#undo/survey.ts";
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const user = { name: "admin", groups: ["system:masters"] };
+
+interface Circumstances extends Partial<UndoFlags> {
+  /** Before each write; what it throws, the write does. */
+  onWrite?: (request: HttpRequest) => unknown;
+}
+
+export async function startCluster(t: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), "trivet-undo-"));
+  const backend = new MemoryBackend();
+  const api = testServer({ backend });
+  await api.ready();
+  const recorder = new Recorder({ backend, directory, clock, logger });
+  const manager = startManager({
+    client: createClient({ transport: api.handler, userAgent: "kube-controller-manager", user }),
+    onLeadership: (callback) => backend.onLeadership(callback),
+    clock,
+    random,
+    logger,
+    nodeName: "n1",
+    clusterCidr: "10.32.0.0/12",
+    serviceCidr: "10.96.0.0/16",
+    rootCa: "a certificate",
+  });
+  t.after(async () => {
+    for (const each of [manager, recorder, api]) await each.close();
+    rmSync(directory, { recursive: true });
+  });
+  const send = jsonClient(api);
+  const read = async (afterRevision?: number) => {
+    await recorder.catchUp();
+    return (await readJournal(directory, afterRevision))!;
+  };
+
+  async function ok(method: string, path: string, body?: unknown) {
+    const answer = await send(method, path, body);
+    assert.ok(answer.status < 300, `${method} ${path}: ${answer.body.message}`);
+    return answer.body;
+  }
+
+  /** Resolves with all notes, and with the reasons of what failed. */
+  async function undo(line: string, { onWrite, ...given }: Circumstances = {}) {
+    const [verb, ...words] = line.split(" ");
+    const flags: UndoFlags = { dataDir: directory, timeout: 60, format: "pretty", ...given };
+    const transport = async (request: HttpRequest) => {
+      if (request.method !== "GET") await onWrite?.(request);
+      return api.handler(request);
+    };
+    const journal = await read();
+    const past = { journal, news: async () => (await read(journal.end.revision)).changes };
+    const found = await survey(createClient({ transport, userAgent: "undo", user }), past, words, flags);
+    const steps = await rehearse(
+      found,
+      planOf(verb as Verb, flags, past, found, journal.end).steps,
+      flags.force === true,
+    );
+    const notes = steps.flatMap((step) => step.notes);
+    const timeoutMs = flags.timeout * 1000;
+    const failures = await execute(
+      { ...found, clock, timeoutMs, note: (_, text) => notes.push(text), onWait() {} },
+      steps,
+    );
+    return { notes: notes.join("\n"), failed: [...failures.values()] };
+  }
+
+  const answers = (status: number) => (path: string) =>
+    until(async () => (await send("GET", path)).status === status, `${status} for ${path}`);
+  return { ok, undo, untilThere: answers(200), untilGone: answers(404) };
+}

@@ -1,0 +1,55 @@
+/** `trivet undelete` without a name: what was deleted and is still gone. */
+import type { Client } from "#client/types.ts";
+import { formatAgo } from "#undo/plan/moment.ts";
+import { counted } from "#undo/plan/step.ts";
+import { printable, reportDeletions } from "#undo/report.ts";
+import type { Past } from "#undo/survey.ts";
+import { survey } from "#undo/survey.ts";
+import type { CommandContext } from "../context.ts";
+import { table } from "../status.ts";
+import type { UndoFlags } from "./request.ts";
+import { describePast, revisionOf } from "./request.ts";
+
+const rowsMax = 40;
+
+export async function listDeletions(
+  context: CommandContext,
+  client: Client,
+  past: Past,
+  words: readonly string[],
+  flags: UndoFlags,
+): Promise<void> {
+  const nowMs = Date.now();
+  const since = revisionOf(flags.since ?? flags.at ?? flags.to, past, nowMs) ?? 0;
+  const { timeline, selection, warnings } = await survey(client, past, words, {
+    allNamespaces: flags.namespace === undefined,
+    ...flags,
+  });
+  const deletions = reportDeletions(timeline, selection).filter(({ revision }) => revision >= since);
+  const hints = [...warnings, ...describePast(past, since)];
+  if (flags.format === "json") return context.print(JSON.stringify({ deletions, hints }, undefined, 2));
+  const [newest] = deletions;
+  if (newest === undefined) return context.print(printable(["No deleted object is missing.", ...hints]));
+  const rows = deletions
+    .slice(0, rowsMax)
+    .map(({ time, namespace, object, dependents, revision }) => [
+      "backup" in past ? "since" : formatAgo(Date.parse(time), nowMs),
+      namespace,
+      printable([object]),
+      dependents === 0 ? "" : counted(dependents, "object"),
+      "backup" in past ? "" : String(revision),
+    ]);
+  context.print(table(["DELETED", "NAMESPACE", "OBJECT", "WITH", "LAST REVISION"], rows));
+  if (deletions.length > rowsMax)
+    context.print(`and ${deletions.length - rowsMax} more: name a kind or a namespace, or use --format json`);
+  // Names of roles may hold anything, and this line is there to be pasted.
+  const object = /^[\w./:-]+$/.test(newest.object) ? newest.object : "KIND/NAME";
+  const example = [
+    object,
+    newest.namespace && `-n ${newest.namespace}`,
+    flags.from && `--from ${flags.from}`,
+  ];
+  context.print(
+    printable(["", ...hints, `To bring one back: trivet undelete ${example.filter(Boolean).join(" ")}`]),
+  );
+}

@@ -1,0 +1,81 @@
+/** Where the undo commands get the cluster and its past from: this node's API, its journal, or a backup. */
+import { createReadStream, statSync } from "node:fs";
+import { StatusError } from "#base/errors.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { Client } from "#client/types.ts";
+import { readBackupValues } from "#cluster/backup.ts";
+import { readIdentity } from "#cluster/identity.ts";
+import type { Journal } from "#undo/journal/read.ts";
+import { readJournal } from "#undo/journal/read.ts";
+import { journalDirectory } from "#undo/journal/segments.ts";
+import { parseObject } from "#undo/journal/sieve.ts";
+import { isKept } from "#undo/plan/kept.ts";
+import type { Past } from "#undo/survey.ts";
+import type { CommandContext } from "../context.ts";
+import { callManagement, kubeconfigPath } from "../management-client.ts";
+import { requireNode } from "../node-commands.ts";
+import { requireRoot } from "../system.ts";
+
+/** A webhook may take 30 s to fail, and its failure says more than a deadline. */
+const deadlineMs = 40_000;
+
+export async function withCluster<T>(
+  context: CommandContext,
+  command: string,
+  dataDir: string,
+  use: (client: Client) => Promise<T>,
+): Promise<T> {
+  requireRoot(command);
+  requireNode(dataDir);
+  const role = readIdentity(dataDir)?.role;
+  if (role !== "control-plane")
+    throw new Error(`this machine is a ${role}: run "trivet ${command}" on a control-plane node`);
+  // For its clear words where the node does not run.
+  await callManagement(dataDir, "GET", "status");
+  const transport = httpsTransport(readKubeconfig(kubeconfigPath(dataDir)).transport);
+  try {
+    return await use(
+      createClient({ transport: transport.handler, userAgent: `trivet-cli/${context.version}`, deadlineMs }),
+    );
+  } finally {
+    await transport.close();
+  }
+}
+
+/** With all that was acknowledged before. Undefined where history is off. */
+export async function currentJournal(dataDir: string, afterRevision?: number): Promise<Journal | undefined> {
+  await callManagement(dataDir, "POST", "undo-history").catch((error: unknown) => {
+    if (!(error instanceof StatusError) || error.code !== 404) throw error;
+    throw new Error(
+      'the node is still starting, or runs a release without undo history: see "trivet status"',
+    );
+  });
+  return readJournal(journalDirectory(dataDir), afterRevision);
+}
+
+export async function pastOfJournal(dataDir: string): Promise<Past> {
+  const journal = await currentJournal(dataDir);
+  if (journal === undefined)
+    throw new Error('undo history is off: use --from BACKUP, and switch it on with "trivet undo-history 7d"');
+  return { journal, news: async () => (await currentJournal(dataDir, journal.end.revision))?.changes ?? [] };
+}
+
+export async function pastOfBackup(file: string): Promise<Past> {
+  if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+    throw new Error(`there is no file ${file}`);
+  try {
+    const { header, values } = await readBackupValues(
+      createReadStream(file, { highWaterMark: 1 << 20 }),
+      "/registry/",
+    );
+    const objects = values
+      .values()
+      .map(parseObject)
+      .filter((each) => each !== undefined);
+    return { backup: objects.filter(isKept).toArray(), timeMs: header.timeMs };
+  } catch (error) {
+    throw error instanceof StatusError ? new Error(`${file}: ${error.message}`, { cause: error }) : error;
+  }
+}

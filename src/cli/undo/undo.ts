@@ -1,0 +1,127 @@
+/** `trivet undelete` and `trivet rollback`: plan, show, ask, write. */
+import { rmSync } from "node:fs";
+import { systemClock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import { execute } from "#undo/execute.ts";
+import { journalDirectory } from "#undo/journal/segments.ts";
+import { titleOf, typeOf } from "#undo/plan/identity.ts";
+import { formatTime } from "#undo/plan/moment.ts";
+import { covers } from "#undo/plan/selection.ts";
+import type { Step } from "#undo/plan/step.ts";
+import { counted } from "#undo/plan/step.ts";
+import { rehearse } from "#undo/rehearse.ts";
+import { nameOf, printable, reportSteps, stepLines, summarize } from "#undo/report.ts";
+import type { Past, Survey } from "#undo/survey.ts";
+import { survey } from "#undo/survey.ts";
+import { readRunNote, runNotePath, writeRunNote } from "#undo/unfinished-run.ts";
+import { confirmed } from "../ask.ts";
+import type { CommandContext } from "../context.ts";
+import { listDeletions } from "./deletions.ts";
+import type { UndoFlags, Verb } from "./request.ts";
+import { isQuestion, planOf } from "./request.ts";
+import { pastOfBackup, pastOfJournal, withCluster } from "./sources.ts";
+
+const again = "the same command again finishes the work";
+
+export async function undoCommand(
+  context: CommandContext,
+  verb: Verb,
+  words: string[],
+  flags: UndoFlags,
+): Promise<void> {
+  const isList = isQuestion(verb, words, flags);
+  await withCluster(context, verb, flags.dataDir, async (client) => {
+    const past = await (flags.from === undefined ? pastOfJournal(flags.dataDir) : pastOfBackup(flags.from));
+    if (isList) await listDeletions(context, client, past, words, flags);
+    else await undo(context, client, past, { verb, words, flags });
+  });
+}
+
+async function undo(
+  context: CommandContext,
+  client: Client,
+  past: Past,
+  { verb, words, flags }: { verb: Verb; words: string[]; flags: UndoFlags },
+): Promise<void> {
+  const { namespace, allNamespaces, selector, at, to, since, from } = flags;
+  const note = runNotePath(journalDirectory(flags.dataDir), [
+    verb,
+    words,
+    namespace,
+    allNamespaces,
+    selector,
+    at ?? to,
+    since,
+    from,
+  ]);
+  const interrupted = await readRunNote(note, Date.now());
+  const begun = interrupted ?? {
+    revision: "journal" in past ? past.journal.end.revision : 0,
+    timeMs: Date.now(),
+  };
+  const found = await survey(client, past, words, flags);
+  const plan = planOf(verb, flags, past, found, begun);
+  const steps = await rehearse(found, plan.steps, flags.force === true);
+  const hints = [...found.warnings, ...plan.hints];
+  if (interrupted !== undefined) hints.unshift(`This continues the ${verb} of ${formatTime(begun.timeMs)}.`);
+  const reports = reportSteps(
+    found.timeline,
+    steps,
+    (object) => flags.dryRun === true && typeOf(object) !== "Namespace" && covers(found.selection, object),
+  );
+  const say = (...lines: string[]) =>
+    flags.format === "json" ? context.progress.line(printable(lines)) : context.print(printable(lines));
+  say(...hints, ...(steps.length === 0 ? [] : ["", ...stepLines(reports), ""]));
+
+  const work = steps.filter(({ action }) => action !== "leave");
+  let failures = new Map<Step, string>();
+  if (work.length === 0) say(verb === "undelete" ? "Nothing to bring back." : "Nothing to roll back.");
+  else if (flags.dryRun === true) say(`${summarize(steps, "planned")}; nothing was changed (--dry-run).`);
+  else {
+    const summary = summarize(work, "planned");
+    if (flags.yes !== true && !(await confirmed(`${summary}. Go on?`, `${summary}: say so with "--yes"`)))
+      throw new Error("nothing was changed");
+    await writeRunNote(note, begun);
+    failures = await write(context, found, work, flags.timeout * 1000);
+    if (failures.size < work.length)
+      say(
+        `${summarize(
+          steps.filter((step) => !failures.has(step)),
+          "done",
+        )}.`,
+      );
+  }
+  const isUntouched =
+    interrupted === undefined && work.every((step) => step.action === "update" && failures.has(step));
+  if (flags.dryRun !== true && (failures.size === 0 || isUntouched)) rmSync(note, { force: true });
+
+  const failed = [...failures].map(([step, error]) => ({ ...nameOf(step.object), error }));
+  if (flags.format === "json") context.print(JSON.stringify({ steps: reports, hints, failed }, undefined, 2));
+  if (failed.length === 0) return;
+  context.progress.line(printable(failed.map(({ object, error }) => `  ${object}: ${error}`)));
+  throw new Error(
+    `${counted(failed.length, "object")} of ${work.length} failed: once the cause is gone, ${again}`,
+  );
+}
+
+async function write(
+  { progress }: CommandContext,
+  found: Survey,
+  steps: readonly Step[],
+  timeoutMs: number,
+): Promise<Map<Step, string>> {
+  const onInterrupt = (): never => {
+    progress.line(`trivet: interrupted: ${again}`);
+    process.exit(130);
+  };
+  const note = (step: Step, text: string) => progress.line(printable([`  ${titleOf(step.object)}: ${text}`]));
+  const onWait = (text: string) => progress.line(printable([`  waiting: ${text}`]));
+  process.once("SIGINT", onInterrupt);
+  try {
+    return await execute({ ...found, clock: systemClock, timeoutMs, note, onWait }, steps);
+  } catch (cause) {
+    throw new Error(printable([`${(cause as Error).message}: later, ${again}`]), { cause });
+  } finally {
+    process.off("SIGINT", onInterrupt);
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * Carries a plan out, stage by stage. One object's refusal does not stop the others, and what may pass by itself (a webhook
+ * whose pods are just coming back, a CRD that is not served yet) is tried until the time is up.
+ */
+import { StatusError } from "#base/errors.ts";
+import type { Clock } from "#base/ports.ts";
+import type { KubeObject, OwnerReference } from "#kinds/object.ts";
+import { forEachAtOnce, unless } from "./objects.ts";
+import { definedType, idOf, ownerIds, ownersOf, titleOf, typeOf } from "./plan/identity.ts";
+import { inStages } from "./plan/order.ts";
+import type { Step } from "./plan/step.ts";
+import { briefly } from "./rehearse.ts";
+import type { Writing } from "./write-step.ts";
+import { finishStep, refusal, volumeWrite, writeStep } from "./write-step.ts";
+
+const pauseFirstMs = 50;
+const pauseMostMs = 1000;
+
+export interface Execution extends Writing {
+  clock: Clock;
+  /** For each kind of waiting. */
+  timeoutMs: number;
+  /** Told what is waited for, once that takes a while. */
+  onWait: (text: string) => void;
+}
+
+/** Resolves with the steps that failed, and why. Rejects where the API does not answer or a deletion does not end. */
+export async function execute(execution: Execution, plan: readonly Step[]): Promise<Map<Step, string>> {
+  const steps = plan.filter(({ action }) => action !== "leave");
+  await saveVolumes(execution, steps);
+  await awaitDeletions(execution, steps);
+  const run = new Run(execution, steps);
+  await repeat(execution, () => run.pass());
+  return new Map([...run.failures].map(([step, error]) => [step, briefly(error)]));
+}
+
+class Run {
+  readonly failures = new Map<Step, StatusError>();
+  readonly #execution: Execution;
+  readonly #stages: Step[][];
+  readonly #byId: Map<string, Step>;
+  readonly #definitions: Map<string | undefined, Step>;
+  readonly #written = new Map<Step, KubeObject | undefined>();
+  readonly #finished = new Set<Step>();
+
+  constructor(execution: Execution, steps: readonly Step[]) {
+    this.#execution = execution;
+    this.#stages = inStages(steps);
+    this.#byId = new Map(steps.map((step) => [idOf(step.object), step]));
+    this.#definitions = new Map(steps.map((step) => [definedType(step.object), step]));
+  }
+
+  /** Tries all that is left. Resolves with what is worth waiting for, if anything is. */
+  async pass(): Promise<string | undefined> {
+    for (const stage of this.#stages) {
+      // Races with controllers are settled within the stage, so that the order holds.
+      await repeat(this.#execution, async () => {
+        await this.#attempt(
+          stage.filter((step) => !this.#written.has(step)),
+          async (step) => {
+            this.#written.set(step, await writeStep(this.#execution, step));
+          },
+        );
+        return this.#describe(stage.find((step) => !this.#written.has(step) && this.#isRace(step)));
+      });
+    }
+    const unfinished = [...this.#written.keys()].filter((step) => !this.#finished.has(step));
+    await this.#attempt(unfinished, (step) => this.#finish(step));
+    const passing = [...this.failures].find(
+      ([step, { code }]) => code >= 500 || (this.#written.has(step) && this.#isRace(step)),
+    );
+    return this.#describe(passing?.[0]);
+  }
+
+  async #attempt(steps: readonly Step[], work: (step: Step) => Promise<void>): Promise<void> {
+    await forEachAtOnce(steps, async (step) => {
+      try {
+        await work(step);
+        this.failures.delete(step);
+      } catch (error) {
+        if (!(error instanceof StatusError) || isOutage(error)) throw error;
+        this.failures.set(step, error);
+      }
+    });
+  }
+
+  async #finish(step: Step): Promise<void> {
+    const [written, past] = [this.#written.get(step), step.past];
+    if (written !== undefined && past !== undefined) {
+      const owners = await this.#ownersNow(past);
+      // Its controller may have cleared it away already: a Job with a time to live, an old ReplicaSet.
+      await finishStep(this.#execution.objects, past, written, owners).catch(unless("NotFound"));
+    }
+    this.#finished.add(step);
+  }
+
+  async #ownersNow(past: KubeObject): Promise<Map<string, OwnerReference>> {
+    const { objects, timeline } = this.#execution;
+    const owners = new Map<string, OwnerReference>();
+    for (const reference of ownersOf(past))
+      for (const id of ownerIds(past, reference)) {
+        const step = this.#byId.get(id);
+        const owner =
+          step === undefined
+            ? timeline.now(id)
+            : (this.#written.get(step) ?? (await objects.find(step.object)));
+        if (owner !== undefined) owners.set(reference.uid, { ...reference, uid: owner.metadata.uid ?? "" });
+        else if (step !== undefined)
+          throw refusal(`it is back, but its owner ${titleOf(step.object)} is not`);
+      }
+    return owners;
+  }
+
+  #isRace(step: Step): boolean {
+    const { reason, message = "", details } = this.failures.get(step) ?? {};
+    const definition = this.#definitions.get(typeOf(step.object));
+    if (reason === "NotFound")
+      return details?.kind !== "namespaces" && definition !== undefined && this.#written.has(definition);
+    if (reason === "Forbidden")
+      return /status unknown for quota|serviceaccount "default" not found/.test(message);
+    return reason === "Conflict" || reason === "TooManyRequests";
+  }
+
+  #describe(step: Step | undefined): string | undefined {
+    return step && `${titleOf(step.object)}: ${this.failures.get(step)?.message}`;
+  }
+}
+
+/** It would hit every object alike, and each only after its deadline. */
+function isOutage({ reason, message }: StatusError): boolean {
+  return (reason === "ServiceUnavailable" || reason === "Timeout") && !message.includes("webhook");
+}
+
+async function saveVolumes({ objects }: Execution, steps: readonly Step[]): Promise<void> {
+  const patch = { spec: { persistentVolumeReclaimPolicy: "Retain" } };
+  for (const { volume } of steps)
+    if (volume?.isAtRisk === true)
+      await objects.patch(volume.object, "merge", patch, volumeWrite).catch(unless("NotFound"));
+}
+
+/** Kubernetes can't call a deletion off. */
+async function awaitDeletions(execution: Execution, steps: readonly Step[]): Promise<void> {
+  const leaving = inStages(steps)
+    .flat()
+    .flatMap(({ action, live }) => (action === "create" && live !== undefined ? live : []));
+  const problem = await repeat(execution, async () => {
+    for (; leaving[0] !== undefined; leaving.shift()) {
+      const now = await execution.objects.find(leaving[0]);
+      if (now !== undefined && now.metadata.uid === leaving[0].metadata.uid)
+        return `${titleOf(now)} is still being deleted${heldBy(now)}`;
+    }
+    return undefined;
+  });
+  if (problem !== undefined) throw new Error(problem);
+}
+
+function heldBy(object: KubeObject): string {
+  const { conditions = [] } = (typeOf(object) === "Namespace" ? object["status"] : {}) as {
+    conditions?: { status: string; message: string }[];
+  };
+  const reasons = [
+    ...(object.metadata.finalizers ?? []).map((name) => `finalizer ${name}`),
+    ...conditions.filter(({ status }) => status === "True").map(({ message }) => message),
+  ];
+  return reasons.length === 0 ? "" : ` (${reasons.join("; ")})`;
+}
+
+/** Until `attempt` names no problem. Resolves with the one that is left when the time is up. */
+async function repeat(
+  { clock, timeoutMs, onWait }: Execution,
+  attempt: () => Promise<string | undefined>,
+): Promise<string | undefined> {
+  const endMs = clock.monotonicMs() + timeoutMs;
+  let told: string | undefined;
+  for (let pauseMs = pauseFirstMs; ; pauseMs = Math.min(pauseMs * 2, pauseMostMs)) {
+    const problem = await attempt();
+    if (problem === undefined || clock.monotonicMs() >= endMs) return problem;
+    if (pauseMs === pauseMostMs && problem !== told) onWait((told = problem));
+    await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve));
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * Follows the datastore and writes this node's undo journal. No write waits for it and no failure of it reaches the node:
+ * whatever goes wrong, it begins again where its files end, from the minutes of history that the datastore has.
+ */
+import type { Backend, Watch, WatchEvent } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import type { Clock, Logger, Timer } from "#base/ports.ts";
+import type { Point } from "../plan/timeline.ts";
+import { encodeRecord, mark } from "./record.ts";
+import { journalBytesMax, retentionIn } from "./retention.ts";
+import { Segments } from "./segments.ts";
+import { parseObject, sift } from "./sieve.ts";
+
+const settingsKey = `/registry/configmaps/${settingsNamespace}/${settingsName}`;
+const writeAfterMs = 1000;
+const writeAtBytes = 256 << 10;
+const pendingBytesMax = 32 << 20;
+const retryMs = 2000;
+const catchUpMs = 20_000;
+
+export interface RecorderOptions {
+  backend: Backend;
+  directory: string;
+  clock: Clock;
+  logger: Logger;
+  bytesMax?: number;
+}
+
+export class Recorder {
+  readonly #options: RecorderOptions;
+  readonly #segments: Segments;
+  /** All work on the files, in order. Never rejects. */
+  #work = Promise.resolve();
+  #watch: Watch | undefined;
+  /** For the next write while it follows, else for the next attempt to. */
+  #timer: Timer | undefined;
+  #pending: Buffer[] = [];
+  #pendingBytes = 0;
+  #seen: Point = { revision: 0, timeMs: 0 };
+  #keepMs = 0;
+  #problem: Error | undefined;
+  #closed = false;
+  readonly #waiters = new Set<() => void>();
+
+  constructor(options: RecorderOptions) {
+    this.#options = options;
+    this.#segments = new Segments(options.directory, options.bytesMax ?? journalBytesMax);
+    this.#restart();
+  }
+
+  /** Resolves when all that was acknowledged before is in the files. Rejects with the reason why it is not. */
+  async catchUp(): Promise<void> {
+    const revision = await this.#options.backend.readRevision();
+    if (this.#problem !== undefined) this.#restart();
+    await new Promise<void>((resolve, reject) => {
+      const timer = this.#options.clock.setTimer(catchUpMs, () => {
+        this.#waiters.delete(check);
+        reject(new StatusError("Timeout", "this node's undo history lags behind: try again"));
+      });
+      const check = (): void => {
+        const isThere = this.#watch !== undefined && this.#seen.revision >= revision;
+        if (!isThere && !this.#closed && (this.#problem === undefined || isExpired(this.#problem))) return;
+        this.#waiters.delete(check);
+        timer.cancel();
+        resolve();
+      };
+      this.#waiters.add(check);
+      void this.#work.then(check);
+    });
+    await this.#write();
+    if (this.#problem !== undefined)
+      throw new StatusError(
+        "ServiceUnavailable",
+        `this node can't write its undo history: ${this.#problem.message}`,
+      );
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    // An attempt to follow may wait for a majority that is gone; it writes nothing once this is closed.
+    if (this.#watch !== undefined) await this.#write();
+    this.#stop();
+    for (const check of this.#waiters) check();
+  }
+
+  #restart(): void {
+    this.#stop();
+    void this.#enqueue(() => this.#follow());
+  }
+
+  async #follow(): Promise<void> {
+    const { backend, clock } = this.#options;
+    if (this.#closed || this.#watch !== undefined) return;
+    const { kvs, revision: newest } = await backend.range({ key: settingsKey });
+    const { compactRevision } = await backend.status();
+    if (this.#closed) return;
+    this.#keepMs = retentionIn(kvs[0] && parseObject(kvs[0].value)).ms;
+    let end = await this.#segments.open();
+    // An external etcd that was restored counts its revisions a second time.
+    if (this.#keepMs === 0 || (end?.revision ?? 0) > newest) {
+      await this.#segments.clear();
+      end = undefined;
+    }
+    // Nor does it tell how far somebody else has compacted it.
+    const isLost = isExpired(this.#problem) && compactRevision <= this.#seen.revision;
+    // What happened while history was off stays forgotten.
+    const oldest =
+      isLost || this.#keepMs === 0 ? newest : Math.max(compactRevision, end ? 0 : (kvs[0]?.modRevision ?? 0));
+    this.#seen = { revision: Math.max(end?.revision ?? 0, oldest), timeMs: end?.timeMs ?? 0 };
+    if (this.#keepMs > 0 && this.#seen.revision !== end?.revision) {
+      const now = { revision: this.#seen.revision, timeMs: clock.nowMs() };
+      await this.#segments.append(end ? [mark("gap", now)] : [], now, now.timeMs, this.#keepMs);
+    }
+    if (!this.#closed) this.#startWatch(newest);
+  }
+
+  #startWatch(newest: number): void {
+    this.#stop();
+    this.#problem = undefined;
+    let isCancelled = false;
+    // The range of the API server's own watch: the replica then sends each event once for both.
+    const watch = this.#options.backend.watch(
+      { key: "\0", end: "\0", fromRevision: this.#seen.revision + 1 },
+      {
+        onEvents: (events, revision) => {
+          if (!isCancelled) this.#onEvents(events, revision, newest);
+        },
+        onEnd: (error) => {
+          if (isCancelled) return;
+          void this.#write().then(() => this.#fail(error ?? new Error("the datastore has ended the watch")));
+        },
+      },
+    );
+    this.#watch = {
+      cancel() {
+        isCancelled = true;
+        watch.cancel();
+      },
+    };
+  }
+
+  /** Events up to `pastRevision` happened before the watch began. */
+  #onEvents(events: readonly WatchEvent[], revision: number, pastRevision: number): void {
+    const { clock } = this.#options;
+    const nowMs = clock.nowMs();
+    const bytesBefore = this.#pendingBytes;
+    let { timeMs } = this.#seen;
+    for (const event of events) {
+      const { key, value, modRevision } = event.kv;
+      const isPast = modRevision <= pastRevision;
+      if (!isPast && key === settingsKey && retentionIn(parseObject(value)).ms !== this.#keepMs) {
+        void this.#write().then(() => this.#restart());
+        this.#watch?.cancel();
+        return;
+      }
+      timeMs = isPast ? Math.min(Math.max(timeMs, writtenAtMs(value)), nowMs) : nowMs;
+      const change = this.#keepMs === 0 ? undefined : sift(event);
+      if (change === undefined) continue;
+      const line = encodeRecord({ ...change, revision: modRevision, timeMs: timeMs || nowMs });
+      this.#pending.push(line);
+      this.#pendingBytes += line.length;
+      this.#seen = { revision: modRevision, timeMs };
+    }
+    this.#seen = { revision, timeMs };
+    if (bytesBefore > pendingBytesMax) this.#fail(new Error("the disk is too slow"));
+    else if (bytesBefore < writeAtBytes && this.#pendingBytes >= writeAtBytes) void this.#write();
+    else if (this.#pendingBytes > 0 || this.#segments.hasExpired(nowMs, this.#keepMs))
+      this.#timer ??= clock.setTimer(writeAfterMs, () => void this.#write());
+    for (const check of this.#waiters) check();
+  }
+
+  #write(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#watch === undefined || this.#keepMs === 0) return;
+      const nowMs = this.#options.clock.nowMs();
+      const end = { revision: this.#seen.revision, timeMs: this.#seen.timeMs || nowMs };
+      await this.#segments.append(this.#takePending(), end, nowMs, this.#keepMs);
+    });
+  }
+
+  #takePending(): Buffer[] {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#pendingBytes = 0;
+    return this.#pending.splice(0);
+  }
+
+  #enqueue(work: () => Promise<void>): Promise<void> {
+    return (this.#work = this.#work.then(work).catch((error: Error) => this.#fail(error)));
+  }
+
+  #fail(error: Error): void {
+    const { clock, logger } = this.#options;
+    this.#stop();
+    if (this.#closed) return;
+    if (this.#problem === undefined) logger.warn("the undo history is interrupted", { error: error.message });
+    this.#problem = error;
+    this.#timer = clock.setTimer(isExpired(error) ? 0 : retryMs, () => this.#restart());
+    for (const check of this.#waiters) check();
+  }
+
+  #stop(): void {
+    this.#watch?.cancel();
+    this.#watch = undefined;
+    this.#takePending();
+  }
+}
+
+function isExpired(error: Error | undefined): boolean {
+  return error instanceof StatusError && error.reason === "Expired";
+}
+
+/** Events have no time, but field managers note theirs, and heartbeats keep that within seconds. 0: unknown. */
+function writtenAtMs(value: Uint8Array): number {
+  const managers = parseObject(value)?.metadata.managedFields;
+  return Array.isArray(managers)
+    ? Math.max(0, ...managers.map((each) => Date.parse(each?.time ?? "") || 0))
+    : 0;
+}

@@ -1,0 +1,15 @@
+/** POST /trivet/v1/undo-history: answers once the journal's files have all that was acknowledged. Root reads them itself. */
+import { StatusError } from "#base/errors.ts";
+import type { HttpHandler } from "#base/http.ts";
+import { requireAdministrator } from "#cluster/recovery.ts";
+import type { Recorder } from "./recorder.ts";
+
+export function catchUpRoute(recorder: Recorder): { prefix: string; handler: HttpHandler } {
+  const handler = requireAdministrator(async ({ method }) => {
+    if (method !== "POST")
+      throw new StatusError("MethodNotAllowed", "the undo history is written out with POST");
+    await recorder.catchUp();
+    return { status: 200, headers: { "content-type": "application/json" }, body: Buffer.from("{}") };
+  });
+  return { prefix: "/trivet/v1/undo-history", handler };
+}

@@ -1,0 +1,106 @@
+/** The cluster's objects through the API, each addressed by an object of the same name and version. */
+import { StatusError } from "#base/errors.ts";
+import type { Client, DeleteOptions, PatchType, ResourceName, WriteOptions } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Catalog } from "./plan/catalog.ts";
+import { isKept } from "./plan/kept.ts";
+import { undoManager } from "./plan/step.ts";
+
+const pageSize = 500;
+
+export class Objects {
+  readonly #client: Client;
+  readonly #catalog: Catalog;
+
+  constructor(client: Client, catalog: Catalog) {
+    this.#client = client;
+    this.#catalog = catalog;
+  }
+
+  /** What has this object's name now. */
+  async find(object: KubeObject): Promise<KubeObject | undefined> {
+    return this.#client.get(...this.#place(object)).catch(unless("NotFound"));
+  }
+
+  async create(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
+    return this.#client.create(this.#catalog.resourceOf(object), object, {
+      fieldManager: undoManager,
+      ...options,
+    });
+  }
+
+  async update(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
+    return this.#client.update(this.#catalog.resourceOf(object), object, {
+      fieldManager: undoManager,
+      ...options,
+    });
+  }
+
+  async patch(
+    object: KubeObject,
+    type: PatchType,
+    patch: unknown,
+    options: WriteOptions = {},
+  ): Promise<KubeObject> {
+    return this.#client.patch(...this.#place(object), type, patch, { fieldManager: undoManager, ...options });
+  }
+
+  /** This very object, never a successor. */
+  async delete(
+    object: KubeObject,
+    propagationPolicy: NonNullable<DeleteOptions["propagationPolicy"]>,
+  ): Promise<void> {
+    const options = { propagationPolicy, preconditions: { uid: object.metadata.uid ?? "" } };
+    await this.#client.delete(...this.#place(object), options).catch(unless("NotFound", "Conflict"));
+  }
+
+  #place(object: KubeObject): [ResourceName, string | undefined, string] {
+    return [this.#catalog.resourceOf(object), object.metadata.namespace, object.metadata.name ?? ""];
+  }
+}
+
+/** Those that undo deals with. */
+export async function listKept(
+  client: Client,
+  resource: ResourceName,
+  namespace?: string,
+): Promise<KubeObject[]> {
+  const objects: KubeObject[] = [];
+  let next: string | undefined;
+  do {
+    const page = await client.list(resource, {
+      limit: pageSize,
+      ...(namespace === undefined ? {} : { namespace }),
+      ...(next === undefined ? {} : { continue: next }),
+    });
+    objects.push(...page.items.filter(isKept));
+    next = page.continue;
+  } while (next !== undefined);
+  return objects;
+}
+
+export function hasReason(error: unknown, ...reasons: StatusError["reason"][]): error is StatusError {
+  return error instanceof StatusError && reasons.includes(error.reason);
+}
+
+/** For `catch`: these answers are no failure. */
+export function unless(...reasons: StatusError["reason"][]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasReason(error, ...reasons)) throw error;
+  };
+}
+
+const callsAtOnce = 16;
+
+/** Begins no more after the first failure, and rejects with it. */
+export async function forEachAtOnce<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  // A loop that throws closes the generator for all.
+  const queue = (function* () {
+    yield* items;
+  })();
+  const workers = Array.from({ length: callsAtOnce }, async () => {
+    for (const item of queue) await work(item);
+  });
+  await Promise.allSettled(workers);
+  await Promise.all(workers);
+}

@@ -1,0 +1,82 @@
+/** Tells what people have written into an object from what the cluster has, and puts only the first back. */
+import { copyOf, deepEqual } from "#kinds/equality.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { toId, idOf, typeOf } from "./identity.ts";
+import { accountOfToken, accountUidAnnotation, jobUidLabels } from "./special-kinds.ts";
+import type { Timeline } from "./timeline.ts";
+import { bindingAnnotation } from "./volumes.ts";
+
+type Path = readonly string[];
+type Fields = Record<string, unknown>;
+
+const counterAnnotation = /^(deployment\.kubernetes\.io\/|deprecated\.daemonset\.template\.generation$)/;
+
+/** `live` with the content of `past`. Status, owners, finalizers and what the cluster has assigned stay. */
+export function withContentOf(live: KubeObject, past: KubeObject, timeline: Timeline): KubeObject {
+  const object = copyOf({ ...past, metadata: live.metadata });
+  for (const name of ["labels", "annotations"]) carry(past, object, ["metadata", name]);
+  const annotations = Object.keys({ ...live.metadata.annotations, ...past.metadata.annotations })
+    .filter((key) => counterAnnotation.test(key) || bindingAnnotation.test(key))
+    .map((key) => ["metadata", "annotations", key]);
+  for (const path of [["status"], ...annotations, ...assignedFields(live, past)]) carry(live, object, path);
+  if (isAutoscaled(live, timeline)) carry(live, object, ["spec", "replicas"]);
+  if (Object.keys(object.metadata.annotations ?? {}).length === 0) delete object.metadata.annotations;
+  return object;
+}
+
+/** Whether going back from `live` to `past` would change anything. */
+export function differs(live: KubeObject, past: KubeObject, timeline: Timeline): boolean {
+  return !deepEqual({ ...withContentOf(live, past, timeline), apiVersion: live.apiVersion }, live);
+}
+
+function assignedFields(live: KubeObject, past: KubeObject): Path[] {
+  const spec = (...names: string[]) => names.map((name) => ["spec", name]);
+  switch (typeOf(live)) {
+    case "Service":
+      return [live, past].every(hasClusterIp) ? spec("clusterIP", "clusterIPs") : [];
+    case "Pod":
+      return spec("nodeName", "ephemeralContainers", "schedulingGates");
+    case "PersistentVolumeClaim":
+      return spec("volumeName", "storageClassName");
+    case "PersistentVolume":
+      return spec("claimRef");
+    case "Job.batch":
+      return jobUidLabels.flatMap((label) => [
+        ["metadata", "labels", label],
+        ["spec", "selector", "matchLabels", label],
+        ["spec", "template", "metadata", "labels", label],
+      ]);
+    case "Secret":
+      return accountOfToken(live) === undefined
+        ? []
+        : [["data"], ["metadata", "annotations", accountUidAnnotation]];
+    case "ClusterRole.rbac.authorization.k8s.io":
+      return past["aggregationRule"] === undefined ? [] : [["rules"]];
+    default:
+      return [];
+  }
+}
+
+function hasClusterIp(service: KubeObject): boolean {
+  return (valueAt(service, ["spec", "clusterIP"]) ?? "None") !== "None";
+}
+
+/** An autoscaler leaves alone what somebody has scaled to zero. */
+function isAutoscaled(object: KubeObject, timeline: Timeline): boolean {
+  if ((valueAt(object, ["spec", "replicas"]) ?? 0) === 0) return false;
+  return timeline.allNow("HorizontalPodAutoscaler.autoscaling").some((scaler) => {
+    const target = valueAt(scaler, ["spec", "scaleTargetRef"]) as { kind: string; name: string };
+    return toId(typeOf(target), scaler.metadata.namespace, target.name) === idOf(object);
+  });
+}
+
+function valueAt(object: Fields, path: Path): unknown {
+  return path.reduce<unknown>((value, name) => (value as Fields | undefined)?.[name], object);
+}
+
+/** Makes a field of `to` what it is in `from`, be that absent. */
+function carry(from: Fields, to: Fields, path: Path): void {
+  const [value, parents, name] = [valueAt(from, path), path.slice(0, -1), path.at(-1)!];
+  if (value === undefined) delete (valueAt(to, parents) as Fields | undefined)?.[name];
+  else parents.reduce((parent, each) => (parent[each] ??= {}) as Fields, to)[name] = copyOf(value);
+}

@@ -1,0 +1,51 @@
+/** A point in the past as people type it, and its revision. */
+import { formatDuration } from "#kinds/time.ts";
+import { parseSpan } from "../journal/retention.ts";
+import type { Point } from "./timeline.ts";
+
+export type Moment = { revision: number } | { timeMs: number };
+
+/** "4711", "10m", "2d ago", "14:05" (the last time that it was), "2026-11-23T20:15:00Z". Times without a zone are local. */
+export function parsePastMoment(text: string, nowMs: number): Moment {
+  if (/^\d+$/.test(text)) return { revision: Number(text) };
+  const spanMs = parseSpan(text.replace(/^-| ago$/, ""));
+  const timeMs = spanMs === undefined ? parseTime(text, nowMs) : nowMs - spanMs;
+  if (Number.isNaN(new Date(timeMs).getTime()))
+    throw new Error(`"${text}" is no revision, age (10m, 2h, 1d) or time (14:05, 2026-11-23T20:15:00Z)`);
+  if (timeMs > nowMs) throw new Error(`${text} is in the future`);
+  return { timeMs };
+}
+
+/** Undefined where the moment is before the start. Throws for a revision after the end. */
+export function revisionAt(
+  moment: Moment,
+  { start, end, changes }: { start: Point; end: Point; changes: readonly Point[] },
+): number | undefined {
+  if ("revision" in moment) {
+    if (moment.revision > end.revision)
+      throw new Error(`there is no revision ${moment.revision} yet: the cluster is at ${end.revision}`);
+    return moment.revision < start.revision ? undefined : moment.revision;
+  }
+  if (moment.timeMs < start.timeMs) return undefined;
+  // From the end: a clock that was once ahead then misdates only its own changes.
+  return (changes.findLast(({ timeMs }) => timeMs <= moment.timeMs) ?? start).revision;
+}
+
+export function formatTime(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
+}
+
+export function formatAgo(timeMs: number, nowMs: number): string {
+  return `${formatDuration(Math.max(nowMs - timeMs, 0))} ago`;
+}
+
+function parseTime(text: string, nowMs: number): number {
+  const [, day, rest] = /^(\d{4}-\d\d-\d\d)([T ].+)?$/.exec(text) ?? [];
+  // Date takes 30 February for a day in March.
+  if (day !== undefined)
+    return new Date(day).toJSON()?.startsWith(day) ? Date.parse(day + (rest ?? "T00:00")) : NaN;
+  const [, hours, minutes, seconds = "0"] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
+  const date = new Date(nowMs);
+  const timeMs = date.setHours(Number(hours), Number(minutes), Number(seconds), 0);
+  return timeMs > nowMs ? date.setDate(date.getDate() - 1) : timeMs;
+}

@@ -1,0 +1,131 @@
+/** Plans `trivet undelete`: which deletions are meant, and what was there just before each of them began. */
+import type { KubeObject } from "#kinds/object.ts";
+import type { Root } from "./cascade.ts";
+import { withCascade } from "./cascade.ts";
+import { idOf, isControlled, titleOf, typeOf } from "./identity.ts";
+import { needsName } from "./kept.ts";
+import { formatTime } from "./moment.ts";
+import { reviveAll } from "./revive.ts";
+import type { Selection } from "./selection.ts";
+import { covers, describeTarget, firstMissing, hasLabels, isByName } from "./selection.ts";
+import type { Plan } from "./step.ts";
+import { counted, NotInHistoryError } from "./step.ts";
+import type { Change, Timeline } from "./timeline.ts";
+import { burstGapMs, lastBurst } from "./timeline.ts";
+
+export interface UndeleteRequest {
+  selection: Selection;
+  /** What existed at this revision, as it was then. */
+  at?: number | undefined;
+  /** What was deleted after this revision. With neither: a name's last deletion, or a set's last burst of them. */
+  since?: number | undefined;
+}
+
+/** Throws where a name or the whole selection finds nothing. */
+export function planUndelete(timeline: Timeline, request: UndeleteRequest): Plan {
+  const { selection, at } = request;
+  const ids = timeline
+    .identities()
+    .filter((each) => covers(selection, each))
+    .map(idOf);
+  const { roots, hints } =
+    at === undefined
+      ? lastDeleted(timeline, ids, request)
+      : { roots: ids.flatMap((id) => rootAt(timeline, selection, id, at)), hints: [] };
+  const missing = firstMissing(
+    selection,
+    roots.map(({ object }) => object),
+  );
+  if (missing !== undefined) throw whyMissing(timeline, missing, at);
+  if (roots.length === 0) throw new NotInHistoryError("no deleted object matches");
+  const isNamed = (object: KubeObject) => isByName(selection) && covers(selection, object);
+  return { steps: reviveAll(timeline, withCascade(timeline, roots), isNamed), hints };
+}
+
+function rootAt(timeline: Timeline, selection: Selection, id: string, revision: number): Root[] {
+  const object = timeline.at(id, revision);
+  return hasLabels(selection, object) && (isByName(selection) || !needsName(object))
+    ? [{ object, revision }]
+    : [];
+}
+
+function lastDeleted(
+  timeline: Timeline,
+  ids: readonly string[],
+  { selection, since }: UndeleteRequest,
+): { roots: Root[]; hints: string[] } {
+  const rootOf = ({ identity, revision }: Change) =>
+    rootAt(timeline, selection, idOf(identity), revision - 1);
+  // Those whose turn in a terminating namespace has not come yet.
+  const doomed = ids.flatMap((id) => (timeline.leaving(id) ? rootAt(timeline, selection, id, Infinity) : []));
+  const doomedIds = new Set(doomed.map(({ object }) => idOf(object)));
+  const deletions = ids
+    .flatMap((id) => (doomedIds.has(id) ? [] : (timeline.lastDeletion(id) ?? [])))
+    .filter((deletion) => deletion.revision > (since ?? 0) && rootOf(deletion).length > 0)
+    .toSorted((a, b) => a.revision - b.revision);
+  const meant = isByName(selection) || since !== undefined ? deletions : lastBurst(deletions);
+  const older = deletions.slice(0, deletions.length - meant.length).filter((each) => isGone(timeline, each));
+  const hints = isByName(selection) ? meant.flatMap((deletion) => hintsAbout(timeline, deletion)) : [];
+  if (older[0] !== undefined)
+    hints.push(
+      `Left out: ${counted(older.length, "object")} deleted earlier. To include: --since ${older[0].revision - 1}`,
+    );
+  return { roots: [...meant.flatMap(rootOf), ...doomed], hints };
+}
+
+function hintsAbout(timeline: Timeline, deletion: Change): string[] {
+  const { identity, revision, timeMs } = deletion;
+  const isEarlier = (change: Change) => change.type === "deleted" && change.revision < revision;
+  const hints = [`${titleOf(identity)} was deleted at ${formatTime(timeMs)} (revision ${revision}).`];
+  const previous = timeline.changesOf(idOf(identity)).findLast(isEarlier);
+  if (previous !== undefined)
+    hints.push(
+      `It was also deleted at ${formatTime(previous.timeMs)}. For that one: --at ${previous.revision - 1}`,
+    );
+  if (typeOf(identity) !== "Namespace") return hints;
+  // `kubectl delete -f` may have come to the namespace last.
+  const born = timeline
+    .changesOf(idOf(identity))
+    .findLast((each) => each.type === "created" && each.revision < revision);
+  const justBefore = timeline.changes
+    .filter(
+      (each) =>
+        isEarlier(each) && each.revision > (born?.revision ?? 0) && timeMs - each.timeMs <= burstGapMs,
+    )
+    .filter((each) => each.identity.metadata.namespace === identity.metadata.name && isGone(timeline, each))
+    .filter(
+      (each) =>
+        !isControlled(each.before() ?? each.identity) && !timeline.at(idOf(each.identity), revision - 1),
+    );
+  if (justBefore[0] !== undefined)
+    hints.push(
+      `Left out: ${counted(justBefore.length, "object")} deleted in the minute before it. To include: --at ${justBefore[0].revision - 1}`,
+    );
+  return hints;
+}
+
+function isGone(timeline: Timeline, { identity }: Change): boolean {
+  return timeline.now(idOf(identity)) === undefined;
+}
+
+function whyMissing(timeline: Timeline, missing: Selection, at: number | undefined): Error {
+  const what = describeTarget(missing);
+  if (at !== undefined) return new NotInHistoryError(`there was no ${what} at that time`);
+  const live = timeline.identities().find((each) => covers(missing, each) && timeline.now(idOf(each)));
+  if (live !== undefined && typeOf(live) === "Namespace")
+    return new Error(
+      `${what} is not deleted: "trivet undelete all -n ${live.metadata.name}" brings back what was deleted in it`,
+    );
+  if (live !== undefined) return new Error(`${what} is not deleted: "trivet rollback" undoes a change`);
+  const elsewhere = timeline.changes.findLast(
+    ({ type, identity }) =>
+      type === "deleted" &&
+      !covers(missing, identity) &&
+      covers({ ...missing, namespace: undefined }, identity),
+  )?.identity.metadata.namespace;
+  if (elsewhere !== undefined)
+    return new Error(`no ${what} was deleted, but one in ${elsewhere}: add "-n ${elsewhere}"`);
+  const aside =
+    missing.targets[0]?.kind?.type === "Pod" ? " (a controller's pods are not kept: it makes new ones)" : "";
+  return new NotInHistoryError(`no deletion of ${what} is known${aside}`);
+}

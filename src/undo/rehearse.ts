@@ -1,0 +1,58 @@
+/** Asks the API server, by dry runs, which updates of a plan it would refuse: it alone knows what is immutable. */
+import { StatusError } from "#base/errors.ts";
+import { forEachAtOnce, hasReason } from "./objects.ts";
+import { typeOf } from "./plan/identity.ts";
+import { asReplacement } from "./plan/rollback.ts";
+import type { Step } from "./plan/step.ts";
+import type { Survey } from "./survey.ts";
+import { update } from "./write-step.ts";
+
+/** The steps with a note on each refusal. With `force`, those that would work as replacements are that. */
+export async function rehearse(survey: Survey, steps: readonly Step[], force: boolean): Promise<Step[]> {
+  const revised = new Map<Step, Step>();
+  await forEachAtOnce(
+    steps.filter(({ action }) => action === "update"),
+    async (step) => {
+      const notes = [...step.notes];
+      revised.set(step, { ...step, notes });
+      try {
+        await update({ ...survey, note: (_, text) => notes.push(text) }, step, { dryRun: true });
+      } catch (error) {
+        if (!(error instanceof StatusError)) throw error;
+        if (error.reason === "Conflict") return;
+        const replacement = error.reason === "Invalid" ? await workingReplacement(survey, step) : undefined;
+        if (replacement !== undefined && force) revised.set(step, replacement);
+        notes.push(`will be refused: ${briefly(error)}`);
+        if (replacement !== undefined) notes.push("--force deletes it and creates it anew");
+      }
+    },
+  );
+  return steps.map((step) => revised.get(step) ?? step);
+}
+
+/** Without the refused values, which the server quotes at any length. */
+export function briefly({ message, reason, details }: StatusError): string {
+  const causes =
+    reason === "Invalid" ? (details?.causes ?? []).filter(({ field }) => field !== undefined) : [];
+  if (causes.length === 0) return message;
+  return causes
+    .map(
+      ({ field, message: text = "" }) =>
+        `${field}: ${text.split("\n")[0]?.replace(/^Invalid value: .*[}"]: /, "")}`,
+    )
+    .join("; ");
+}
+
+/** Nothing is deleted unless all that speaks against its successor is the name, or the ports, that it holds itself. */
+async function workingReplacement({ objects, timeline }: Survey, step: Step): Promise<Step | undefined> {
+  const replacement = asReplacement(timeline, step);
+  if (replacement === undefined) return undefined;
+  try {
+    await objects.create(replacement.object, { dryRun: true });
+    return replacement;
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    const isAllocated = typeOf(step.object) === "Service" && error.message.endsWith("already allocated");
+    return isAllocated || hasReason(error, "AlreadyExists") ? replacement : undefined;
+  }
+}
