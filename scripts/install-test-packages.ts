@@ -4,10 +4,13 @@
  * they are skipped.
  */
 import { spawnSync } from "node:child_process";
+import { mkdirSync } from "node:fs";
+import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
 import { clients, commandLines } from "./clients.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
+import { registryCache } from "./registry-program.ts";
 import { upstreamPrograms } from "./upstream.ts";
 
 const missing = [
@@ -18,6 +21,7 @@ const missing = [
   ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
   ...(findProgram("chromium") === undefined ? ["chromium"] : []),
   ...(findProgram("openssl") === undefined ? ["openssl"] : []),
+  ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),
   ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
 ];
 if (missing.length === 0) console.log("all packages for the end-to-end tests are there");
@@ -26,6 +30,12 @@ else if (process.getuid?.() !== 0)
 else {
   console.log(`installing ${missing.join(", ")} ...`);
   await installPackages(missing);
+}
+
+if (process.getuid?.() === 0 && presentProgram(registryCache) === undefined) {
+  console.log("downloading docker-registry (5 MB) ...");
+  mkdirSync(registryCache, { recursive: true });
+  await downloadProgram(registryCache);
 }
 
 bring(commandLines, "kubectl and Helm (30 MB)");

@@ -22,6 +22,8 @@ export interface AddonContext extends ApiExtensions {
 }
 
 export interface RunningAddon {
+  /** What is wrong now (empty: nothing), and lines for `trivet status`. */
+  report?(): { trouble: string; notes: string[] };
   /** Ends what `start` began on this node. The cluster's objects are not its business. */
   close(): Promise<void>;
 }
@@ -36,6 +38,10 @@ export interface Addon {
   objects: readonly KubeObject[];
   /** What a user may do now, one line each. `apiUrl` is "https://host:port". */
   nextSteps(apiUrl: string): string[];
+  /** What `disable` says about the data that stays. */
+  whenDisabled?: string;
+  /** Runs on the node that is asked to enable it, before that is done. A StatusError refuses. */
+  prepare?(): Promise<void>;
   /** Resolves once the add-on works on this node. Loads what it needs with `import()`. */
   start(context: AddonContext): Promise<RunningAddon>;
 }

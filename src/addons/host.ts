@@ -91,13 +91,25 @@ export class AddonHost {
       requires,
       enabled: enabled.has(name),
       running: this.#running.has(name),
-      trouble: this.#troubles.get(name) ?? "",
+      trouble: this.#troubles.get(name) ?? this.#running.get(name)?.report?.().trouble ?? "",
     }));
+  }
+
+  /** What enabled add-ons have to say in `trivet status`, a line each. */
+  notes(): string[] {
+    return this.list()
+      .filter((each) => each.enabled)
+      .flatMap(({ name, trouble }) => [
+        ...(this.#running.get(name)?.report?.().notes ?? []).map((note) => `${name}: ${note}`),
+        ...(trouble === "" ? [] : [`${name} is in trouble: ${trouble}`]),
+      ]);
   }
 
   /** Changes the cluster's state; resolves once this node has followed (or has noted its trouble). */
   async switch(switches: Switches): Promise<AddonState[]> {
     const { catalogue, client } = this.#options;
+    const wished = switched(catalogue, new Set(), switches);
+    for (const addon of catalogue) if (wished.has(addon.name)) await addon.prepare?.();
     const state = await changeEnabled(client, (enabled) => switched(catalogue, enabled, switches));
     this.#informer.apply(state);
     await Promise.all(catalogue.map((each) => this.#lookedAfter(each.name)));

@@ -20,7 +20,12 @@ export function addonRoute(host: AddonHost, catalogue: readonly Addon[], apiUrl:
       const switches = { enable: namesIn(request, "enable"), disable: namesIn(request, "disable") };
       const addons = await host.switch(switches);
       const enabled = catalogue.filter((each) => switches.enable.includes(each.name));
-      return json(200, { addons, nextSteps: enabled.flatMap((each) => each.nextSteps(apiUrl)) });
+      const disabled = catalogue.filter((each) => switches.disable.includes(each.name));
+      const nextSteps = [
+        ...enabled.flatMap((each) => each.nextSteps(apiUrl)),
+        ...disabled.flatMap((each) => each.whenDisabled ?? []),
+      ];
+      return json(200, { addons, nextSteps });
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       return json(error.code, error.toStatus());
@@ -41,7 +46,7 @@ function namesIn(request: HttpRequest, field: "enable" | "disable"): string[] {
   return names;
 }
 
-function json(status: number, value: unknown): HttpResponse {
+export function json(status: number, value: unknown): HttpResponse {
   const body = new TextEncoder().encode(JSON.stringify(value));
   return { status, headers: { "content-type": "application/json" }, body };
 }

@@ -9,7 +9,7 @@ import type { EventTarget } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
-import type { Client } from "#client/types.ts";
+import type { Client, Informer } from "#client/types.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import { rotateLogs } from "./container-logs.ts";
@@ -94,6 +94,8 @@ export interface Agent {
   readonly ready: boolean;
   /** Port of the listener, 0 without one. */
   readonly port: number;
+  /** The cluster's Services, for other parts of the node to follow. */
+  readonly services: Informer;
   /** Pods with their newest status, as this node knows them. */
   pods(): Pod[];
   /** What the listener shows from now on. */
@@ -227,6 +229,10 @@ class NodeAgent implements Agent {
 
   get ready(): boolean {
     return this.#healthy && this.#registration.node !== undefined;
+  }
+
+  get services(): Informer {
+    return this.#services;
   }
 
   get port(): number {

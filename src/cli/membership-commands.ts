@@ -4,6 +4,7 @@ import type { NodeRole } from "#cluster/token.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement } from "./management-client.ts";
 import { removeNodeFromMachine, requireNode } from "./node-commands.ts";
+import { refuseLeavingPrimary } from "./registry/actions.ts";
 import { readStatus } from "./status.ts";
 import { requireRoot } from "./system.ts";
 
@@ -56,6 +57,7 @@ export async function leaveCommand(context: CommandContext, flags: { dataDir: st
     throw new Error(
       `node "${status.node}" is the only one of its cluster and can't leave: "trivet reset --yes" removes it with all its data`,
     );
+  if (status.addons.enabled.includes("registry")) await refuseLeavingPrimary(flags.dataDir, status.node);
   await context.progress.step(`removing node ${status.node} from the cluster`, async () => {
     // Asked of another node: this one has no datastore any more once it is removed.
     const others = status.highAvailability.members.filter(

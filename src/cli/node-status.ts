@@ -36,6 +36,8 @@ export interface NodeStatus extends ReleaseStatus {
     decisions: { time: string; reason?: string; text: string }[];
   };
   addons: { enabled: string[]; disabled: string[] };
+  /** How enabled add-ons are doing, a line each. */
+  addonNotes?: string[];
   /** Address of this node's etcd API, where it is served. */
   etcdApi?: string;
   /** What will need its owner's hand. */

@@ -4,6 +4,7 @@ import { FatalError, exitCodes } from "#base/errors.ts";
 import type { CommandContext } from "./context.ts";
 import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
 import { dataDir, formats, nodeFlags } from "./flags.ts";
+import { addRegistryCommands } from "./registry/commands.ts";
 import { addServeCommand } from "./serve-command.ts";
 import { addSetupCommands } from "./setup/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
@@ -109,6 +110,7 @@ export function createProgram(context: CommandContext): Command {
   addRecoveryCommands(program, context);
   addImageCommands(program, context);
   addUndoCommands(program, context);
+  addRegistryCommands(program, context);
   addAddonCommands(program, context);
   return program;
 }

@@ -185,6 +185,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
   if (as === "short") return headline;
   const lines = [headline, `version: ${status.version}`, ...releaseLines(status)];
   if (status.addons.enabled.length > 0) lines.push(`add-ons: ${status.addons.enabled.join(", ")}`);
+  lines.push(...(status.addonNotes ?? []));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);
   if (status.restarts !== undefined) lines.push(restartsLine(status.restarts));

@@ -11,8 +11,9 @@ import type { Backend } from "#base/backend.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
+import type { NodeRegistry } from "./registry.ts";
 
-const catalogue = [
+const sameOnAllNodes = [
   dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
   fencingAddon,
   imageSharingAddon(async ({ client, clock }) =>
@@ -28,9 +29,12 @@ export function startAddons(options: {
   backend: Pick<Backend, "onLeadership">;
   client: ApiClient;
   apiUrl: string;
+  registry?: NodeRegistry;
   logger: Logger;
 }): AddonHost {
-  const { api, client, logger } = options;
+  const { api, client, logger, registry } = options;
+  const catalogue = [...sameOnAllNodes, ...(registry ? [registry.addon] : [])];
+  if (registry) api.addRoute(registry.route);
   const host = new AddonHost({
     catalogue,
     client,

@@ -33,6 +33,7 @@ import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
+import { nodeRegistry } from "./registry.ts";
 import { apiChain, renewNode } from "./renewal.ts";
 import type { NodeRenewalOptions, PresentPki } from "./renewal.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
@@ -109,7 +110,15 @@ export async function startControlPlane(
       authorize: true,
       handler: (request) => api.management({ ...request, user: masters }),
     });
-    const addons = startAddons({ api, backend: replica.backend, client: as(masters), apiUrl, logger });
+    const registry = nodeRegistry({ identity, paths, logger }, as(masters), () => present.pki);
+    const addons = startAddons({
+      api,
+      backend: replica.backend,
+      client: as(masters),
+      apiUrl,
+      registry,
+      logger,
+    });
     serving.addons = addons;
     running.push(addons);
     if (!options.apiOnly) {

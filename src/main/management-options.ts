@@ -104,6 +104,7 @@ export function managementOptions(
           addonNames(serving.addons),
           etcdEndpoint(identity),
         ),
+        addonNotes: serving.addons?.notes() ?? [],
         ...expiryWarnings(endingAuthorities(pki), systemClock.nowMs()),
       };
     },

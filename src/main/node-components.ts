@@ -6,6 +6,7 @@ import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { readHostDns } from "#agent/host-dns.ts";
 import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
+import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -13,7 +14,6 @@ import { addressInBlock } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { startDns } from "#dns/start.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
-import { Reconciler } from "#network/reconciler.ts";
 import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
@@ -21,6 +21,7 @@ import { startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
 import type { NodePaths } from "./paths.ts";
+import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
 import { kubernetesVersion } from "#base/version.ts";
 
@@ -113,6 +114,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clock,
     logger,
   });
+  const registry = followRegistry(options, agent.services, network);
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
@@ -123,6 +125,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     async close() {
       await dns.close();
       await agent.close();
+      await registry.close();
       await network.close();
       await containerd.close();
     },

@@ -23,6 +23,8 @@ await Promise.all([
   import("./images.ts"),
   import("#agent/image-sharing/member.ts"),
   import("#agent/image-sharing/catalogue-route.ts"),
+  import("#addons/registry/registry.ts"),
+  import("#addons/registry/node-access.ts"),
   import("./query.ts"),
   import("./resilience.ts"),
   import("#cli/program.ts"),

@@ -4,6 +4,7 @@
  */
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { RunCommand } from "./command.ts";
@@ -12,7 +13,6 @@ import type { PolicyNode } from "./compile-policies.ts";
 import { listTables } from "./kernel/nftables.ts";
 import { resources } from "./objects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
-import { Reconciler } from "./reconciler.ts";
 import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
 
 export interface PoliciesOptions {

@@ -4,6 +4,7 @@
  */
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
 import type { RunCommand } from "./command.ts";
 import { compileServicePorts } from "./compile-rules.ts";
@@ -13,7 +14,6 @@ import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
 import type { EndpointSlice, Node, Service } from "./objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
-import { Reconciler } from "./reconciler.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
 import { servicePorts } from "./service-port.ts";
 import { StaleFlows } from "./stale-flows.ts";

@@ -8,6 +8,7 @@ import { rm } from "node:fs/promises";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
 import { writeCniConfig } from "./cni-config.ts";
@@ -29,7 +30,6 @@ import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
 import { startPolicies } from "./policies.ts";
 import { startProxy } from "./proxy.ts";
-import { Reconciler } from "./reconciler.ts";
 import { removeTable } from "./ruleset-applier.ts";
 import { loadBridgeFilter, restoreSysctls, setSysctls } from "./sysctls.ts";
 
@@ -68,6 +68,8 @@ export interface NodeNetwork {
 export interface Network {
   /** Resolves when pods can be started: bridge, overlay, Service rules and CNI configuration stand. */
   readonly ready: Promise<NodeNetwork>;
+  /** Ports like `servedPorts` that come and go; in place of those of the last call. */
+  serveAlso(ports: readonly number[]): void;
   /** Stops following changes. What the kernel holds stays, so that pods keep their network. */
   close(): Promise<void>;
 }
@@ -91,6 +93,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const ready = Promise.withResolvers<NodeNetwork>();
   // Whoever waits for it learns of a failure; that nobody waits is no failure.
   ready.promise.catch(() => {});
+  let alsoServed: readonly number[] = [];
   let rulesStand = false;
   let firewallTried = false;
   let machineWatch: MachineWatch | undefined;
@@ -141,7 +144,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
         clusterCidr,
         nodeIP,
         peerIPs,
-        servedPorts: options.servedPorts ?? [],
+        servedPorts: [...(options.servedPorts ?? []), ...alsoServed],
       });
     } catch (error) {
       const target = { apiVersion: "v1", kind: "Node", name: nodeName, uid: nodeName };
@@ -187,6 +190,10 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   return {
     ready: ready.promise,
+    serveAlso(ports) {
+      alsoServed = ports;
+      firewall.trigger();
+    },
     async close() {
       watch.close();
       nodes.stop();

@@ -1,5 +1,5 @@
 /**
- * Brings the kernel to what the objects say: one run at a time, triggers in between are joined into one
+ * Brings the machine to what the objects say: one run at a time, triggers in between are joined into one
  * more run, failures are retried with back-off, and every now and then it looks again by itself.
  */
 import type { Clock, Logger, Timer } from "#base/ports.ts";

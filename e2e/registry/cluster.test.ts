@@ -1,0 +1,94 @@
+/** The registry as its user sees it: two control-plane nodes, a worker, skopeo on a workstation. */
+import assert from "node:assert/strict";
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { dockerArchive } from "#agent/images/docker-archive.ts";
+import { hostArchitecture } from "#agent/images/images.ts";
+import { pauseProgram } from "#agent/images/pause-program.ts";
+import { needs } from "#base/needs.test-suite.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { hasKubectl, must, waitFor } from "../harness.ts";
+import { TestLab } from "../lab.ts";
+import { skip as lacksRegistry } from "./site.test-suite.ts";
+
+const skip = lacksRegistry || (hasKubectl && findProgram("skopeo") ? false : needs.debianPackages);
+
+test(
+  "a pushed image runs on a worker, also after the registry's node has died",
+  { skip },
+  async (context) => {
+    const dir = mkdtempSync(join(tmpdir(), "trivet-workstation-"));
+    context.after(async () => {
+      rmSync(dir, { recursive: true });
+      await TestLab.down();
+    });
+    const lab = await TestLab.up(2, 1);
+    async function trivet(node: string, words: string): Promise<string> {
+      const { code, stdout, stderr } = await lab.exec(node, ...words.split(" "));
+      assert.equal(code, 0, stderr);
+      return stdout;
+    }
+    async function runsOnWorker(name: string): Promise<void> {
+      const spec = {
+        nodeName: "n3",
+        containers: [{ name, image: "localhost:32000/shop", imagePullPolicy: "Always" }],
+      };
+      await lab.kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
+      await lab.kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+    }
+
+    assert.match(await trivet("n2", "enable registry"), /docker push localhost:32000/);
+    const login = JSON.parse(await trivet("n2", "registry credentials --format json")) as Record<
+      "address" | "username" | "password" | "ca",
+      string
+    >;
+    assert.equal(login.address, `${lab.node("n2").address}:32000`);
+    writeFileSync(join(dir, "ca.crt"), login.ca);
+    const architecture = hostArchitecture();
+    const entries = [{ path: "pause", type: "file", mode: 0o755, data: pauseProgram(architecture) }] as const;
+    writeFileSync(
+      join(dir, "shop.tar"),
+      await dockerArchive({ name: "shop:1", architecture, entries, config: { Cmd: ["/pause"] } }),
+    );
+    const copy = ["copy", `--dest-cert-dir=${dir}`, `docker-archive:${dir}/shop.tar`];
+    const credentials = `--dest-creds=${login.username}:${login.password}`;
+    await assert.rejects(
+      must("skopeo", [...copy, `docker://${login.address}/shop`]),
+      /authentication required/,
+    );
+    await must("skopeo", [...copy, credentials, `docker://${login.address}/shop`]);
+    await runsOnWorker("first");
+    const tag = "registry/store/docker/registry/v2/repositories/shop/_manifests/tags/latest/current/link";
+    await waitFor("the copy", () => existsSync(join(lab.node("n1").dataDir, tag)));
+    await waitFor("the status", async () =>
+      /kept on n2 .*\nregistry: n1 has a copy/.test(await trivet("n1", "status")),
+    );
+    assert.match((await lab.exec("n2", "leave")).stderr, /"trivet registry move"/);
+
+    await lab.do("kill", "n2");
+    await runsOnWorker("second");
+    await trivet("n1", "remove-node n2 --force");
+    await waitFor("the takeover", async () =>
+      /kept on n1 .*\nregistry: no copy/.test(await trivet("n1", "status")),
+    );
+    await lab.do("exec", "n3", "--", "skopeo", ...copy, credentials, "docker://localhost:32000/other:1");
+    await trivet("n1", "registry remove localhost:32000/shop");
+    assert.match(await trivet("n1", "registry gc"), /untagged manifests: 0/, "pods run it");
+
+    await trivet("n1", "disable registry");
+    await waitFor(
+      "the worker to forget it",
+      () => readdirSync(join(lab.node("n3").dataDir, "containerd/certs.d")).length === 0,
+    );
+    await trivet("n1", "enable registry");
+    assert.match(
+      await trivet("n1", "registry list"),
+      /^IMAGE +DIGEST\nlocalhost:32000\/other:1 +sha256:\w+\n$/,
+    );
+    await trivet("n1", "disable registry");
+    await trivet("n1", "registry purge --yes");
+    assert.deepEqual(readdirSync(join(lab.node("n1").dataDir, "registry")), []);
+  },
+);

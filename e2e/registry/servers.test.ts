@@ -1,0 +1,185 @@
+/** The registry's gate, collector and standby against real Distribution. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync, readlinkSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
+import { Readable } from "node:stream";
+import { json } from "node:stream/consumers";
+import { test } from "node:test";
+import type { Endpoint } from "#addons/registry/endpoint.ts";
+import { listen } from "#addons/registry/listening.ts";
+import { core } from "#addons/registry/records.ts";
+import type { CollectedGarbage } from "#base/registry.ts";
+import { commandLineOf } from "#client/host-processes.ts";
+import { must, waitFor } from "../harness.ts";
+import { certificates, skip, startSite } from "./site.test-suite.ts";
+
+/** The answers to a pull, a push and an operation of the control plane. */
+async function rights(caller: Endpoint): Promise<string> {
+  const asked = [
+    caller.send("GET", "/v2/"),
+    caller.send("POST", "/v2/x/blobs/uploads/"),
+    caller.send("POST", "/trivet/inventory"),
+  ];
+  return (await Promise.all(asked)).map((each) => each.resume().statusCode).join(" ");
+}
+
+test("each caller may do what it is meant to, as long as it is meant to", { skip }, async (context) => {
+  const site = await startSite(context);
+  const a = await site.node("a");
+  await site.node("b");
+  await a.enable();
+  const { push, pull } = (await a.command("access")).passwords;
+  const node = a.as(await certificates("system:node:b", "system:nodes"));
+  for (const login of [
+    {},
+    { auth: "push:" },
+    { auth: `push:${pull}` },
+    await certificates("system:node:b", "team"),
+  ])
+    assert.equal(await rights(a.as(login)), "401 401 401");
+  assert.equal(await rights(node), "200 403 403");
+  assert.equal(await rights(a.as({ auth: `pull:${pull}` })), "200 403 403");
+  assert.equal(await rights(a.as({ auth: `push:${push}` })), "200 202 404");
+  await a.command("rotate");
+  assert.equal(await rights(a.as({ auth: `push:${push}` })), "401 401 401");
+  await site.client.delete(core("nodes"), undefined, "b");
+  await waitFor("the removed node's refusal", async () => (await rights(node)) === "401 401 401");
+});
+
+test("Distribution has no privileges, and is started again", { skip }, async (context) => {
+  const a = await (await startSite(context)).node("a");
+  await a.enable();
+  const image = await a.images.image("1");
+  const pid = readdirSync("/proc")
+    .map(Number)
+    .find(
+      (each) => commandLineOf(each)[0] === "./docker-registry" && readlinkSync(`/proc/${each}/cwd`) === a.dir,
+    );
+  assert.ok(pid);
+  assert.match(
+    readFileSync(`/proc/${pid}/status`, "utf8"),
+    /Uid:(\t60932){4}.*CapEff:\t0+\n.*NoNewPrivs:\t1/s,
+  );
+  process.kill(pid, "SIGKILL");
+  await waitFor("its end", () => commandLineOf(pid).length === 0);
+  await waitFor("the image", () => a.images.has(image));
+});
+
+test(
+  "a collection keeps platforms, signatures, digests in use and half a push",
+  { skip },
+  async (context) => {
+    const site = await startSite(context);
+    const { images, ...a } = await site.node("a");
+    await a.enable();
+    assert.deepEqual(await a.command("gc"), { manifests: 0, blobs: 0, sizeBytes: 0 });
+    const [old, used, tagged] = [
+      await images.multiArch("1"),
+      await images.multiArch("1"),
+      await images.multiArch("1"),
+    ];
+    const signature = await images.image("signature", [], tagged);
+    const base = await images.blob();
+    await images.image("base", [base]);
+    for (const tag of ["signature", "base"]) await a.command("untag", `image=team/app:${tag}`);
+    await site.client.create(core("podtemplates"), {
+      metadata: { namespace: "default", name: "app" },
+      template: { spec: { containers: [{ name: "app", image: `localhost:32000/team/app@${used.digest}` }] } },
+    });
+    (await images.api.must("HEAD", `/v2/team/app/blobs/${base.digest}`)).resume();
+    const [uploaded, begun, platform] = [await images.blob(), await images.upload(), await images.image()];
+
+    const planned = await a.command<CollectedGarbage>("gc", "dryRun");
+    assert.deepEqual([planned.manifests, planned.blobs], [4, 7]);
+    assert.deepEqual(await a.command("gc"), planned);
+    assert.equal(await images.has(old), false);
+    const finished = await images.image("2", [base, uploaded, await images.blob(begun)]);
+    for (const each of [used, tagged, signature, platform, finished]) assert.ok(await images.has(each));
+  },
+);
+
+test("the daily collection gives untagged images a week", { skip }, async (context) => {
+  const site = await startSite(context);
+  const { images, ...a } = await site.node("a");
+  await a.enable();
+  const [untagged, abandoned] = [await images.image(), await images.blob()];
+  site.clock.leap(1);
+  await waitFor("the first collection", async () => !(await images.has(abandoned)));
+  await a.command("gc", "dryRun");
+  assert.ok(await images.has(untagged));
+  site.clock.leap(7);
+  await waitFor("the second", async () => !(await images.has(untagged)));
+  await a.command("gc", "dryRun");
+  assert.deepEqual(await json(await images.api.must("GET", "/v2/_catalog")), { repositories: [] });
+});
+
+test("a layer that would fill the disk is refused, and its space comes back", { skip }, async (context) => {
+  const { images, ...a } = await (await startSite(context)).node("a");
+  await a.enable();
+  const image = await images.image("1");
+  const mebibyte = Buffer.alloc(1 << 20);
+  const body = Readable.from(Array.from({ length: 64 }, () => mebibyte));
+  await assert.rejects(images.api.must("PATCH", await images.upload(), { body }), /disk is full/);
+  await assert.rejects(images.image("2"), /disk is full/);
+  assert.ok(await images.has(image));
+  await a.command("gc");
+  assert.ok(await images.has(await images.image("2")));
+  await a.stop();
+  await assert.rejects(
+    must("sh", ["-c", 'mount -o remount,size=1m "$0"; cat /dev/zero >"$0/all"', `${a.dir}/..`]),
+    /No space/,
+  );
+  await a.enable();
+  assert.ok(await images.has(image));
+});
+
+test("a port that is taken is named, and used once it is free", { skip }, async (context) => {
+  const site = await startSite(context);
+  const a = await site.node("a");
+  const spec = { type: "NodePort", ports: [{ port: 80, nodePort: 32000 }] };
+  await site.client.create(core("services"), { metadata: { namespace: "default", name: "shop" }, spec });
+  await assert.rejects(a.enable(), /NodePort of Service default\/shop/);
+  await site.client.delete(core("services"), "default", "shop");
+  let free = await listen(createServer(), "127.0.0.2");
+  context.after(() => free());
+  await assert.rejects(a.enable(), /port 32000 \(registry\) is taken/);
+  free();
+  await a.enable();
+  await a.stop();
+  free = await listen(createServer(), "127.0.0.2");
+  await a.enable();
+  assert.match(a.report(), /"trouble":"on a: port 32000/);
+  free();
+  await waitFor("the registry", () => a.report().includes('"trouble":""'));
+});
+
+test("the standby follows pushes and removals, but not a lost disk", { skip }, async (context) => {
+  const site = await startSite(context);
+  const [a, b, c] = [await site.node("a"), await site.node("b"), await site.node("c")];
+  await a.enable();
+  const old = await a.images.image("1");
+  const broken = await a.images.multiArch("broken");
+  (await a.images.api.must("DELETE", `/v2/team/app/manifests/${broken.parts?.[0]?.digest}`)).resume();
+  await b.enable();
+  await c.enable();
+  await waitFor("the copy", () => a.report().includes("b has a copy"));
+  assert.ok(await b.images.has(old, "1"));
+  await assert.rejects(b.images.image("2"), /read-only copy of the registry: push to a/);
+  const image = await a.images.multiArch("1");
+  await c.command("gc");
+  await waitFor("the changes", async () => (await b.images.has(image, "1")) && !(await b.images.has(old)));
+
+  await a.stop();
+  await assert.rejects(c.command("move"), /on a does not answer.*--force.* on b/);
+  rmSync(a.dir, { recursive: true });
+  await a.enable();
+  const later = await a.images.image("2");
+  assert.equal((await b.command("move")).primary, "b");
+  assert.equal((await c.command("move")).primary, "c");
+  assert.ok((await c.images.has(image, "1")) && (await c.images.has(later, "2")));
+
+  await c.stop();
+  assert.equal((await b.command("move", "force")).primary, "b");
+  const last = await b.images.image("3");
+  await waitFor("a new standby", () => a.images.has(last, "3"));
+});

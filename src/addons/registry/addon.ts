@@ -1,0 +1,34 @@
+/** The add-on `registry` as every control-plane node knows it. The rest is loaded when it is asked for: DESIGN.md. */
+import type { HttpRoute } from "#base/http.ts";
+import { registryHost, registryPath } from "#base/registry.ts";
+import { defineAddon } from "../addon.ts";
+import type { Addon } from "../addon.ts";
+import type { Registry } from "./registry.ts";
+import { registryService } from "./service.ts";
+
+/** The route is served while the add-on is disabled too: its data is purged then. */
+export function registryAddon(load: () => Promise<Registry>): { addon: Addon; route: HttpRoute } {
+  let loaded: Promise<Registry> | undefined;
+  const registry = () => (loaded ??= load());
+  return {
+    addon: defineAddon({
+      name: "registry",
+      description: `A private image registry that every node knows as ${registryHost}`,
+      requires: [],
+      objects: [registryService],
+      nextSteps: () => [
+        `sudo trivet registry password | docker login ${registryHost} --username push --password-stdin`,
+        `docker push ${registryHost}/NAME:TAG     # pods use this name, and need no pull secret`,
+        "sudo trivet registry credentials         # address, CA and login for a workstation",
+      ],
+      whenDisabled: 'its images and passwords are kept: "trivet registry purge --yes" deletes them',
+      prepare: async () => (await registry()).prepare(),
+      start: async () => (await registry()).start(),
+    }),
+    route: {
+      prefix: registryPath,
+      authorize: true,
+      handler: async (request) => (await registry()).handle(request),
+    },
+  };
+}

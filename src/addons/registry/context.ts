@@ -1,0 +1,23 @@
+/** What a control-plane node lends its part of the registry. */
+import type { Clock, Logger } from "#base/ports.ts";
+import type { Client } from "#client/types.ts";
+
+export interface Certificates {
+  ca: string;
+  cert: string;
+  key: string;
+}
+
+export interface RegistryContext {
+  nodeName: string;
+  address: string;
+  /** Made when the node first keeps images. */
+  dir: string;
+  /** The API server's, which names the node and localhost. Asked for again and again: certificates are renewed. */
+  serverCertificates: () => Certificates;
+  /** Of the group system:masters. */
+  clientCertificates: () => Certificates;
+  client: Client;
+  clock: Clock;
+  logger: Logger;
+}

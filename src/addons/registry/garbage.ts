@@ -1,0 +1,85 @@
+/**
+ * What garbage collection removes. Pure. Distribution's own collector is not used: with --delete-untagged that of 2.8
+ * takes the platforms out of multi-arch images, and none knows of pods or of pushes that are under way.
+ */
+import type { CollectedGarbage } from "#base/registry.ts";
+import { linkName, repositoryPaths } from "./layout.ts";
+import type { Contents, Link } from "./layout.ts";
+
+/** The digests that a manifest names. */
+export interface References {
+  /** Configuration and layers, or the manifests of an index. */
+  parts: string[];
+  /** The image that this signature or SBOM is about. */
+  subject?: string;
+}
+
+export interface Keep {
+  /** Untagged manifests that stay. */
+  manifest(manifest: Contents["manifests"][number]): boolean;
+  /** Digests and upload ids that unfinished pushes count on. */
+  pinned: ReadonlySet<string>;
+}
+
+export interface Garbage extends CollectedGarbage {
+  /** What refers comes before what it refers to, so the removal may be interrupted. */
+  paths: string[];
+}
+
+export function referencesIn(manifest: string): References {
+  type Descriptor = { digest?: string } | null | undefined;
+  const { config, layers, manifests, subject } = JSON.parse(manifest) as Record<string, Descriptor>;
+  const parts = [config, layers, manifests].flat().flatMap((each) => each?.digest ?? []);
+  return { parts, ...(subject?.digest === undefined ? {} : { subject: subject.digest }) };
+}
+
+/** `references`: by the digest of each manifest. */
+export function garbageOf(
+  contents: Contents,
+  references: ReadonlyMap<string, References>,
+  keep: Keep,
+): Garbage {
+  const { pinned } = keep;
+  const live = reachable(contents, references, [
+    ...contents.tags,
+    ...contents.manifests.filter((each) => pinned.has(each.digest) || keep.manifest(each)),
+    ...contents.layers.filter((each) => pinned.has(each.digest)),
+  ]);
+  const digests = new Set(live.values().map((each) => each.digest));
+  const manifests = contents.manifests.filter((each) => !live.has(linkName(each)));
+  const layers = contents.layers.filter((each) => !live.has(linkName(each)));
+  const blobs = contents.blobs.filter((each) => !digests.has(each.digest));
+  const uploads = contents.uploads.filter((each) => !pinned.has(each.id));
+  const inUse = repositoriesOf([...live.values(), ...contents.uploads.filter((each) => pinned.has(each.id))]);
+  const emptied = repositoriesOf([...manifests, ...layers, ...uploads]).difference(inUse);
+  return {
+    manifests: manifests.length,
+    blobs: blobs.length,
+    sizeBytes: [...blobs, ...uploads].reduce((sum, each) => sum + each.sizeBytes, 0),
+    paths: [
+      ...[...manifests, ...layers, ...uploads, ...blobs].map((each) => each.path),
+      ...[...emptied].flatMap(repositoryPaths),
+    ],
+  };
+}
+
+function reachable(
+  { manifests }: Contents,
+  references: ReadonlyMap<string, References>,
+  roots: readonly Link[],
+): Map<string, Link> {
+  const referrers = Map.groupBy(manifests, ({ repository, digest }) =>
+    linkName({ repository, digest: references.get(digest)?.subject ?? "" }),
+  );
+  const live = new Map(roots.map((each) => [linkName(each), each]));
+  // The loop also visits what it adds.
+  for (const [name, { repository, digest }] of live) {
+    const parts = (references.get(digest)?.parts ?? []).map((part) => ({ repository, digest: part }));
+    for (const each of [...parts, ...(referrers.get(name) ?? [])]) live.set(linkName(each), each);
+  }
+  return live;
+}
+
+function repositoriesOf(entries: readonly { repository: string }[]): Set<string> {
+  return new Set(entries.map((each) => each.repository));
+}

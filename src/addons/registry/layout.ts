@@ -1,0 +1,64 @@
+/** What Distribution's file system driver has stored, read from a listing of its files. The same in 2.x and 3. Pure. */
+import type { RegistryTag } from "#base/registry.ts";
+
+/** A manifest or blob as one repository has it. */
+export interface Link {
+  repository: string;
+  digest: string;
+}
+
+/** `path` is the directory to remove for it to be gone. */
+type Stored<T> = T & { path: string };
+
+export interface Contents {
+  tags: Stored<RegistryTag>[];
+  manifests: Stored<Link & { pushedMs: number }>[];
+  layers: Stored<Link>[];
+  blobs: Stored<{ digest: string; sizeBytes: number }>[];
+  uploads: Stored<{ repository: string; id: string; sizeBytes: number }>[];
+}
+
+export const storeName = "store";
+const root = `${storeName}/docker/registry/v2`;
+// No part of a repository's name begins with an underscore.
+const inRepository = `${root}/repositories/(?<repository>[^_/][^/]*(?:/[^_/][^/]*)*)`;
+const digestPath = String.raw`(?<algorithm>sha\d+)/(?:\w\w/)?(?<hex>\w+)`;
+const sizeAndTime = String.raw` (?<size>\d+) (?<seconds>[\d.]+)`;
+
+/** `listing`: "PATH SIZE SECONDS" for each file, and "PATH:CONTENT" for each tag's link. */
+export function contentsOf(listing: string): Contents {
+  const lines = listing.split("\n");
+  function find(directory: string, file: string) {
+    const pattern = new RegExp(`^(?<path>${directory})/${file}$`);
+    return lines
+      .map((line) => pattern.exec(line)?.groups)
+      .filter((groups) => groups !== undefined)
+      .map(({ path = "", repository = "", tag = "", id = "", algorithm, hex, size, seconds }) => {
+        const numbers = { sizeBytes: Number(size), pushedMs: Number(seconds) * 1000 };
+        return { path, repository, tag, id, digest: `${algorithm}:${hex}`, ...numbers };
+      });
+  }
+  return {
+    tags: find(
+      `${inRepository}/_manifests/tags/(?<tag>[^/]+)`,
+      String.raw`current/link:(?<algorithm>sha\d+):(?<hex>\w+)`,
+    ),
+    manifests: find(`${inRepository}/_manifests/revisions/${digestPath}`, `link${sizeAndTime}`),
+    layers: find(`${inRepository}/_layers/${digestPath}`, `link${sizeAndTime}`),
+    blobs: find(`${root}/blobs/${digestPath}`, `data${sizeAndTime}`),
+    uploads: find(`${inRepository}/_uploads/(?<id>[^/]+)`, `data${sizeAndTime}`),
+  };
+}
+
+/** What makes a repository appear in the catalog. Its directory may hold other repositories too. */
+export function repositoryPaths(repository: string): string[] {
+  return ["_manifests", "_layers", "_uploads"].map((each) => `${root}/repositories/${repository}/${each}`);
+}
+
+export function linkName({ repository, digest }: Link): string {
+  return `${repository}@${digest}`;
+}
+
+export function tagName({ repository, tag }: RegistryTag): string {
+  return `${repository}:${tag}`;
+}

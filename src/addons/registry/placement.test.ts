@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { addressesAnnotation } from "#base/registry.ts";
+import { copied, copying, cutOff, describe, placed, serving, servingAddresses } from "./placement.ts";
+import type { Nodes } from "./placement.ts";
+import { addressesIn } from "./service.ts";
+
+const both = { primary: "a", primaryState: serving, standby: "b", standbyState: copied };
+
+function nodes(names: string, down = ""): Nodes {
+  return new Map(names.split(" ").map((name) => [name, { address: name, isReady: name !== down }]));
+}
+
+test("a node takes a free place, and none that is held by a node that is away", () => {
+  assert.deepEqual(placed({}, nodes("a b"), "a"), { primary: "a" });
+  assert.deepEqual(placed({ primary: "a" }, nodes("a b"), "b"), { primary: "a", standby: "b" });
+  assert.deepEqual(placed(both, nodes("a c"), "c"), { primary: "a", primaryState: serving, standby: "c" });
+  assert.deepEqual(placed(both, nodes("a b", "a"), "b"), both);
+  assert.deepEqual(placed(both, nodes("c"), "b"), both);
+});
+
+test("the standby succeeds a removed primary, and a loss is on record", () => {
+  assert.deepEqual(placed(both, nodes("b c", "b"), "c"), both);
+  assert.deepEqual(placed({ ...both, standbyState: cutOff }, nodes("b c"), "b"), { primary: "b" });
+  assert.deepEqual(placed({ ...both, standbyState: copying }, nodes("b"), "b"), { primary: "b", lost: "a" });
+  assert.match(describe(placed(both, nodes("c"), "c"), nodes("c")).notes.join("\n"), /images may be missing/);
+});
+
+test("pulls go to the standby first while the primary is down or in trouble", () => {
+  assert.deepEqual(servingAddresses(both, nodes("a b")), ["a", "b"]);
+  assert.deepEqual(servingAddresses(both, nodes("a b", "a")), ["b", "a"]);
+  assert.deepEqual(servingAddresses({ ...both, primaryState: "port taken" }, nodes("a b")), ["b", "a"]);
+});
+
+test("the status promises a copy only where there is one", () => {
+  const full = { ...both, standbyState: "disk full" };
+  assert.match(describe(both, nodes("a b", "a")).trouble, /b serves pulls.*move --force" on b/);
+  assert.match(describe(full, nodes("a b", "a")).trouble, /no other node has all images/);
+  assert.match(describe(full, nodes("a b")).notes[1] ?? "", /no complete copy on b \(disk full\)/);
+  assert.match(describe(both, nodes("a b", "b")).notes[1] ?? "", /not Ready.*lost with it/);
+});
+
+test("nodes take nothing but addresses from the Service", () => {
+  const annotations = { [addressesAnnotation]: '192.0.2.1,name.test,192.0.2.2"\nskip_verify = true' };
+  assert.deepEqual(addressesIn({ metadata: { annotations } }), ["192.0.2.1"]);
+});

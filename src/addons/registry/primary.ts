@@ -1,0 +1,69 @@
+/** What only the primary does: the operations that control-plane nodes ask of it, and the collection of garbage. */
+import { StatusError } from "#base/errors.ts";
+import { registryPort } from "#base/registry.ts";
+import type { CollectedGarbage } from "#base/registry.ts";
+import type { RegistryContext } from "./context.ts";
+import { tagName } from "./layout.ts";
+import { copied, serving } from "./placement.ts";
+import type { Records } from "./records.ts";
+import type { ImageStore } from "./store.ts";
+import { usedDigests } from "./used-digests.ts";
+
+export interface Primary extends RegistryContext {
+  records: Records;
+  store: ImageStore;
+}
+
+const longPollMs = 60_000;
+
+export async function operate(primary: Primary, name: string, query: URLSearchParams): Promise<unknown> {
+  const { store } = primary;
+  requirePrimary(primary);
+  switch (name) {
+    case "version":
+      return store.versionAfter(query.get("known") ?? "", longPollMs);
+    case "inventory":
+      return store.inventory();
+    case "gc":
+      return collectGarbage(primary, Infinity, query.has("dryRun"));
+    case "untag":
+      return store.untag((each) => tagName(each) === query.get("image"));
+    case "hand-over":
+      return handOver(primary, query.get("to") ?? "", query.get("version") ?? "");
+    default:
+      throw new StatusError("NotFound", `the registry has no operation "${name}"`);
+  }
+}
+
+export function requirePrimary({ records, nodeName }: Primary): void {
+  const { primary = "" } = records.placement();
+  if (primary === nodeName) return;
+  const address = records.nodes().get(primary)?.address ?? primary;
+  throw new StatusError(
+    "Forbidden",
+    `${nodeName} has a read-only copy of the registry: push to ${primary} (${address}:${registryPort}), or see 'trivet status' if that is down`,
+  );
+}
+
+/** Untagged images that were pushed after `keptAfterMs` stay. Removes nothing unless the API tells what is in use. */
+export async function collectGarbage(
+  { client, store }: Pick<Primary, "client" | "store">,
+  keptAfterMs: number,
+  isDryRun = false,
+): Promise<CollectedGarbage> {
+  const used = await usedDigests(client);
+  return store.collect(({ digest, pushedMs }) => used.has(digest) || pushedMs > keptAfterMs, isDryRun);
+}
+
+/** Changes places with the standby, which has copied `version`. False where a push has come since. */
+function handOver(primary: Primary, to: string, version: string): Promise<boolean> {
+  const { store, records, nodeName } = primary;
+  return store.pushes.excluded(async () => {
+    if (version !== store.version) return false;
+    await records.place(() => {
+      requirePrimary(primary);
+      return { primary: to, primaryState: serving, standby: nodeName, standbyState: copied };
+    });
+    return true;
+  });
+}

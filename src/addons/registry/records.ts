@@ -1,0 +1,130 @@
+/** The registry's objects in the API, watched and written: placement, passwords, Service, and the Nodes beside them. */
+import { randomBytes } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import type { NodeStatus } from "kubernetes-types/core/v1.js";
+import { StatusError } from "#base/errors.ts";
+import { addressesAnnotation, registryObject } from "#base/registry.ts";
+import type { RegistryUser } from "#base/registry.ts";
+import { createInformer } from "#client/informer.ts";
+import type { IndexedInformer } from "#client/informer.ts";
+import type { Client, ResourceName } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { applyObjects } from "../objects.ts";
+import type { Accounts } from "./access.ts";
+import type { RegistryContext } from "./context.ts";
+import { servingAddresses } from "./placement.ts";
+import type { Nodes, Placement } from "./placement.ts";
+import { addressesIn, registryKey, registryService } from "./service.ts";
+
+export const placementObject = { apiVersion: "v1", kind: "ConfigMap", metadata: registryObject };
+export const passwordsObject = { apiVersion: "v1", kind: "Secret", metadata: registryObject };
+const { namespace, name } = registryObject;
+const triesMax = 10;
+
+export function core(plural: string): ResourceName {
+  return { group: "", version: "v1", plural };
+}
+
+export class Records implements Accounts {
+  readonly #client: Client;
+  readonly #informers: Record<"configmaps" | "secrets" | "services" | "nodes", IndexedInformer>;
+
+  constructor({ client, clock, logger }: RegistryContext, onChange: () => void) {
+    this.#client = client;
+    const own = { namespace, fieldSelector: `metadata.name=${name}` };
+    const watch = (plural: string, only = {}) =>
+      createInformer({ client, clock, logger, resource: core(plural), ...only });
+    this.#informers = {
+      configmaps: watch("configmaps", own),
+      secrets: watch("secrets", own),
+      services: watch("services", own),
+      nodes: watch("nodes"),
+    };
+    const all = Object.values(this.#informers);
+    void Promise.all(all.map((each) => each.whenSynced())).then(() => {
+      for (const each of all) each.onChange(onChange);
+      onChange();
+    });
+  }
+
+  get synced(): boolean {
+    return Object.values(this.#informers).every((each) => each.synced);
+  }
+
+  placement(): Placement {
+    return this.#informers.configmaps.get(registryKey)?.["data"] ?? {};
+  }
+
+  nodes(): Nodes {
+    return new Map(
+      this.#informers.nodes.list().map((node) => {
+        const { addresses = [], conditions = [] } = (node["status"] ?? {}) as NodeStatus;
+        const address = addresses.find(({ type }) => type === "InternalIP")?.address ?? "";
+        const isReady = conditions.some(({ type, status }) => type === "Ready" && status === "True");
+        return [node.metadata.name ?? "", { address, isReady }];
+      }),
+    );
+  }
+
+  hasNode(node: string): boolean {
+    return this.#informers.nodes.get(node) !== undefined;
+  }
+
+  passwords(): Record<RegistryUser, string> {
+    const data: Partial<Record<RegistryUser, string>> =
+      this.#informers.secrets.get(registryKey)?.["data"] ?? {};
+    const of = (user: RegistryUser) => Buffer.from(data[user] ?? "", "base64").toString();
+    return { push: of("push"), pull: of("pull") };
+  }
+
+  /** Atomically: `change` is called again when another node was faster. */
+  async place(change: (placement: Placement) => Placement): Promise<void> {
+    await this.#write("configmaps", placementObject, () => change(this.placement()));
+  }
+
+  /** Reads the placement that another node has just written. */
+  async refresh(): Promise<void> {
+    this.#informers.configmaps.apply(await this.#client.get(core("configmaps"), namespace, name));
+  }
+
+  async renewPasswords(): Promise<void> {
+    await this.#write("secrets", passwordsObject, newPasswords);
+  }
+
+  /** Makes what is missing, and tells the nodes where to pull. */
+  async publish(): Promise<void> {
+    const { secrets, services } = this.#informers;
+    await this.#write("secrets", passwordsObject, () => secrets.get(registryKey)?.["data"] ?? newPasswords());
+    if (services.size === 0) await applyObjects(this.#client, [registryService]);
+    const addresses = servingAddresses(this.placement(), this.nodes()).filter(Boolean).join(",");
+    if (addresses === addressesIn(services.get(registryKey)).join(",")) return;
+    const patch = { metadata: { annotations: { [addressesAnnotation]: addresses } } };
+    services.apply(await this.#client.patch(core("services"), namespace, name, "merge", patch));
+  }
+
+  close(): void {
+    for (const each of Object.values(this.#informers)) each.stop();
+  }
+
+  async #write(plural: "configmaps" | "secrets", blank: KubeObject, wanted: () => unknown): Promise<void> {
+    const informer = this.#informers[plural];
+    const resource = core(plural);
+    for (let tries = 1; ; tries++) {
+      const stored = informer.get(registryKey);
+      const data = wanted();
+      if (isDeepStrictEqual(data, stored?.["data"] ?? {})) return;
+      try {
+        const object = { ...blank, ...stored, data };
+        return informer.apply(await this.#client[stored ? "update" : "create"](resource, object));
+      } catch (error) {
+        if (!(error instanceof StatusError && error.code === 409) || tries === triesMax) throw error;
+        informer.apply(await this.#client.get(resource, namespace, name));
+      }
+    }
+  }
+}
+
+function newPasswords(): Record<RegistryUser, string> {
+  const [push = "", pull = ""] = [randomBytes(20), randomBytes(20)].map((each) => btoa(each.toString("hex")));
+  return { push, pull };
+}
