@@ -13,3 +13,6 @@ export const commandLines = programsOf("command-lines-1", [
   "kubernetes-client=1.32.3",
   "kubernetes-helm=3.19.0",
 ]);
+
+/** An S3 server that checks signatures. */
+export const objectStorage = programsOf("object-storage-1", ["minio-server=2025.01.20.14.49.07"]);

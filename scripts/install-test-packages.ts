@@ -7,7 +7,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
-import { clients, commandLines } from "./clients.ts";
+import { clients, commandLines, objectStorage } from "./clients.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
 import { registryCache } from "./registry-program.ts";
@@ -39,6 +39,7 @@ if (process.getuid?.() === 0 && presentProgram(registryCache) === undefined) {
 }
 
 bring(commandLines, "kubectl and Helm (30 MB)");
+bring(objectStorage, "MinIO (33 MB)");
 bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
 bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
 

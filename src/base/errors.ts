@@ -102,3 +102,8 @@ export class FatalError extends Error {
     return exitCodes[this.kind];
   }
 }
+
+/** A command needs the node of its data directory, and none answers. */
+export class NotRunningError extends Error {
+  override name = "NotRunningError";
+}

@@ -2,15 +2,13 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { StatusReason } from "#base/errors.ts";
-import { StatusError } from "#base/errors.ts";
+import { NotRunningError, StatusError } from "#base/errors.ts";
 import type { HttpResponse } from "#base/http.ts";
 import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 
-export class NotRunningError extends Error {
-  override name = "NotRunningError";
-}
+export { NotRunningError };
 
 export function kubeconfigPath(dataDir: string): string {
   return join(dataDir, "kubeconfig");
@@ -19,7 +17,7 @@ export function kubeconfigPath(dataDir: string): string {
 /** One call. Rejects with NotRunningError where no API server answers, else with the server's StatusError. */
 export async function callManagement<T>(
   dataDir: string,
-  method: "GET" | "POST" | "DELETE",
+  method: "GET" | "POST" | "PUT" | "DELETE",
   pathAndQuery: string,
   body?: unknown,
   timeoutMs = 30_000,
@@ -36,7 +34,7 @@ export async function callManagement<T>(
 /** The same, as whoever `access` says. */
 export async function callManagementOver<T>(
   access: HttpsTransportOptions,
-  method: "GET" | "POST" | "DELETE",
+  method: "GET" | "POST" | "PUT" | "DELETE",
   pathAndQuery: string,
   body?: unknown,
   timeoutMs = 30_000,

@@ -1,4 +1,5 @@
 /** What `trivet status` knows of a node: its JSON and YAML forms. */
+import type { BackupStatus } from "#backup/state.ts";
 import type { Resilience } from "./resilience-status.ts";
 import type { RestartsSeen } from "./restarts.ts";
 import type { ReleaseStatus } from "./upgrade/release-status.ts";
@@ -40,6 +41,8 @@ export interface NodeStatus extends ReleaseStatus {
   addonNotes?: string[];
   /** Address of this node's etcd API, where it is served. */
   etcdApi?: string;
+  /** Where a backup schedule has been set. */
+  backups?: BackupStatus;
   /** What will need its owner's hand. */
   warnings?: string[];
   /** The node has ended by itself, and was started again or will be. */

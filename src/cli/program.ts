@@ -1,9 +1,10 @@
 /** The command line's words. What each command does stands in its own file, which is loaded when it is asked for. */
 import { Command, CommanderError } from "commander";
 import { FatalError, exitCodes } from "#base/errors.ts";
+import { addBackupCommands } from "./backups/commands.ts";
 import type { CommandContext } from "./context.ts";
 import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
-import { dataDir, formats, nodeFlags } from "./flags.ts";
+import { dataDir, formats } from "./flags.ts";
 import { addRegistryCommands } from "./registry/commands.ts";
 import { addServeCommand } from "./serve-command.ts";
 import { addSetupCommands } from "./setup/commands.ts";
@@ -145,29 +146,7 @@ function explain(error: unknown): string {
 }
 
 function addRecoveryCommands(program: Command, context: CommandContext): void {
-  dataDir(
-    program
-      .command("backup <file>")
-      .description('write a backup of the cluster to a file ("-": standard output)'),
-  )
-    .option("--force", "replace a file of this name")
-    .option("--unconfirmed", "without asking a majority: what this node has")
-    .option("--verify", "check a backup instead of taking one")
-    .action(async (file, flags) => (await import("./backup-command.ts")).backupCommand(context, file, flags));
-  nodeFlags(
-    program.command("restore <file>").description("make a one-node cluster from a backup, on this machine"),
-  )
-    .option("--at <moment>", "as it was at this revision or time, as far as the backup's history reaches")
-    .option(
-      "--take-over",
-      "the other nodes of the old cluster are taken into the restored one when they meet it",
-    )
-    .option("--keys-only", "put back the cluster's keys alone; the datastore stays as it is")
-    .option("--dry-run", "check the backup and say what would be done")
-    .option("--yes", "lay the node that is here aside without asking")
-    .action(async (file, flags) =>
-      (await import("./restore-command.ts")).restoreCommand(context, file, flags),
-    );
+  addBackupCommands(program, context);
   dataDir(
     program.command("recover").description("go on after the majority of the voters is lost, on a survivor"),
   )

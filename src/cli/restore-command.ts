@@ -1,5 +1,4 @@
 /** `trivet restore`: a one-node cluster from a backup, on this machine, in place of the node that may be here. */
-import { createReadStream } from "node:fs";
 import { isIPv4 } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import type { BackupSummary } from "#cluster/backup.ts";
@@ -7,7 +6,8 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { NewNode } from "#cluster/join.ts";
 import { dropPrepared, prepareRestore, putInPlace, restoreKeys } from "#cluster/restore.ts";
-import { describeBackup, verifyFile } from "./backup-command.ts";
+import type { BackupInput } from "./backup-command.ts";
+import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { requireLinux, requireRoot } from "./system.ts";
@@ -25,15 +25,15 @@ export interface RestoreFlags extends NodeFlags {
 
 export async function restoreCommand(
   context: CommandContext,
-  file: string,
+  input: BackupInput,
   flags: RestoreFlags,
 ): Promise<void> {
   const at = flags.at === undefined ? undefined : parseMoment(flags.at);
-  const summary = await verifyFile(file);
+  const summary = await verifyInput(input);
   context.print(describeBackup(summary).join("\n"));
   const present = presentIdentity(flags.dataDir);
   if (flags.keysOnly === true) {
-    await restoreKeysOnly(context, file, flags, present);
+    await restoreKeysOnly(context, input, flags, present);
     return;
   }
   const node = nodeOf(flags, present);
@@ -52,7 +52,7 @@ export async function restoreCommand(
     try {
       const restored = await prepareRestore({
         node,
-        source: createReadStream(file, { highWaterMark: 1 << 20 }),
+        source: input.read(),
         takeOver: flags.takeOver === true,
         nowMs: Date.now(),
         onChunk: (chunks) => {
@@ -62,7 +62,9 @@ export async function restoreCommand(
       });
       return `content of revision ${restored.content}; the cluster begins at revision ${restored.revision}`;
     } catch (error) {
-      throw error instanceof StatusError ? new Error(`${file}: ${error.message}`, { cause: error }) : error;
+      throw error instanceof StatusError
+        ? new Error(`${input.name}: ${error.message}`, { cause: error })
+        : error;
     }
   });
   try {
@@ -84,7 +86,7 @@ export async function restoreCommand(
 /** For a node whose keys are damaged and whose datastore is whole. */
 async function restoreKeysOnly(
   context: CommandContext,
-  file: string,
+  input: BackupInput,
   flags: RestoreFlags,
   present: NodeIdentity | undefined,
 ): Promise<void> {
@@ -97,7 +99,7 @@ async function restoreKeysOnly(
   if (isStarted(flags.dataDir))
     throw new Error('the node runs, with keys that it can read: "trivet stop" stops it');
   await context.progress.step("keys", async () => {
-    const aside = await restoreKeys(flags.dataDir, createReadStream(file), Date.now());
+    const aside = await restoreKeys(flags.dataDir, input.read(), Date.now());
     return aside === undefined ? "put back" : `put back; the old ones lie in ${aside}`;
   });
   await startAndWait(context, flags);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { StatusError } from "#base/errors.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
 import { headerOf } from "#cluster/backup.ts";
-import { withBackup } from "./backup-command.ts";
+import { withBackup } from "#backup/node-backup.ts";
 import type { CommandContext } from "./context.ts";
 import { NotRunningError } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";

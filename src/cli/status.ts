@@ -1,6 +1,7 @@
 /** `trivet status`: what a node knows of itself and its cluster, in four formats. */
 import { setTimeout as delay } from "node:timers/promises";
 import { stringify } from "yaml";
+import { statusLines as backupLines } from "#backup/status-lines.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
@@ -187,6 +188,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
   if (status.addons.enabled.length > 0) lines.push(`add-ons: ${status.addons.enabled.join(", ")}`);
   lines.push(...(status.addonNotes ?? []));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
+  if (status.backups !== undefined) lines.push(...backupLines(status.backups, Date.now()));
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);
   if (status.restarts !== undefined) lines.push(restartsLine(status.restarts));
   if (ha.members.length > 0) {

@@ -123,7 +123,7 @@ function nameOf(survey: Survey): string {
   return survey.members.find(({ id }) => id === survey.memberId)?.name ?? survey.memberId;
 }
 
-function json(status: number, value: unknown): HttpResponse {
+export function json(status: number, value: unknown): HttpResponse {
   return {
     status,
     headers: { "content-type": "application/json" },

@@ -29,6 +29,7 @@ import { journalDirectory } from "#undo/journal/segments.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
 import { ApiDetour } from "./api-detour.ts";
+import { startBackups } from "./backups.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { nodeTransport } from "./node-transport.ts";
@@ -101,6 +102,11 @@ export async function startControlPlane(
     api.addRoute(catchUpRoute(recorder));
     running.push(forgetMoves(dataDir, replica, systemClock));
     serving.client = as(masters);
+    if (isOwn) {
+      const keeping = { node: identity.name, dataDir, clusterKey: pki.authorities.serviceAccountKey };
+      serving.backups = startBackups(api, { ...keeping, replica, client: as(masters), logger });
+      running.push(serving.backups);
+    }
     const etcdApi = await startNodeEtcdApi({ dataDir, identity, pki, replica, logger });
     renewal.etcdApi = etcdApi;
     running.push(etcdApi);
@@ -204,8 +210,11 @@ async function startApi(
       { prefix: "/trivet/v1/backup", handler: backupRoute(identity, pki, replica) },
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },
     ],
-    moreMetrics: () =>
-      replica.metrics().catch((error: unknown) => `# without the datastore's numbers: ${String(error)}\n`),
+    moreMetrics: async () =>
+      (serving.backups?.metrics() ?? "") +
+      (await replica
+        .metrics()
+        .catch((error: unknown) => `# without the datastore's numbers: ${String(error)}\n`)),
     machines: options.machines,
     onMembers: (callback) => replica.onStatus(callback),
     frontProxy: createFrontProxy(pki.authorities.cluster, () => systemClock.nowMs()),

@@ -12,6 +12,7 @@ import type { NodePki } from "#cluster/pki.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { addonNames } from "./addons.ts";
+import type { NodeBackups } from "./backups.ts";
 import { etcdEndpoint } from "./etcd-api.ts";
 import { expiryWarnings } from "./expiry.ts";
 import { composeStatus } from "./node-status.ts";
@@ -26,6 +27,7 @@ type TaintedNode = KubeObject & { spec?: { taints?: NodeTaint[] } };
 export interface ServingNode {
   client?: ApiClient;
   addons?: AddonHost;
+  backups?: NodeBackups;
   /** Issues all its certificates anew. */
   renew?: () => Promise<string[]>;
 }
@@ -105,6 +107,7 @@ export function managementOptions(
           etcdEndpoint(identity),
         ),
         addonNotes: serving.addons?.notes() ?? [],
+        backups: serving.backups?.status(),
         ...expiryWarnings(endingAuthorities(pki), systemClock.nowMs()),
       };
     },

@@ -8,6 +8,7 @@ await Promise.all([
   import("./datastore.ts"),
   import("./control-plane.ts"),
   import("./node-components.ts"),
+  import("./backup-keeper.ts"),
   import("./external-datastore.ts"),
   import("#manager/manager.ts"),
   import("#addons/custom/follower.ts"),

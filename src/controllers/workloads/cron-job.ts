@@ -2,7 +2,7 @@
 import { StatusError } from "#base/errors.ts";
 import { create, on, record, remove, requeueAfter, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, Unsaved, View } from "../controller.ts";
-import { lastTimeMs, nextTimeMs, zonedTimestamp } from "./cron-schedule.ts";
+import { lastTimeMs, nextTimeMs, zonedTimestamp } from "#kinds/batch/cron-schedule.ts";
 import { equal } from "../equality.ts";
 import { isFinished } from "./job.ts";
 import { cronJobs, jobs } from "../kubernetes.ts";

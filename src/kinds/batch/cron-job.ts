@@ -171,7 +171,7 @@ function timeZoneErrors(name: string): string[] {
   ];
 }
 
-function isTimeZone(name: string): boolean {
+export function isTimeZone(name: string): boolean {
   // "+01" is a zone only here.
   if (!/^[A-Za-z]/.test(name)) return false;
   try {

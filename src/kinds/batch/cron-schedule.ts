@@ -1,6 +1,6 @@
 /** When cron schedules fire, in any IANA time zone: the next time, and the last one that has passed. */
-import { matchesCron, parseCron } from "#kinds/batch/cron.ts";
-import type { CalendarTime, CronSchedule } from "#kinds/batch/cron.ts";
+import { matchesCron, parseCron } from "./cron.ts";
+import type { CalendarTime, CronSchedule } from "./cron.ts";
 
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;

@@ -1,0 +1,151 @@
+/** Scheduled backups to directories and to a real S3 server, through a leader's death, and back on a new machine. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import dns from "node:dns";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { buffer } from "node:stream/consumers";
+import { after, before, describe, test } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { listBackups, openStorage, probe } from "#backup/destination.ts";
+import { partBytes } from "#backup/s3/bucket-storage.ts";
+import { takeLocalBackup } from "#backup/take.ts";
+import { needs } from "#base/needs.test-suite.ts";
+import { objectStorage } from "../scripts/clients.ts";
+import { skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import type { Minio } from "./minio.test-suite.ts";
+import { domain, secretKey, startMinio } from "./minio.test-suite.ts";
+
+const skip = skipUnlessRoot || (!objectStorage.areThere && needs.condaForge);
+const addressInLab = "10.66.0.1";
+process.env["no_proxy"] = "*";
+
+describe("scheduled backups", { skip }, () => {
+  let lab: TestLab;
+  let minio: Minio;
+  let survivor = "";
+  const trivet = async (node: string, ...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await lab.exec(node, ...args);
+    assert.equal(code, 0, stderr);
+    return stdout.trim();
+  };
+  const access = (): string[] => [
+    `--s3-endpoint=https://${addressInLab}:${minio.port}`,
+    `--s3-ca-file=${minio.settings.s3CaFile}`,
+    `--s3-credentials-file=${minio.settings.s3CredentialsFile}`,
+  ];
+
+  before(async () => {
+    minio = await startMinio(addressInLab);
+    lab = await TestLab.up(3);
+    await lab.kubectl.ok(["create", "configmap", "kept"]);
+  });
+
+  after(async () => {
+    await minio?.close();
+    await TestLab.down();
+  });
+
+  test("large objects go in parts, by path and by virtual host, under any prefix", async (t) => {
+    const { lookup } = dns;
+    t.mock.method(dns, "lookup", (_: string, options: dns.LookupOptions, done: () => void) =>
+      lookup("127.0.0.1", options, done),
+    );
+    const byPath = { ...minio.bucket, prefix: "a b+c/ü&(%20)*/" };
+    const byHost = { ...byPath, endpoint: `https://${domain}:${minio.port}`, addressing: "virtual" } as const;
+    for (const [bucket, sizeBytes] of [
+      [byPath, 2 * partBytes],
+      [byHost, partBytes + 1],
+    ] as const) {
+      const storage = openStorage(bucket, "");
+      const bytes = randomBytes(sizeBytes);
+      await storage.write("whole", (write) => write(bytes));
+      await assert.rejects(
+        storage.write("half", (write) => write(bytes).then(() => assert.fail("cut off"))),
+        /cut off/,
+      );
+      assert.deepEqual(await storage.list(), [{ file: "whole", sizeBytes }]);
+      assert.ok(bytes.equals(await buffer(storage.read("whole"))));
+    }
+  });
+
+  test("a wrong key, bucket or CA is named", async () => {
+    const { bucket } = minio;
+    const { ca: _, ...withoutCa } = bucket;
+    const credentials = { ...bucket.credentials, secretAccessKey: "mistyped" };
+    await assert.rejects(probe({ ...bucket, credentials }, ""), /the secret key is wrong/);
+    await assert.rejects(probe({ ...bucket, bucket: "other" }, ""), /the bucket does not exist/);
+    await assert.rejects(probe(withoutCa, ""), /--s3-ca-file/);
+  });
+
+  test("to a directory every node writes a copy, and an upgrade's backup is listed too", async () => {
+    const said = await trivet("n2", "backups", "schedule", "@yearly", "--to", "/var/lib/copies");
+    assert.match(said, /last backup: \S+ ago, scheduled-/);
+    const name = await trivet("n2", "backups", "now", "by-hand");
+    for (const { dataDir } of lab.nodes) {
+      assert.equal(readdirSync(`${dataDir}/../copies`).length, 2);
+      assert.equal(statSync(`${dataDir}/../copies/${name}.backup`).mode & 0o777, 0o600);
+    }
+    await takeLocalBackup(lab.node("n3").dataDir, "before-upgrade");
+    assert.match(await trivet("n3", "restore", name, "--dry-run"), /whole and unchanged/);
+    await trivet("n3", "backups", "delete", name);
+    const listed = await trivet("n3", "backups", "list");
+    assert.deepEqual(listed.match(/^[a-z-]+/gm), ["scheduled-", "before-upgrade-"]);
+  });
+
+  test("to a bucket they go on after the leader's death, and only the cluster's own expire", async () => {
+    const storage = openStorage({ ...minio.bucket, prefix: "shop/" }, "");
+    const foreign = "scheduled-20200101T000000Z-00000000";
+    await storage.write(`${foreign}.backup`, (write) => write(Buffer.from("another cluster's")));
+    await trivet("n2", "backups", "schedule", "2s", "--keep", "1", "--to", "s3://backups/shop", ...access());
+    await waitFor("three voters", async () => (await lab.status("n1")).highAvailability.enabled);
+    const leader = await lab.leader();
+    survivor = leader === "n2" ? "n3" : "n2";
+    await lab.do("kill", leader);
+    const diedMs = Date.now();
+    await waitFor("the next leader's backup alone", async () => {
+      const [first, second] = await listBackups(storage);
+      return first?.name === foreign && second !== undefined && second.timeMs > diedMs;
+    });
+    await trivet(survivor, "backups", "schedule", "@yearly");
+    assert.match(
+      (await lab.exec(survivor, "backups", "verify", foreign)).stderr,
+      /does not begin as a backup/,
+    );
+    await storage.remove(`${foreign}.backup`);
+  });
+
+  test("a machine that has only the bucket's address and credentials restores the latest", async () => {
+    await trivet(survivor, "reset", "--yes");
+    const { address } = lab.node(survivor);
+    await trivet(
+      survivor,
+      "backups",
+      "restore",
+      "latest",
+      "--address",
+      address,
+      "--from",
+      "s3://backups/shop",
+      ...access(),
+    );
+    lab.talkTo(survivor);
+    await lab.kubectl.ok(["get", "configmap", "kept"]);
+  });
+
+  test("a failure shows in status, events and metrics, and the credentials nowhere", async () => {
+    await minio.close();
+    assert.equal((await lab.exec(survivor, "backups", "now")).code, 1);
+    assert.match(
+      await trivet(survivor, "status"),
+      /warning: .*the backup failed: s3:\/\/backups\/shop .* refused/,
+    );
+    assert.match(await lab.kubectl.ok(["get", "--raw", "/metrics"]), /^trivet_backup_failing 1$/m);
+    await waitFor("the event", async () =>
+      /BackupFailed.*refused/.test(await lab.kubectl.ok(["get", "events"])),
+    );
+    await trivet(survivor, "inspect", "--output", "/var/lib/trivet/report");
+    const report = gunzipSync(readFileSync(`${lab.node(survivor).dataDir}/report`));
+    assert.ok(report.includes("s3://backups/shop") && !report.includes(secretKey));
+  });
+});

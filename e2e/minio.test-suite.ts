@@ -1,0 +1,59 @@
+/** A real S3 server with a CA of its own and the bucket "backups". Only for the tests' host, which has no way out. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { probe } from "#backup/destination.ts";
+import { resolveBucket } from "#backup/s3/bucket-settings.ts";
+import { freePort } from "#base/free-port.test-suite.ts";
+import { createAuthority, issue } from "#cluster/certificates.ts";
+import { objectStorage } from "../scripts/clients.ts";
+import { waitFor } from "./harness.ts";
+
+export const secretKey = "n0t/to+be-shown";
+export const domain = "s3.test";
+export type Minio = Awaited<ReturnType<typeof startMinio>>;
+
+/** `address`: where others reach this host. */
+export async function startMinio(address: string) {
+  const authority = await createAuthority("storage", 1);
+  const hosts = ["127.0.0.1", address, `*.${domain}`];
+  const own = await issue(authority, { commonName: domain, hosts, usages: ["server"], validDays: 1 });
+  const port = await freePort();
+  const directory = mkdtempSync(join(tmpdir(), "trivet-minio-"));
+  const put = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  put("public.crt", own.certificate);
+  put("private.key", own.key);
+  mkdirSync(join(directory, "data/backups"), { recursive: true });
+  const settings = {
+    s3Endpoint: `https://127.0.0.1:${port}`,
+    s3CaFile: put("ca.crt", authority.certificate),
+    s3CredentialsFile: put("s3.env", `AWS_ACCESS_KEY_ID=AKIATEST\nAWS_SECRET_ACCESS_KEY=${secretKey}\n`),
+  };
+  const env = {
+    HOME: directory,
+    MINIO_ROOT_USER: "AKIATEST",
+    MINIO_ROOT_PASSWORD: secretKey,
+    MINIO_DOMAIN: domain,
+    MINIO_UPDATE: "off",
+    MINIO_BROWSER: "off",
+  };
+  const args = ["server", "--address", `:${port}`, "--certs-dir", directory, join(directory, "data")];
+  const server = spawn(objectStorage.path("minio"), args, { env, stdio: "ignore" });
+  const ended = once(server, "exit");
+  const close = async (): Promise<void> => {
+    server.kill("SIGKILL");
+    await ended;
+    rmSync(directory, { recursive: true, force: true });
+  };
+  const bucket = resolveBucket("s3://backups", settings, undefined, {});
+  await waitFor("MinIO", () => probe(bucket, directory).then(() => true)).catch(async (error: unknown) => {
+    await close();
+    throw error;
+  });
+  return { port, settings, bucket, close };
+}

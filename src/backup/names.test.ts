@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkLabel, chooseBackup, fileOf, nameBackup, parseFileName } from "./names.ts";
+
+test("a name is read back, and no other file is taken for a backup", () => {
+  const backup = nameBackup("before-0.2", Date.UTC(2026, 1, 3, 4, 5, 6, 700), "0123abcd");
+  const file = fileOf(backup);
+  assert.equal(file, "before-0.2-20260203T040506Z-0123abcd.backup");
+  assert.deepEqual(parseFileName(file), backup);
+  for (const other of [
+    "",
+    "x.backup",
+    `${file}.gpg`,
+    `../${file}`,
+    file.replace("0203", "0231"),
+    file.replace("0203", "1303"),
+  ])
+    assert.equal(parseFileName(other), undefined, other);
+  for (const label of ["", "../x", "A", "scheduled", "latest"])
+    assert.throws(() => checkLabel(label), RangeError);
+});
+
+test("latest and labels never choose between other clusters", () => {
+  const all = [
+    nameBackup("a", 1000, "11111111"),
+    nameBackup("b", 2000, "11111111"),
+    nameBackup("b", 3000, "22222222"),
+  ];
+  assert.equal(chooseBackup(all, "a"), all[0]);
+  assert.equal(chooseBackup(all, "latest", "11111111"), all[1]);
+  assert.equal(chooseBackup(all, all[2]!.name, "11111111"), all[2]);
+  assert.equal(chooseBackup(all, "c"), undefined);
+  assert.throws(() => chooseBackup(all, "latest"), /2 clusters: name one of b-.*, b-/);
+});

@@ -1,0 +1,61 @@
+/** Asks the running node of a data directory for a backup, as its administrator. Nodes of every release answer. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { NotRunningError, StatusError } from "#base/errors.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { headerOf } from "#cluster/backup.ts";
+import { clusterTag } from "./names.ts";
+
+/** `unconfirmed`: without asking a majority. Rejects with StatusError where the node refuses. */
+export async function withBackup<T>(
+  dataDir: string,
+  unconfirmed: boolean,
+  use: (source: AsyncIterable<Uint8Array>) => Promise<T>,
+  signal = new AbortController().signal,
+): Promise<T> {
+  const path = join(dataDir, "kubeconfig");
+  if (!existsSync(path))
+    throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
+  const transport = httpsTransport({ ...readKubeconfig(path).transport, connectTimeoutMs: 3_000 });
+  try {
+    const query = unconfirmed ? "unconfirmed=true" : "";
+    const { status, body } = await transport
+      .handler({
+        method: "GET",
+        path: "/trivet/v1/backup",
+        query,
+        headers: {},
+        body: new Uint8Array(0),
+        signal,
+      })
+      .catch((cause: unknown) => {
+        throw new NotRunningError(
+          'the node does not answer: see "trivet status", start it with "trivet start"',
+          { cause },
+        );
+      });
+    const source = body instanceof Uint8Array ? Readable.from([body]) : body;
+    if (status !== 200) throw new StatusError("", messageIn(await text(source)), { code: status });
+    return await use(source);
+  } catch (error) {
+    throw signal.reason ?? error;
+  } finally {
+    await transport.close();
+  }
+}
+
+/** The tag that the names of this node's backups end in. */
+export async function clusterOfNode(dataDir: string): Promise<string> {
+  return clusterTag((await withBackup(dataDir, false, headerOf)).clusterId);
+}
+
+function messageIn(answer: string): string {
+  try {
+    return (JSON.parse(answer) as { message?: string }).message ?? answer;
+  } catch {
+    return answer;
+  }
+}

@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { defaultPolicy } from "./policy.ts";
+import { parseCredentials } from "./s3/credentials.ts";
+import { policyChanges, resolvePolicy } from "./settings.ts";
+
+const environment = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "hu/sh+=" };
+const credentials = { accessKeyId: "id", secretAccessKey: "hu/sh+=" };
+const settings = { to: "s3://b/a//c/", s3Endpoint: "s3.eu-west-1.amazonaws.com" };
+const policy = resolvePolicy(settings, defaultPolicy, environment);
+
+test("region and addressing follow from the endpoint, and what is not given stays", () => {
+  assert.partialDeepStrictEqual(policy.destination, {
+    prefix: "a/c/",
+    region: "eu-west-1",
+    addressing: "virtual",
+    credentials,
+  });
+  const other = { ...environment, AWS_SECRET_ACCESS_KEY: "other" };
+  assert.deepEqual(policyChanges(policy, resolvePolicy({ keep: 3 }, policy, other), ""), [
+    "backup retention: last=7,daily=7 -> last=3",
+  ]);
+  assert.deepEqual(policyChanges(policy, resolvePolicy(settings, policy, other), ""), [
+    "backup S3 credentials: changed",
+  ]);
+});
+
+test("bad settings get one sentence, which repeats no credential", () => {
+  for (const [given, message] of [
+    [{ to: "s3://id:hush@b" }, /without host or credentials/],
+    [{ to: "s3://b/../c" }, /s3:\/\/BUCKET/],
+    [{ to: "ftp://id:hush@b" }, /absolute directory/],
+    [{ to: "/b", s3Region: "r" }, /need a bucket/],
+    [{ s3Endpoint: "https://id:hush@s3.test" }, /without path or credentials/],
+    [{ s3Endpoint: "http://s3.test" }, /in the clear/],
+    [{ s3Endpoint: "https://other.test" }, /needs credentials/],
+    [{ s3CredentialsFile: "/no/file" }, /there is no file/],
+    [{ s3CaFile: "/dev/null" }, /no certificate/],
+    [{ s3Addressing: "dns" }, /"path" or "virtual"/],
+  ] as const)
+    assert.throws(
+      () => resolvePolicy(given, policy, {}),
+      (error: Error) => message.test(error.message) && !error.message.includes("hush"),
+    );
+});
+
+test("credentials are read as AWS's tools and shells write them", () => {
+  for (const text of [
+    "\uFEFFAWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=hu/sh+=",
+    `# S3\nexport AWS_ACCESS_KEY_ID="id" # ours\nexport AWS_SECRET_ACCESS_KEY='hu/sh+='\n`,
+    "[default]\naws_access_key_id = id\naws_secret_access_key = hu/sh+=\n[other]\naws_access_key_id = x\n",
+  ])
+    assert.deepEqual(parseCredentials(text, "f"), credentials);
+  assert.throws(() => parseCredentials("AWS_ACCESS_KEY_ID=id", "f"), /f has no valid AWS_SECRET_ACCESS_KEY/);
+  assert.throws(() => parseCredentials("[a]\nx=1\n[b]\nx=1", "f"), /no profile "default"/);
+});

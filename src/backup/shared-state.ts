@@ -1,0 +1,95 @@
+/** The policy and each node's latest outcome, sealed in one Secret that this node follows. */
+import { StatusError } from "#base/errors.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+import type { IndexedInformer } from "#client/informer.ts";
+import { createInformer } from "#client/informer.ts";
+import type { Client } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { stateSecret } from "./addresses.ts";
+import { seal, unseal } from "./seal.ts";
+import type { Outcome, PolicyInForce } from "./state.ts";
+
+export interface SharedStateOptions {
+  client: Client;
+  clock: Clock;
+  logger: Logger;
+  /** A private key that all control-plane nodes have, and that a restore brings back. */
+  clusterKey: string;
+}
+
+interface Secret extends KubeObject {
+  data?: Record<string, string>;
+}
+
+const secrets = { group: "", version: "v1", plural: "secrets" };
+const { namespace, name } = stateSecret;
+const policyEntry = "policy";
+
+export class SharedState {
+  readonly #options: SharedStateOptions;
+  readonly #informer: IndexedInformer<Secret>;
+
+  constructor(options: SharedStateOptions, onChange: () => void) {
+    const { client, clock, logger } = (this.#options = options);
+    const fieldSelector = `metadata.name=${name}`;
+    this.#informer = createInformer({ client, clock, logger, resource: secrets, namespace, fieldSelector });
+    this.#informer.onChange(onChange);
+  }
+
+  /** Undefined also where somebody else has written the Secret. */
+  get policy(): PolicyInForce | undefined {
+    return this.#read(policyEntry) as PolicyInForce | undefined;
+  }
+
+  get exists(): boolean {
+    return this.#secret !== undefined;
+  }
+
+  get outcomes(): Outcome[] {
+    const entries = Object.keys(this.#secret?.data ?? {}).filter((entry) => entry !== policyEntry);
+    return entries.flatMap((entry) => (this.#read(entry) as Outcome | undefined) ?? []);
+  }
+
+  /** Afterwards everything is seen that was acknowledged before, on whichever node. */
+  async refresh(): Promise<void> {
+    const { items } = await this.#options.client.list<Secret>(secrets, {
+      namespace,
+      fieldSelector: `metadata.name=${name}`,
+    });
+    for (const secret of items) this.#informer.apply(secret);
+  }
+
+  async setPolicy(policy: PolicyInForce): Promise<void> {
+    const { client, clusterKey } = this.#options;
+    const data = { [policyEntry]: seal(clusterKey, policyEntry, policy) };
+    const secret = { apiVersion: "v1", kind: "Secret", metadata: { namespace, name }, data };
+    try {
+      this.#informer.apply(await client.create<Secret>(secrets, secret));
+    } catch (error) {
+      if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
+      await this.#write(policyEntry, policy);
+    }
+  }
+
+  record(outcome: Outcome): Promise<void> {
+    return this.#write(`node.${outcome.node}`, outcome);
+  }
+
+  close(): void {
+    this.#informer.stop();
+  }
+
+  get #secret(): Secret | undefined {
+    return this.#informer.get(`${namespace}/${name}`);
+  }
+
+  #read(entry: string): unknown {
+    return unseal(this.#options.clusterKey, entry, this.#secret?.data?.[entry] ?? "");
+  }
+
+  async #write(entry: string, value: unknown): Promise<void> {
+    const { client, clusterKey } = this.#options;
+    const data = { [entry]: seal(clusterKey, entry, value) };
+    this.#informer.apply(await client.patch<Secret>(secrets, namespace, name, "merge", { data }));
+  }
+}

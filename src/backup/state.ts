@@ -1,0 +1,100 @@
+/** What the cluster knows of its backups, and what `trivet status` and the metrics make of it. Pure. */
+import type { Family } from "#base/exposition.ts";
+import type { StoredBackup } from "./destination.ts";
+import type { Policy } from "./policy.ts";
+import { placeOf } from "./policy.ts";
+import { retentionText } from "./retention.ts";
+import { nextSlotMs, parseSchedule } from "./schedule.ts";
+
+export interface PolicyInForce extends Policy {
+  /** When it was set. Tells one policy from the next. */
+  sinceMs: number;
+}
+
+/** How a node's latest attempt went. */
+export interface Outcome {
+  node: string;
+  /** Of the policy that it followed. */
+  sinceMs: number;
+  atMs: number;
+  /** The slot that needs no more backup. */
+  slotMs?: number | undefined;
+  /** Its latest good backup, of this attempt or an earlier one. */
+  last?: StoredBackup | undefined;
+  trouble?: string | undefined;
+}
+
+/** Has no credentials: whoever may read the status sees it. */
+export interface BackupStatus {
+  schedule: string;
+  destination: string;
+  keep: string;
+  next?: string;
+  /** `nodes`: those that have it in their directory. */
+  last?: { name: string; time: string; sizeBytes: number; nodes?: string[] };
+  problems: string[];
+}
+
+const overdueAfterMs = 15 * 60_000;
+
+/** `members`: the names of the cluster's nodes; what a removed one has on its disk is of no use. */
+export function backupStatus(
+  policy: PolicyInForce,
+  all: readonly Outcome[],
+  { members, dataDir, nowMs }: { members: readonly string[]; dataDir: string; nowMs: number },
+): BackupStatus {
+  const isShared = policy.destination.type === "s3";
+  const outcomes = all
+    .filter(({ node }) => isShared || members.includes(node))
+    .sort((a, b) => a.atMs - b.atMs);
+  const status: BackupStatus = {
+    schedule: policy.schedule,
+    destination: placeOf(policy.destination, dataDir),
+    keep: retentionText(policy.keep),
+    // In a bucket, the present leader's success makes up for the last one's failure.
+    problems: (isShared ? outcomes.slice(-1) : outcomes)
+      .filter(({ sinceMs, trouble }) => sinceMs === policy.sinceMs && trouble !== undefined)
+      .map(({ node, trouble }) => `on ${node}, ${trouble}`),
+  };
+  const last = outcomes
+    .flatMap((each) => each.last ?? [])
+    .sort((a, b) => a.timeMs - b.timeMs)
+    .at(-1);
+  if (last !== undefined) {
+    const { name, timeMs, sizeBytes } = last;
+    const nodes = outcomes.filter((each) => each.last?.name === name).map(({ node }) => node);
+    status.last = { name, time: timeText(timeMs), sizeBytes, ...(isShared ? {} : { nodes: nodes.sort() }) };
+  }
+  const schedule = parseSchedule(policy.schedule);
+  if (schedule === undefined) return status;
+  const dueMs =
+    last === undefined || last.timeMs < policy.sinceMs ? policy.sinceMs : nextSlotMs(schedule, last.timeMs);
+  if (nowMs > dueMs + overdueAfterMs && status.problems.length === 0)
+    status.problems.push(`the backup that was due at ${timeText(dueMs)} has not been taken`);
+  return { ...status, next: timeText(nextSlotMs(schedule, nowMs)) };
+}
+
+export function backupFamilies({ last, problems }: BackupStatus, failures: number): Family[] {
+  const family = (type: Family["type"], name: string, help: string, value: number): Family => ({
+    type,
+    name: `trivet_backup_${name}`,
+    help,
+    samples: [{ value }],
+  });
+  const lastSeconds = last === undefined ? 0 : Date.parse(last.time) / 1000;
+  return [
+    family("gauge", "last_success_timestamp_seconds", "Time of the newest backup; 0 for none.", lastSeconds),
+    family("gauge", "last_size_bytes", "Size of the newest backup.", last?.sizeBytes ?? 0),
+    family(
+      "gauge",
+      "failing",
+      "1 while backups fail on a node or are overdue.",
+      Math.min(problems.length, 1),
+    ),
+    family("counter", "failures_total", "Attempts that failed on this node.", failures),
+  ];
+}
+
+export function timeText(timeMs: number): string {
+  return `${new Date(timeMs).toISOString().slice(0, 19)}Z`;
+}

@@ -1,0 +1,19 @@
+/** The state of backups as commands print it. Pure. */
+import { formatAge } from "#kinds/time.ts";
+import type { BackupStatus } from "./state.ts";
+
+export function statusLines(
+  { schedule, destination, keep, next, last, problems }: BackupStatus,
+  nowMs: number,
+): string[] {
+  const holders = last?.nodes === undefined ? "" : `, on ${last.nodes.join(", ")}`;
+  return [
+    next === undefined
+      ? "backups: not scheduled"
+      : `backups: "${schedule}" to ${destination}, keeping ${keep}; next at ${next}`,
+    last === undefined
+      ? "last backup: none"
+      : `last backup: ${formatAge(last.time, Math.max(nowMs, Date.parse(last.time)))} ago, ${last.name}${holders}`,
+    ...problems.map((each) => `warning: ${each}`),
+  ];
+}
