@@ -43,6 +43,10 @@ bring(objectStorage, "MinIO (33 MB)");
 bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
 bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
 
+console.log("the programs that Trivet's packages carry:");
+const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];
+spawnSync(process.execPath, [`${import.meta.dirname}/package.ts`, ...fetch], { stdio: "inherit" });
+
 function bring(programs: Programs, what: string): void {
   if (programs.areThere || !canHavePrograms) return;
   console.log(`downloading ${what} ...`);

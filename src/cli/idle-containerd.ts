@@ -21,9 +21,10 @@ export function stopIdleContainerd(report: (detail: string) => void): void {
   report("Debian's containerd.service, which nothing uses, is switched off");
 }
 
-/** Whether the last installation of the package in apt's history was by the command that `up` gives. */
+/** Whether the last installation of the package in apt's history was by the command that `up` gives, or for the .deb. */
 export function cameWithTrivet(aptHistory: string): boolean {
   const entry = aptHistory.split("\n\n").findLast((each) => /^Install:.* containerd(\.io)?:/m.test(each));
+  if (/^Install:(?=.* trivet:).* containerd:\w+ \([^)]*automatic\)/m.test(entry ?? "")) return true;
   return /^Commandline: apt-get install -y --no-install-recommends (--no-remove )?containerd( |$)/m.test(
     entry ?? "",
   );

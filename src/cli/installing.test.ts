@@ -29,6 +29,13 @@ test("apt's locks are waited for, and it is told to remove nothing", (t) => {
   const ours = `Commandline: apt-get ${install}\nInstall: runc:amd64 (1.1), containerd:amd64 (1.6)\n\n`;
   const owners = "Commandline: apt install containerd.io\nInstall: containerd.io:amd64 (2.1)\n\n";
   assert.deepEqual([ours, owners + ours, ours + owners, ""].map(cameWithTrivet), [true, true, false, false]);
+  const besideTheDeb = [
+    "Install: containerd:amd64 (1.6.20, automatic), trivet:amd64 (0.2.0)",
+    "Install: trivet:arm64 (0.2.0), containerd:arm64 (1.6.20, automatic)",
+    "Install: trivet:amd64 (0.2.0), containerd:amd64 (1.6.20), runc:amd64 (1.1.5, automatic)",
+    "Install: docker.io:amd64 (20.10), containerd:amd64 (1.6.20, automatic)",
+  ];
+  assert.deepEqual(besideTheDeb.map(cameWithTrivet), [true, true, false, false]);
 });
 
 test("a broken source of apt is told only where a package is not found", (t) => {

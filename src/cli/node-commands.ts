@@ -85,17 +85,20 @@ export async function resetCommand(
 
 /** Stops the node and removes everything of it from this machine. */
 export async function removeNodeFromMachine(context: CommandContext, dataDir: string): Promise<void> {
+  await removeAllButData(context, dataDir);
+  await context.progress.step("removing the data", () => `${dataDir} ${removeDirectory(dataDir)}`);
+}
+
+/** The node can be started again, and then makes its pods anew. */
+export async function removeAllButData(context: CommandContext, dataDir: string): Promise<void> {
   await context.progress.step("stopping the node", () => stopNode(dataDir, stopTimeoutMs));
   await context.progress.step("removing containers, interfaces and rules", async (report) => {
     await context.hooks.cleanUp(dataDir, report);
     await attempt("removing the units", report, () => removeUnits(dataDir));
     await attempt("switching off containerd.service", report, () => stopIdleContainerd(report));
-    return "removed";
-  });
-  await context.progress.step("removing the data", async (report) => {
     for (const user of kubectlUsers())
       await attempt("removing a kubeconfig", report, () => removeKubeconfig(dataDir, user));
-    return `${dataDir} ${removeDirectory(dataDir)}`;
+    return "removed";
   });
 }
 

@@ -73,6 +73,12 @@ export function readRestarts(dataDir: string): Restarts | undefined {
 /** Called by the node itself when it starts. */
 export function writePidFile(dataDir: string): void {
   writeProcess(nodePidPath(dataDir), process.pid);
+  rmSync(retiredMarkPath(dataDir), { force: true });
+}
+
+/** Is there from the removal of the node's package until its next start, and lets a purge delete the directory. */
+export function retiredMarkPath(dataDir: string): string {
+  return join(dataDir, "retired");
 }
 
 export function removePidFile(dataDir: string): void {

@@ -6,9 +6,8 @@ import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { exitCodes } from "#base/errors.ts";
-import { canonicalPath } from "#client/host-paths.ts";
+import { canonicalPath, systemDirectories } from "#client/host-paths.ts";
 import { defaultDataDir } from "./context.ts";
-import { superviseScript } from "./service-manager.ts";
 
 export interface UnitSettings {
   name: string;
@@ -25,8 +24,22 @@ export function unitName(dataDir: string): string {
   return `trivet-${readable}-${createHash("sha256").update(path).digest("hex").slice(0, 8)}`;
 }
 
+/** The texts, by name. */
+export function unitsOf(settings: UnitSettings): Record<string, string> {
+  return { [settings.name]: nodeUnit(settings), [`${settings.name}-pods`]: podsUnit(settings) };
+}
+
+export const packagedUnitDirectory = "/usr/lib/systemd/system";
+
+/** What the .deb has: the units of a node that is set up as usual. */
+export function packagedUnits(launcher: string): Record<string, string> {
+  const environment = { PATH: systemDirectories.join(":") };
+  return unitsOf({ name: "trivet", launcher, dataDir: defaultDataDir, environment });
+}
+
 export function nodeUnit({ name, launcher, dataDir, environment }: UnitSettings): string {
   const variables = Object.entries({ ...environment, TRIVET_UNIT: name });
+  const superviseScript = join(dirname(launcher), "src/cli/supervise.sh");
   return `[Unit]
 Description=Trivet Kubernetes node
 Documentation=${quote(pathToFileURL(join(dirname(launcher), "README.md")).href)}
@@ -57,7 +70,7 @@ WantedBy=multi-user.target
 }
 
 /** Stays active when the node is stopped, as the pods do. */
-export function podsUnit({ name, launcher, dataDir }: UnitSettings): string {
+function podsUnit({ name, launcher, dataDir }: UnitSettings): string {
   return `[Unit]
 Description=Pods of the Trivet Kubernetes node
 RequiresMountsFor=${quote(dataDir)} ${quote(dirname(launcher))}

@@ -3,9 +3,10 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { sharesNamespace } from "#client/host-processes.ts";
+import { readIfThere } from "#cluster/files.ts";
 import type { ServiceManager } from "./service-manager.ts";
 import { nodeSearchPath } from "./system.ts";
-import { nodeUnit, podsUnit, unitName } from "./systemd-units.ts";
+import { packagedUnitDirectory, unitName, unitsOf } from "./systemd-units.ts";
 
 const commandLimitMs = 180_000;
 /** What a node reads of the environment of the command that starts it. */
@@ -17,7 +18,11 @@ export function systemdRuns(): boolean {
 }
 
 export function hasUnit(dataDir: string): boolean {
-  return systemdRuns() && existsSync(unitPath(unitName(dataDir)));
+  if (!systemdRuns()) return false;
+  const name = unitName(dataDir);
+  // The package's unit is there with or without a node.
+  const isUsed = existsSync(dataDir) || existsSync(unitPath(`multi-user.target.wants/${name}`));
+  return existsSync(unitPath(name)) || (isUsed && existsSync(packagedPath(name)));
 }
 
 export function systemd(dataDir: string): ServiceManager {
@@ -29,11 +34,9 @@ export function systemd(dataDir: string): ServiceManager {
     start(launcher) {
       const environment: Record<string, string> = { PATH: nodeSearchPath() };
       for (const key of passedOn) if (process.env[key] !== undefined) environment[key] = process.env[key];
-      const settings = { name, launcher, dataDir, environment };
-      writeFileSync(unitPath(name), nodeUnit(settings), { flush: true });
-      writeFileSync(unitPath(`${name}-pods`), podsUnit(settings), { flush: true });
-      // It reads the units anew, too.
-      systemctl("enable", "--now", name);
+      writeUnits(unitsOf({ name, launcher, dataDir, environment }));
+      // It reads the units anew, too. By force: it may be enabled from the other of its two places.
+      systemctl("enable", "--now", "--force", name);
     },
     stop() {
       systemctl("disable", "--now", name);
@@ -56,11 +59,12 @@ export function systemd(dataDir: string): ServiceManager {
 export function removeUnits(dataDir: string): void {
   if (!hasUnit(dataDir)) return;
   const name = unitName(dataDir);
-  for (const unit of [`${name}-pods`, name].filter((each) => existsSync(unitPath(each)))) {
+  for (const unit of [`${name}-pods`, name]) {
+    if (!existsSync(unitPath(unit)) && !existsSync(packagedPath(unit))) continue;
     systemctl("disable", "--now", "--no-reload", unit);
     if (systemctl("show", "--value", "--property=ActiveState", unit) === "failed")
       systemctl("reset-failed", unit);
-    rmSync(unitPath(unit));
+    rmSync(unitPath(unit), { force: true });
   }
   systemctl("daemon-reload");
 }
@@ -73,6 +77,19 @@ export function systemctl(...words: string[]): string {
   });
   if (status === 0) return stdout.trim();
   throw new Error(`systemctl ${words.join(" ")}: ${error?.message ?? stderr.trim().replaceAll("\n", " ")}`);
+}
+
+/** A unit in /etc hides the package's, so there is one only where it differs. */
+function writeUnits(units: Record<string, string>): void {
+  for (const [name, text] of Object.entries(units)) {
+    if (readIfThere(packagedPath(name)) !== text) writeFileSync(unitPath(name), text, { flush: true });
+    // An empty one is an administrator's mask.
+    else if (readIfThere(unitPath(name))) rmSync(unitPath(name));
+  }
+}
+
+function packagedPath(name: string): string {
+  return join(packagedUnitDirectory, `${name}.service`);
 }
 
 function unitPath(name: string): string {

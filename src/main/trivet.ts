@@ -1,6 +1,7 @@
 /** The program: composes the command line with the rooms that it may not import itself. */
 import { join } from "node:path";
 import type { CommandContext } from "#cli/context.ts";
+import { addPackageCommands } from "#cli/package/commands.ts";
 import { Progress } from "#cli/progress.ts";
 import { createProgram, runProgram } from "#cli/program.ts";
 import { addUpgradeCommands } from "#cli/upgrade/commands.ts";
@@ -38,4 +39,5 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 const program = createProgram(context);
 addUpgradeCommands(program, context);
 addLabCommands(program, context);
+addPackageCommands(program, context);
 await runProgram(program, process.argv.slice(2));

@@ -1,0 +1,27 @@
+/**
+ * The npm package. Its libraries are bundled, so that it runs on the versions that were tested. Only Node comes from
+ * the registry, as a package without install scripts.
+ */
+import { join } from "node:path";
+import { manifestName } from "#release/manifest.ts";
+import project from "../../package.json" with { type: "json" };
+import type { Build, Target } from "./build.ts";
+import { putJson } from "./files.ts";
+import { glibcMinOf, nodePackages } from "./programs.ts";
+import { writeTar } from "./tar.ts";
+import { describeTree, layTrivet, packageJson } from "./tree.ts";
+
+export async function makeNpm(build: Build, { directory, file }: Target): Promise<void> {
+  const components = layTrivet(build, directory);
+  const { node, ...dependencies } = project.dependencies;
+  putJson(join(directory, "package.json"), {
+    ...packageJson(build),
+    os: ["linux"],
+    cpu: ["x64", "arm64"],
+    dependencies,
+    bundleDependencies: Object.keys(dependencies),
+    optionalDependencies: Object.fromEntries(Object.values(nodePackages).map(({ name }) => [name, node])),
+  });
+  describeTree(build, directory, { kind: "npm", architecture: "all", glibcMin: glibcMinOf.node, components });
+  await writeTar(build, directory, file, { compression: "gzip", top: "package", first: [manifestName] });
+}

@@ -1,0 +1,67 @@
+/** The release tree, which is the same in all kinds of packages. */
+import { join } from "node:path";
+import { releaseFacts } from "#main/release-facts.ts";
+import { manifestName, packageFileName } from "#release/manifest.ts";
+import type { ReleaseManifest } from "#release/manifest.ts";
+import project from "../../package.json" with { type: "json" };
+import type { Build, Component } from "./build.ts";
+import { layDependencies } from "./dependencies.ts";
+import { filesBelow, put, putJson, share } from "./files.ts";
+import { layJavaScript } from "./javascript.ts";
+import { glibcMinOf, nodeVersion } from "./programs.ts";
+import { sbomOf } from "./sbom.ts";
+
+const compiled = new WeakMap<Build, Component[]>();
+
+/** The launcher, JavaScript, docs and node_modules. Their files are shared between packages: change one by `put` only. */
+export function layTrivet(build: Build, tree: string): Component[] {
+  const original = compiledTree(build);
+  for (const path of filesBelow(original)) share(join(original, path), join(tree, path));
+  return compiled.get(build) ?? [];
+}
+
+/** A tree without programs, made once for each build. */
+export function compiledTree(build: Build): string {
+  const tree = join(build.workDir, "compiled");
+  if (!compiled.has(build)) {
+    layJavaScript(build, tree);
+    putJson(join(tree, "package.json"), packageJson(build));
+    compiled.set(build, layDependencies(build, tree));
+  }
+  return tree;
+}
+
+export function packageJson({ version }: Build): object {
+  const { name, description, license, bin, type, imports } = project;
+  return { name, version, private: project.private, description, license, bin, type, imports };
+}
+
+interface Description extends Pick<ReleaseManifest, "kind" | "architecture"> {
+  /** Default: what Node and kubectl need. */
+  glibcMin?: string;
+  components: readonly Component[];
+}
+
+/** Writes release.json, licenses/ and the SBOM, of which a copy is published beside the package. */
+export function describeTree(build: Build, tree: string, description: Description): ReleaseManifest {
+  const { kind, architecture, glibcMin = glibcMinOf.kubectl } = description;
+  const release: ReleaseManifest = {
+    version: build.version,
+    kind,
+    architecture,
+    glibcMin,
+    nodeVersion,
+    ...releaseFacts(),
+  };
+  putJson(join(tree, manifestName), release);
+  const components = [...new Map(description.components.map((each) => [each.purl, each])).values()];
+  for (const each of components) put(join(tree, licensePath(each)), each.licenseText);
+  const sbom = sbomOf(release, components, build.epochSeconds);
+  putJson(join(tree, "sbom.cdx.json"), sbom);
+  putJson(join(build.finishedDir, `${packageFileName(release)}.cdx.json`), sbom);
+  return release;
+}
+
+export function licensePath({ name, version }: Component): string {
+  return `licenses/${`${name}-${version}`.replace("@", "").replaceAll(/[/:]/g, "-")}.txt`;
+}

@@ -1,0 +1,15 @@
+/** What the scripts of Trivet's packages call. */
+import type { Command } from "commander";
+import type { CommandContext } from "../context.ts";
+import { attempt } from "../progress.ts";
+
+export function addPackageCommands(program: Command, context: CommandContext): void {
+  program
+    .command("retire-nodes", { hidden: true })
+    .action(async () => (await import("./retire-nodes.ts")).retireNodes(context));
+  program.command("stop-idle-containerd", { hidden: true }).action(async () => {
+    const { stopIdleContainerd } = await import("../idle-containerd.ts");
+    const report = (detail: string): void => context.progress.line(detail);
+    await attempt("switching off containerd.service", report, () => stopIdleContainerd(report));
+  });
+}
