@@ -104,9 +104,10 @@ describe("undo on a node", { skip }, () => {
   test("what history no longer has comes from a backup", async () => {
     const file = join(directory, "backup");
     await trivet(`backup ${file}`);
+    await trivet("backups now");
     await kubectl("delete cm settings");
     assert.equal(await trivet("undo-history off --yes"), "undo history is off\n");
-    await trivet(`undelete cm settings -n shop --from ${file} --yes`);
+    await trivet("undelete cm settings -n shop --from latest --yes");
     assert.equal(await kubectl("get cm settings -o jsonpath={.data.colour}"), "blue");
     truncateSync(file, 20_000);
     assert.match(

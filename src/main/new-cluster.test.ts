@@ -6,7 +6,7 @@ import { configMaps, enabledIn } from "#addons/state.ts";
 import { testServer } from "#api/server.test-suite.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { createClient } from "#client/client.ts";
-import { readPodFailover, writePodFailover } from "#client/cluster-settings.ts";
+import { readSettings, writePodFailover } from "#client/cluster-settings.ts";
 import type { Client } from "#client/types.ts";
 import { nodes, pods, serviceAccounts } from "#controllers/kubernetes.ts";
 import type { Pod, Toleration } from "#controllers/kubernetes.ts";
@@ -45,6 +45,7 @@ test("a new cluster gets the quick defaults, also when its first start is repeat
   const client = await start(t);
   for (let starts = 0; starts < 2; starts++) await settleNewCluster(client, { state: "creating", initial });
   assert.deepEqual(await tolerated(client), [300, 7]);
+  assert.equal((await readSettings(client))?.["undo-history"], "7d");
   assert.deepEqual(
     [...enabledIn(await client.get(configMaps, "kube-system", "trivet-addons"))],
     ["image-sharing", "rebalance"],
@@ -60,7 +61,7 @@ test("a restart, a join and an external datastore that is in use keep upstream's
   await settleNewCluster(client, { state: "creating" });
   await client.create(nodes, { metadata: { name: "older" } });
   await settleNewCluster(client, { state: "creating", initial });
-  assert.equal(await readPodFailover(client), undefined);
+  assert.equal(await readSettings(client), undefined);
   assert.deepEqual(await tolerated(client), [300, 300]);
 });
 

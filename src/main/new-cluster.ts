@@ -1,8 +1,9 @@
 /** The defaults that only new clusters get. Updated and restored ones go on behaving as they did. */
 import { changeEnabled } from "#addons/state.ts";
-import { writePodFailover } from "#client/cluster-settings.ts";
+import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
 import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
+import { retentionKey, retentionOfNewClusters } from "#undo/journal/retention.ts";
 
 const enabledAddons = ["image-sharing", "rebalance"];
 
@@ -18,5 +19,6 @@ export async function settleNewCluster(
   const nodes = await client.list({ group: "", version: "v1", plural: "nodes" });
   if (nodes.items.length > 0) return;
   await writePodFailover(client, initial.podFailoverSeconds);
+  await writeSetting(client, retentionKey, retentionOfNewClusters);
   await changeEnabled(client, (enabled) => new Set([...enabled, ...enabledAddons]));
 }

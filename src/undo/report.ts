@@ -104,8 +104,9 @@ export function reportDeletions(timeline: Timeline, selection: Selection): Delet
     .toSorted((a, b) => b.revision - a.revision);
 }
 
-export function describeReach({ start }: Journal, nowMs: number): string {
-  return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision})`;
+export function describeReach({ start, retention }: Journal, nowMs: number): string {
+  const advice = retention === undefined ? '; "trivet undo-history 7d" keeps a week from now on' : "";
+  return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision}${advice})`;
 }
 
 /** Those after a revision. */

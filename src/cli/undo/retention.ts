@@ -1,6 +1,8 @@
 /** `trivet undo-history`: how far `undelete` and `rollback` reach, and for how long history is kept. */
-import { readSettings, writeSetting } from "#client/cluster-settings.ts";
-import { journalBytesMax, parseRetention, retentionIn, retentionKey } from "#undo/journal/retention.ts";
+import { writeSetting } from "#client/cluster-settings.ts";
+import { journalBytesMax, parseRetention, retentionKey } from "#undo/journal/retention.ts";
+import { readLastSetting } from "#undo/journal/last-setting.ts";
+import { journalDirectory } from "#undo/journal/segments.ts";
 import { counted } from "#undo/plan/step.ts";
 import { describeGaps, describeReach } from "#undo/report.ts";
 import { confirmed } from "../ask.ts";
@@ -16,8 +18,8 @@ export async function undoHistoryCommand(
   if (wantedMs === undefined)
     throw new Error(`undo-history takes 10m or more, such as 12h or 30d, or "off", not "${duration}"`);
   await withCluster(context, "undo-history", flags.dataDir, async (client) => {
-    const present = retentionIn({ data: await readSettings(client) });
-    if (wantedMs < present.ms && flags.yes !== true) {
+    const present = await readLastSetting(journalDirectory(flags.dataDir));
+    if (wantedMs < (parseRetention(present ?? "") ?? 0) && flags.yes !== true) {
       const loss = `this removes ${wantedMs === 0 ? "all undo history" : `undo history older than ${duration}`} on all nodes`;
       if (!(await confirmed(`${loss}. Go on?`, `${loss}: say so with "--yes"`)))
         throw new Error("nothing was changed");
@@ -26,7 +28,7 @@ export async function undoHistoryCommand(
     const journal = await currentJournal(flags.dataDir);
     if (journal === undefined) return context.print("undo history is off");
     const lines = [
-      `undo history is kept for ${duration ?? present.text}, in at most ${journalBytesMax >> 20} MiB on each control-plane node`,
+      `undo history is kept for ${journal.retention ?? "minutes only"}, in at most ${journalBytesMax >> 20} MiB on each control-plane node`,
       `this node's ${describeReach(journal, Date.now())}`,
       `it has ${counted(journal.changes.length, "change")} in ${Math.ceil(journal.sizeBytes / 1024)} KiB`,
     ];

@@ -1,5 +1,5 @@
 /** Where the undo commands get the cluster and its past from: this node's API, its journal, or a backup. */
-import { createReadStream, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { StatusError } from "#base/errors.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
@@ -13,6 +13,8 @@ import { journalDirectory } from "#undo/journal/segments.ts";
 import { parseObject } from "#undo/journal/sieve.ts";
 import { isKept } from "#undo/plan/kept.ts";
 import type { Past } from "#undo/survey.ts";
+import type { BackupInput } from "../backup-command.ts";
+import { fileInput } from "../backup-command.ts";
 import type { CommandContext } from "../context.ts";
 import { callManagement, kubeconfigPath } from "../management-client.ts";
 import { requireNode } from "../node-commands.ts";
@@ -62,20 +64,26 @@ export async function pastOfJournal(dataDir: string): Promise<Past> {
   return { journal, news: async () => (await currentJournal(dataDir, journal.end.revision))?.changes ?? [] };
 }
 
-export async function pastOfBackup(file: string): Promise<Past> {
-  if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
-    throw new Error(`there is no file ${file}`);
+/** `from`: a file, or what `trivet backups restore` takes. */
+export async function pastOfBackup(context: CommandContext, from: string, dataDir: string): Promise<Past> {
+  const found = statSync(from, { throwIfNoEntry: false });
+  if (found?.isDirectory() === true) throw new Error(`${from} is a directory: name a backup in it`);
+  if (found !== undefined || from.includes("/")) return readPast(fileInput(from));
+  const { withNamedBackup } = await import("../backups/stored.ts");
+  return withNamedBackup(context, from, { dataDir }, readPast);
+}
+
+async function readPast(input: BackupInput): Promise<Past> {
   try {
-    const { header, values } = await readBackupValues(
-      createReadStream(file, { highWaterMark: 1 << 20 }),
-      "/registry/",
-    );
+    const { header, values } = await readBackupValues(input.read(), "/registry/");
     const objects = values
       .values()
       .map(parseObject)
       .filter((each) => each !== undefined);
     return { backup: objects.filter(isKept).toArray(), timeMs: header.timeMs };
   } catch (error) {
-    throw error instanceof StatusError ? new Error(`${file}: ${error.message}`, { cause: error }) : error;
+    throw error instanceof StatusError
+      ? new Error(`${input.name}: ${error.message}`, { cause: error })
+      : error;
   }
 }

@@ -31,7 +31,9 @@ export async function undoCommand(
 ): Promise<void> {
   const isList = isQuestion(verb, words, flags);
   await withCluster(context, verb, flags.dataDir, async (client) => {
-    const past = await (flags.from === undefined ? pastOfJournal(flags.dataDir) : pastOfBackup(flags.from));
+    const past = await (flags.from === undefined
+      ? pastOfJournal(flags.dataDir)
+      : pastOfBackup(context, flags.from, flags.dataDir));
     if (isList) await listDeletions(context, client, past, words, flags);
     else await undo(context, client, past, { verb, words, flags });
   });

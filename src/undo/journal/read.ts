@@ -2,6 +2,7 @@
 import { readFile } from "node:fs/promises";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Change, ChangeType, Point } from "../plan/timeline.ts";
+import { readLastSetting } from "./last-setting.ts";
 import type { JournalRecord } from "./record.ts";
 import { decodeRecords, identityOf } from "./record.ts";
 import { listSegments, unlessMissing } from "./segments.ts";
@@ -16,10 +17,13 @@ export interface Journal {
   /** Where changes may be missing: the node was away, or lines are damaged. */
   gaps: { from: Point; to: Point }[];
   sizeBytes: number;
+  /** As it was typed. Undefined: the cluster has no such setting. */
+  retention: string | undefined;
 }
 
 /** Undefined where there is none. Changes up to `afterRevision` are left out. */
 export async function readJournal(directory: string, afterRevision = 0): Promise<Journal | undefined> {
+  const retention = await readLastSetting(directory);
   let journal: Journal | undefined;
   for (const { path } of await listSegments(directory)) {
     // The node may just have removed its oldest file.
@@ -32,7 +36,7 @@ export async function readJournal(directory: string, afterRevision = 0): Promise
         continue;
       }
       const end = { revision: record.revision, timeMs: record.timeMs };
-      journal ??= { start: end, end, changes: [], gaps: [], sizeBytes: 0 };
+      journal ??= { start: end, end, changes: [], gaps: [], sizeBytes: 0, retention };
       const isBroken = isHead || batch.some((each) => each === undefined || each.type === "gap");
       if (isBroken && end.revision > journal.end.revision) journal.gaps.push({ from: journal.end, to: end });
       for (const each of batch) if (each !== undefined && each.revision > afterRevision) add(journal, each);

@@ -16,14 +16,16 @@ import type { Operation } from "#base/backend.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import type { Clock } from "#base/ports.ts";
 import { until } from "#base/until.test-suite.ts";
+import { writeLastSetting } from "./last-setting.ts";
 import { readJournal } from "./read.ts";
 import { Recorder } from "./recorder.ts";
+import { mark } from "./record.ts";
 import { listSegments } from "./segments.ts";
 
 const dayMs = 86_400_000;
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-async function scene(t: TestContext, bytesMax = 1 << 20) {
+async function scene(t: TestContext, { bytesMax = 1 << 20, isSet = true } = {}) {
   const root = mkdtempSync(join(tmpdir(), "trivet-undo-"));
   const directory = join(root, "undo");
   const backend = new MemoryBackend();
@@ -35,6 +37,7 @@ async function scene(t: TestContext, bytesMax = 1 << 20) {
     setTimer: (_, callback) => (timers.add(callback), { cancel: () => timers.delete(callback) }),
   };
   const start = () => new Recorder({ backend, directory, clock, logger, bytesMax });
+  if (isSet) await writeLastSetting(directory, "7d");
   let recorder = start();
   t.after(async () => {
     await recorder.close();
@@ -44,7 +47,7 @@ async function scene(t: TestContext, bytesMax = 1 << 20) {
     backend.transact({ compare: [], success: [operation], failure: [] });
   const keyOf = (name: string) => `/registry/configmaps/kube-system/${name}`;
   const read = async () => (await recorder.catchUp(), readJournal(directory));
-  await read();
+  if (isSet) await read();
   return {
     directory,
     timers,
@@ -155,7 +158,7 @@ test("while its files can't be written it says so, and loses nothing", async (t)
 });
 
 test("the oldest goes when the room is used up, and the start says so", async (t) => {
-  const node = await scene(t, 8000);
+  const node = await scene(t, { bytesMax: 8000 });
   for (let count = 0; count < 20; count++) {
     await node.put("a", { data: { count, filler: "x".repeat(1000) } });
     await node.read();
@@ -189,4 +192,26 @@ test("off removes the files, and on does not bring back what happened before", a
   assert.deepEqual(await node.story(), ["created b"]);
   await node.put("trivet-settings", { data: { "undo-history": "mistyped" } });
   assert.deepEqual(await node.story(), ["created b", "changed trivet-settings"]);
+});
+
+test("without a setting nothing is recorded until a command asks; a deleted setting stays in force", async (t) => {
+  const node = await scene(t, { isSet: false });
+  await node.put("a");
+  await node.whileDown(async () => assert.deepEqual(await listSegments(node.directory), []));
+  assert.deepEqual(await node.story(), ["created a"]);
+  await node.put("trivet-settings", { data: { "undo-history": "7d" } });
+  await node.read();
+  await node.whileDown(() => node.remove("trivet-settings"));
+  node.pass(dayMs);
+  assert.deepEqual(await node.story(), ["created a", "created trivet-settings", "deleted trivet-settings"]);
+});
+
+test("the history of a datastore that was replaced by a restored one is dropped", async (t) => {
+  const node = await scene(t);
+  await node.put("a");
+  await node.whileDown(async () => {
+    appendFileSync(await node.lastFile(), mark("seen", { revision: 1000, timeMs: 0 }));
+    await node.compact();
+  });
+  assert.deepEqual(await node.story(), []);
 });

@@ -7,8 +7,9 @@ import { StatusError } from "#base/errors.ts";
 import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import type { Point } from "../plan/timeline.ts";
+import { readLastSetting, writeLastSetting } from "./last-setting.ts";
 import { encodeRecord, mark } from "./record.ts";
-import { journalBytesMax, retentionIn } from "./retention.ts";
+import { journalBytesMax, parseRetention, retentionIn } from "./retention.ts";
 import { Segments } from "./segments.ts";
 import { parseObject, sift } from "./sieve.ts";
 
@@ -18,6 +19,10 @@ const writeAtBytes = 256 << 10;
 const pendingBytesMax = 32 << 20;
 const retryMs = 2000;
 const catchUpMs = 20_000;
+/** Without a setting nothing is recorded until a command asks, and then for as long as the datastore keeps history. */
+const onDemandMs = 300_000;
+/** A restore skips about twice as many. */
+const restoreLeapRevisions = 500_000_000;
 
 export interface RecorderOptions {
   backend: Backend;
@@ -38,7 +43,9 @@ export class Recorder {
   #pending: Buffer[] = [];
   #pendingBytes = 0;
   #seen: Point = { revision: 0, timeMs: 0 };
+  #setting: string | undefined;
   #keepMs = 0;
+  #wasAsked = false;
   #problem: Error | undefined;
   #closed = false;
   readonly #waiters = new Set<() => void>();
@@ -52,7 +59,9 @@ export class Recorder {
   /** Resolves when all that was acknowledged before is in the files. Rejects with the reason why it is not. */
   async catchUp(): Promise<void> {
     const revision = await this.#options.backend.readRevision();
-    if (this.#problem !== undefined) this.#restart();
+    const isDemand = !this.#wasAsked && this.#setting === undefined;
+    this.#wasAsked = true;
+    if (isDemand || this.#problem !== undefined) this.#restart();
     await new Promise<void>((resolve, reject) => {
       const timer = this.#options.clock.setTimer(catchUpMs, () => {
         this.#waiters.delete(check);
@@ -85,33 +94,40 @@ export class Recorder {
   }
 
   #restart(): void {
-    this.#stop();
     void this.#enqueue(() => this.#follow());
   }
 
   async #follow(): Promise<void> {
-    const { backend, clock } = this.#options;
-    if (this.#closed || this.#watch !== undefined) return;
+    const { backend, clock, directory } = this.#options;
+    if (this.#closed) return;
+    this.#stop();
     const { kvs, revision: newest } = await backend.range({ key: settingsKey });
     const { compactRevision } = await backend.status();
     if (this.#closed) return;
-    this.#keepMs = retentionIn(kvs[0] && parseObject(kvs[0].value)).ms;
+    const last = await readLastSetting(directory);
+    this.#setting = retentionIn(kvs[0] && parseObject(kvs[0].value)) ?? last;
+    this.#keepMs = parseRetention(this.#setting ?? "") ?? (this.#wasAsked ? onDemandMs : 0);
     let end = await this.#segments.open();
-    // An external etcd that was restored counts its revisions a second time.
-    if (this.#keepMs === 0 || (end?.revision ?? 0) > newest) {
+    // A datastore that was restored has another past: an etcd's revisions go back, Trivet's leap.
+    const ahead = newest - (end?.revision ?? newest);
+    if (this.#keepMs === 0 || ahead < 0 || ahead > restoreLeapRevisions) {
       await this.#segments.clear();
       end = undefined;
     }
-    // Nor does it tell how far somebody else has compacted it.
+    // An external etcd does not tell how far somebody else has compacted it.
     const isLost = isExpired(this.#problem) && compactRevision <= this.#seen.revision;
     // What happened while history was off stays forgotten.
     const oldest =
-      isLost || this.#keepMs === 0 ? newest : Math.max(compactRevision, end ? 0 : (kvs[0]?.modRevision ?? 0));
+      isLost || this.#keepMs === 0
+        ? newest
+        : Math.max(compactRevision, last === "off" ? (kvs[0]?.modRevision ?? 0) : 0);
     this.#seen = { revision: Math.max(end?.revision ?? 0, oldest), timeMs: end?.timeMs ?? 0 };
     if (this.#keepMs > 0 && this.#seen.revision !== end?.revision) {
       const now = { revision: this.#seen.revision, timeMs: clock.nowMs() };
       await this.#segments.append(end ? [mark("gap", now)] : [], now, now.timeMs, this.#keepMs);
     }
+    if (this.#setting !== undefined && this.#setting !== last)
+      await writeLastSetting(directory, this.#setting);
     if (!this.#closed) this.#startWatch(newest);
   }
 
@@ -149,8 +165,13 @@ export class Recorder {
     for (const event of events) {
       const { key, value, modRevision } = event.kv;
       const isPast = modRevision <= pastRevision;
-      if (!isPast && key === settingsKey && retentionIn(parseObject(value)).ms !== this.#keepMs) {
-        void this.#write().then(() => this.#restart());
+      if (
+        !isPast &&
+        key === settingsKey &&
+        (retentionIn(parseObject(value)) ?? this.#setting) !== this.#setting
+      ) {
+        void this.#write();
+        this.#restart();
         this.#watch?.cancel();
         return;
       }

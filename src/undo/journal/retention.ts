@@ -3,7 +3,7 @@ import { parseDuration } from "#kinds/time.ts";
 
 /** In ConfigMap kube-system/trivet-settings: a duration, or "off". */
 export const retentionKey = "undo-history";
-const defaultRetention = "7d";
+export const retentionOfNewClusters = "7d";
 export const journalBytesMax = 128 << 20;
 
 const dayMs = 86_400_000;
@@ -16,11 +16,10 @@ export function parseRetention(text: string): number | undefined {
   return ms !== undefined && ms >= leastMs ? ms : undefined;
 }
 
-/** A mistyped setting counts as none: it must not cost the history. */
-export function retentionIn(settings: Record<string, unknown> | undefined): { text: string; ms: number } {
-  const text = (settings?.["data"] as Record<string, string> | undefined)?.[retentionKey] ?? "";
-  const ms = parseRetention(text);
-  return ms === undefined ? { text: defaultRetention, ms: parseSpan(defaultRetention)! } : { text, ms };
+/** Of the settings' ConfigMap. Undefined where it has no valid one. */
+export function retentionIn(settings: Record<string, unknown> | undefined): string | undefined {
+  const text = (settings?.["data"] as Record<string, string> | undefined)?.[retentionKey];
+  return parseRetention(text ?? "") === undefined ? undefined : text;
 }
 
 /** Milliseconds of "90s", "1h30m" or "2d". */
