@@ -1,5 +1,5 @@
 /** A client of the registry's HTTP API: of Distribution on its socket, or of another node's gate. */
-import * as http from "node:http";
+import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import * as https from "node:https";
 import { pipeline } from "node:stream";
 import type { Readable } from "node:stream";
@@ -7,13 +7,15 @@ import { buffer, json, text } from "node:stream/consumers";
 import { StatusError } from "#base/errors.ts";
 import type { Link } from "./layout.ts";
 
+const http = process.getBuiltinModule("node:http");
+
 export interface Manifest {
   mediaType: string;
   bytes: Buffer;
 }
 
 interface Sent {
-  headers?: http.OutgoingHttpHeaders;
+  headers?: OutgoingHttpHeaders;
   body?: Buffer | Readable;
 }
 
@@ -37,7 +39,7 @@ export class Endpoint {
   }
 
   /** Resolves with any answer, which the caller must read. Rejects with ServiceUnavailable, or the body's StatusError. */
-  send(method: string, path: string, { headers = {}, body }: Sent = {}): Promise<http.IncomingMessage> {
+  send(method: string, path: string, { headers = {}, body }: Sent = {}): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       const fail = (cause: Error) => {
         const message = `${this.#name} does not answer (${cause.message})`;
@@ -58,7 +60,7 @@ export class Endpoint {
   }
 
   /** As `send`, but a refusal rejects with its code and message. */
-  async must(method: string, path: string, sent?: Sent): Promise<http.IncomingMessage> {
+  async must(method: string, path: string, sent?: Sent): Promise<IncomingMessage> {
     const response = await this.send(method, path, sent);
     const code = response.statusCode ?? 500;
     if (code < 300) return response;
@@ -68,7 +70,7 @@ export class Endpoint {
   }
 
   /** Undefined for what is not there. */
-  async find(method: "GET" | "HEAD", path: string): Promise<http.IncomingMessage | undefined> {
+  async find(method: "GET" | "HEAD", path: string): Promise<IncomingMessage | undefined> {
     try {
       return await this.must(method, path, { headers: { accept: manifestTypes.join(", ") } });
     } catch (error) {
