@@ -33,14 +33,14 @@ const datastore = [
   "memory",
   "footprint",
 ];
-const usual = ["node", "api", "api-scale", ...datastore, "scheduling", "takeover"];
+const usual = ["node", "api", "api-scale", ...datastore, "scheduling", "takeover", "upgrade"];
 const all = [...usual, "survival", "busy"];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
-const onOwnHost = ["idle", "survival", "busy"];
+const onOwnHost = ["idle", "upgrade", "survival", "busy"];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {

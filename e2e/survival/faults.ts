@@ -3,18 +3,19 @@
  * process must never run twice. Faults have to outlast real leases here, so this takes a quarter of an hour.
  * It needs a machine on which a killed node is back before its watchdog runs out.
  *
- *     [TRIVET_RELEASE=/checkout/of/the/last/release] npm run faults [-- --test-name-pattern=clock]
+ *     npm run faults [-- --test-name-pattern=clock]
  */
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
 import { after, afterEach, before, beforeEach, describe, test } from "node:test";
 import { labUp, trivetProgram } from "#lab/commands.ts";
 import { isReady } from "#lab/drill/cluster.ts";
 import { nodeService, openLab } from "#lab/lab.ts";
 import { launcher, must, skipUnlessRoot, waitFor } from "../harness.ts";
 import { TestLab } from "../lab.ts";
+import { checkOutLastRelease, skipUnlessHistory } from "../upgrade/releases.ts";
 import { isFenceable, leader, play, snapshot, untilWhole } from "./scene.ts";
 
-const release = process.env["TRIVET_RELEASE"];
 /** Longer than it takes to fence a node. */
 const longSeconds = 50;
 
@@ -132,14 +133,14 @@ describe("three nodes and a worker", { skip: skipUnlessRoot }, () => {
     }));
 });
 
-const skipUnlessRelease =
-  release === undefined && "needs TRIVET_RELEASE, a checkout of the last release with its packages";
 test(
   "a node of the last release among new ones loses its traffic, but is never fenced",
-  { skip: skipUnlessRoot || skipUnlessRelease },
+  { skip: skipUnlessRoot || skipUnlessHistory },
   async (t) => {
     t.after(() => TestLab.down());
-    await labUp({ nodes: 3, program: trivetProgram([`${release}/trivet`]) });
+    const directory = mkdtempSync("/var/tmp/trivet-faults-");
+    t.after(() => rmSync(directory, { recursive: true, force: true }));
+    await labUp({ nodes: 3, program: trivetProgram([await checkOutLastRelease(`${directory}/last`)]) });
     await play(t, "n3", "n2", async (scene) => {
       for (const name of ["n1", "n2"]) await update(name);
       await lab("exec", "n1", launcher, "enable", "fencing");

@@ -10,6 +10,7 @@ import { addServeCommand } from "./serve-command.ts";
 import { addSetupCommands } from "./setup/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
 import { addUndoCommands } from "./undo/commands.ts";
+import { addUpgradeCommands } from "./upgrade/commands.ts";
 
 export function createProgram(context: CommandContext): Command {
   const program = new Command("trivet")
@@ -107,6 +108,7 @@ export function createProgram(context: CommandContext): Command {
     .action(async (kind, name, flags) =>
       (await import("./history.ts")).historyCommand(context, kind, name, flags),
     );
+  addUpgradeCommands(program, context);
   addToolCommands(program, context);
   addRecoveryCommands(program, context);
   addImageCommands(program, context);

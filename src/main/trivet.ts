@@ -4,7 +4,6 @@ import type { CommandContext } from "#cli/context.ts";
 import { addPackageCommands } from "#cli/package/commands.ts";
 import { Progress } from "#cli/progress.ts";
 import { createProgram, runProgram } from "#cli/program.ts";
-import { addUpgradeCommands } from "#cli/upgrade/commands.ts";
 import { addLabCommands } from "#lab/program.ts";
 import { version } from "#base/version.ts";
 
@@ -37,7 +36,6 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 });
 
 const program = createProgram(context);
-addUpgradeCommands(program, context);
 addLabCommands(program, context);
 addPackageCommands(program, context);
 await runProgram(program, process.argv.slice(2));

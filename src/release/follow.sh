@@ -28,6 +28,8 @@ find_tree() {
     --compile | stop-pods | stand-down) ;;
     # These empty the data directory, or are about the machine.
     reset | leave | join | restore | lab | link-commands) return 1 ;;
+    # Their arguments are another program's.
+    kubectl | helm | __complete) return 1 ;;
     *)
       [ -s "$data/releases/superseded" ] && read -r superseded <"$data/releases/superseded" &&
         grep -qF "\"version\": \"$superseded\"" "$root/package.json"

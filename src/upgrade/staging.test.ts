@@ -114,8 +114,8 @@ for (const [place, kind, installed] of [
     await site.releases.point("previous", await keepWayBack(site));
     await settle({ ...site, running: { tree, version: "1.1.0" } });
     assert.deepEqual(
-      ["serve", "status", "reset"].map((command) => answering(site, command)),
-      ["1.1.0", "1.1.0", installed],
+      ["serve", "status", "reset", "kubectl"].map((command) => answering(site, command)),
+      ["1.1.0", "1.1.0", installed, installed],
     );
     assert.deepEqual(
       site.releases

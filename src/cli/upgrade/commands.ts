@@ -1,9 +1,8 @@
 /** The words of `trivet upgrade`, and of the two processes that do its work on a node. */
-import { resolve } from "node:path";
 import type { Command } from "commander";
 import { Option } from "commander";
 import type { CommandContext } from "../context.ts";
-import { defaultDataDir } from "../context.ts";
+import { dataDir } from "../flags.ts";
 
 export function addUpgradeCommands(program: Command, context: CommandContext): void {
   dataDir(
@@ -27,14 +26,5 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
   );
   dataDir(program.command("upgrade-move <move>", { hidden: true })).action(async (move, flags) =>
     (await import("./mover.ts")).moverCommand(context, move, flags),
-  );
-}
-
-function dataDir(command: Command): Command {
-  return command.addOption(
-    new Option("--data-dir <directory>", "where the node keeps its data")
-      .env("TRIVET_DATA_DIR")
-      .default(defaultDataDir)
-      .argParser((text) => resolve(text)),
   );
 }

@@ -3,14 +3,13 @@ import type { Node, Pod } from "kubernetes-types/core/v1.d.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import type { HttpsTransport } from "#client/https-transport.ts";
-import { readKubeconfig } from "#client/kubeconfig.ts";
 import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
-import { readWorkerPki } from "#cluster/pki.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { podHealth } from "#upgrade/health.ts";
 import type { PodHealth } from "#upgrade/health.ts";
-import { kubeconfigPath, readText } from "../management-client.ts";
+import { readText } from "../management-client.ts";
+import { accessOf } from "../node-access.ts";
 
 const nodes = { group: "", version: "v1", plural: "nodes" };
 const pods = { group: "", version: "v1", plural: "pods" };
@@ -27,10 +26,7 @@ export class OwnApi {
 
   /** Not for a witness, which has no credentials. */
   constructor(dataDir: string, identity: NodeIdentity, { deadlineMs = 10_000, ...where }: ApiOptions = {}) {
-    this.#transport =
-      identity.role === "worker"
-        ? workerTransport(dataDir, identity)
-        : httpsTransport({ ...readKubeconfig(kubeconfigPath(dataDir)).transport, ...where });
+    this.#transport = httpsTransport({ ...accessOf(dataDir, identity), ...where });
     this.client = createClient({
       transport: this.#transport.handler,
       userAgent: "trivet-upgrade",
@@ -71,15 +67,4 @@ export async function withOwnApi<T>(
 ): Promise<T> {
   const api = new OwnApi(dataDir, identity, options);
   return use(api).finally(() => api.close());
-}
-
-function workerTransport(dataDir: string, identity: NodeIdentity): HttpsTransport {
-  const pki = readWorkerPki(dataDir);
-  return httpsTransport({
-    endpoints: identity.endpoints,
-    ca: pki.authorityCertificate,
-    cert: pki.agent.certificate,
-    key: pki.agent.key,
-    serverName: "kubernetes",
-  });
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { backupCommand } from "../backup-command.ts";
+import { takeLocalBackup } from "#backup/take.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { KeptReleases } from "#release/kept-releases.ts";
 import { UpgradeLock } from "#upgrade/lock.ts";
@@ -147,10 +147,11 @@ async function check(run: Run, offer: Offer): Promise<{ nodes: SurveyedNode[]; p
 }
 
 async function backUp({ context, flags, view }: Run): Promise<void> {
-  if (view.admin === undefined || identityOf(flags.dataDir).settings.datastore !== undefined) return;
-  await backupCommand({ ...context, print: () => undefined }, `${flags.dataDir}/before-upgrade.backup`, {
-    ...flags,
-    force: true,
+  if (view.admin === undefined) return;
+  await context.progress.step("backup", async () => {
+    if (identityOf(flags.dataDir).settings.datastore !== undefined)
+      return "none: the datastore is an external etcd";
+    return (await takeLocalBackup(flags.dataDir, "before-upgrade")).path;
   });
 }
 

@@ -1,0 +1,57 @@
+/**
+ * `trivet upgrade FILE --cluster` on three nodes with fencing, each with a pod and one with a StatefulSet's, while a
+ * client writes through whichever API server answers. It fails for a gap above 1 s, a restarted container or a lost write.
+ *
+ *     npm run bench -- upgrade
+ */
+import { mkdtempSync, rmSync } from "node:fs";
+import { demoImage } from "#cli/demo.ts";
+import { Kubectl } from "../e2e/harness.ts";
+import { bystanders, startBystanders } from "../e2e/upgrade/bystanders.ts";
+import { packNextRelease } from "../e2e/upgrade/releases.ts";
+import { Writer } from "../e2e/writer.ts";
+import { enableFencing, launcher, startLab, untilFenceable } from "./lab/lab.ts";
+import { printTable } from "./table.ts";
+
+const gapMsMax = 1000;
+
+const directory = mkdtempSync("/var/tmp/trivet-bench-");
+process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
+const file = await packNextRelease(directory);
+const lab = await startLab();
+const kubeconfig = lab.pathOf("n1", "/var/lib/trivet/kubeconfig");
+const kubectl = new Kubectl(kubeconfig);
+await enableFencing(lab);
+await startBystanders(kubectl);
+await startUniquePod();
+const before = await bystanders(kubectl);
+
+const endpoints = lab.hosts.map(({ address }) => `${address}:16443`);
+const writer = new Writer("upgrade", kubeconfig, endpoints).start();
+const startMs = Date.now();
+await lab.must("n1", [launcher, "upgrade", file, "--cluster"], { timeoutMs: 600_000 });
+const seconds = (Date.now() - startMs) / 1000;
+const gapMs = writer.longestGapMs(startMs);
+const writes = await writer.stopAndVerify({ kubeconfig, endpoint: endpoints[0]! });
+await untilFenceable(lab);
+const restarted = new Set(before).difference(new Set(await bystanders(kubectl))).size;
+await lab.down();
+
+printTable(
+  "An upgrade of three nodes (aim: no gap above 1 s, no container restarted)",
+  ["takes", "longest gap in writes", "containers restarted", "acknowledged writes, all found"],
+  [[`${seconds.toFixed(1)} s`, `${gapMs} ms`, `${restarted} of ${before.length}`, String(writes)]],
+);
+if (gapMs > gapMsMax || restarted > 0) process.exitCode = 1;
+
+/** One that fencing would end if a node let its promise run out. */
+async function startUniquePod(): Promise<void> {
+  const name = "unique";
+  const template = {
+    metadata: { labels: { app: "bystander", name } },
+    spec: { containers: [{ name, image: demoImage }] },
+  };
+  const spec = { serviceName: name, selector: { matchLabels: { name } }, template };
+  await kubectl.apply({ apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name }, spec });
+  await kubectl.ok(["rollout", "status", `statefulset/${name}`, "--timeout=180s"]);
+}

@@ -1,0 +1,175 @@
+/**
+ * One cluster through three releases: the last one, this one and a next one. Two control-plane nodes (n1, n2), a worker
+ * (n3) and a witness (n4), with a pod on each kubelet and a client that writes all the time.
+ */
+import assert from "node:assert/strict";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { version } from "#base/version.ts";
+import { labUp, trivetProgram } from "#lab/commands.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { hasKubectl, Kubectl, launcher, must, patienceMs, run, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import { bystanders, startBystanders } from "./upgrade/bystanders.ts";
+import {
+  changedPackage,
+  checkOutLastRelease,
+  lastRelease,
+  nextVersion,
+  packNextRelease,
+  skipUnlessHistory,
+} from "./upgrade/releases.ts";
+import { Writer } from "./writer.ts";
+
+const skip = skipUnlessRoot || skipUnlessHistory || (!hasKubectl && needs.debianPackages);
+const names = ["n1", "n2", "n3", "n4"];
+
+describe("upgrades", { skip }, () => {
+  let directory: string;
+  let next: string;
+  let lab: Lab;
+  let kubectl: Kubectl;
+  let writer: Writer | undefined;
+  let containers: string[];
+
+  const trivet = (node: string, ...words: string[]) =>
+    lab.must(node, [launcher, ...words], { timeoutMs: 4 * patienceMs });
+  const inData = (node: string, path: string) => lab.pathOf(node, `/var/lib/trivet/${path}`);
+  const kept = (node: string) => readdirSync(inData(node, "releases"));
+  const versions = () =>
+    Promise.all(
+      names.map(
+        async (node) =>
+          (JSON.parse(await trivet(node, "status", "--format", "json")) as { version: string }).version,
+      ),
+    );
+
+  before(async () => {
+    // Where the lab's hosts see it.
+    directory = mkdtempSync("/var/tmp/trivet-upgrade-");
+    const last = await checkOutLastRelease(join(directory, "last"));
+    await TestLab.down();
+    const [{ kubeconfig, nodes }, file] = await Promise.all([
+      labUp({ nodes: 2, workers: 1, witnesses: 1, program: trivetProgram([last]) }),
+      packNextRelease(join(directory, "next")),
+    ]);
+    next = file;
+    lab = await openLab();
+    kubectl = new Kubectl(kubeconfig);
+    await startBystanders(kubectl);
+    containers = await bystanders(kubectl);
+    await kubectl.ok(["create", "configmap", "old", "--from-literal=by=the last release"]);
+    await lab.must("n1", [last, "backup", join(directory, "last.backup")]);
+    writer = new Writer(
+      "upgrade",
+      kubeconfig,
+      nodes.slice(0, 2).map(({ address }) => `${address}:16443`),
+    ).start();
+  });
+  after(async () => {
+    await writer?.stop();
+    await TestLab.down();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  test("the last release and this one work together, and each node opens what it had stored", async () => {
+    assert.equal(await trivet("n2", "upgrade"), `n2 runs ${version}\n`);
+    const status = await trivet("n1", "status");
+    assert.ok(status.includes(`mixed releases: ${lastRelease.version} on n1, n3; ${version} on n2`), status);
+    if (lastRelease.version === "0.1.0")
+      await assert.rejects(
+        trivet("n2", "upgrade", "--cluster"),
+        /n1 .*"trivet upgrade" on it\n.*n3 .* on it\n.*n4 .* on it/,
+      );
+    await startBystanders(kubectl, "under-an-old-leader");
+    await trivet("n1", "upgrade");
+    await startBystanders(kubectl, "under-a-new-leader");
+    await Promise.all([trivet("n3", "upgrade"), trivet("n4", "upgrade")]);
+    assert.match(await trivet("n1", "upgrade", "--cluster"), /n1, n2, n3, n4 run .* already: nothing to do/);
+  });
+
+  test("the checks refuse half a file, and a release that removes what is in use", async () => {
+    const half = join(directory, "half.tgz");
+    writeFileSync(half, readFileSync(next).subarray(0, 100_000));
+    await assert.rejects(trivet("n1", "upgrade", half), /half.tgz is incomplete or damaged/);
+    const poorer = await changedPackage(next, "release.json", (text) =>
+      text.replace('"apps/v1/daemonsets",', ""),
+    );
+    await assert.rejects(
+      trivet("n1", "upgrade", poorer, "--cluster", "--dry-run"),
+      /removes apps\/v1\/daemonsets, which is used by default\/bystander \(written by .*kubectl.*started: \d+$/,
+    );
+  });
+
+  test("when a node does not come up, it and those before it go back", async () => {
+    const crash = 'if (process.argv[2] === "serve") throw new Error("a bug in witnesses");\n';
+    const broken = await changedPackage(next, "src/main/witness.js", (text) => crash + text);
+    await assert.rejects(
+      trivet("n1", "upgrade", broken, "--cluster"),
+      /n[12]: back to .* failed on n4: it ended: a bug in witnesses; the upgrade was rolled back$/s,
+    );
+    assert.deepEqual(
+      await versions(),
+      names.map(() => version),
+    );
+    assert.deepEqual(
+      names.flatMap(kept).filter((name) => name.startsWith(nextVersion)),
+      [],
+    );
+  });
+
+  test("a second upgrade is refused, and after Ctrl-C the same command finishes the first", async () => {
+    const words = ["upgrade", nextVersion, "--cluster", "--release-source", dirname(next)];
+    const pid = await lab.spawn("n1", "upgrade", [launcher, ...words], { once: true });
+    await waitFor("the lock", () => kubectl.ok(["-n", "kube-system", "get", "lease", "trivet-upgrade"]));
+    await Promise.all(
+      ["n1", "n2"].map((node) => assert.rejects(trivet(node, ...words), /another upgrade is running/)),
+    );
+    await waitFor("the witness's move", () => kept("n4").includes("previous"));
+    process.kill(pid, "SIGINT");
+    await waitFor("its end", () => !existsSync(`/proc/${pid}`));
+    assert.match(
+      await trivet("n1", "status", "--wait-ready"),
+      /^upgrade: to .*, started on n1, is unfinished/m,
+    );
+
+    assert.equal(await trivet("n1", ...words), `n1, n2, n3, n4 run ${nextVersion}\n`);
+    assert.deepEqual(
+      await versions(),
+      names.map(() => nextVersion),
+    );
+    assert.doesNotMatch(await trivet("n1", "status"), /^(upgrade|mixed releases):/m);
+    assert.equal(await trivet("n3", "version"), `trivet ${nextVersion}\n`);
+  });
+
+  test("through all of it no container was restarted and no acknowledged write lost", async () => {
+    assert.equal(containers.length, 3);
+    assert.deepEqual(await bystanders(kubectl), containers);
+    assert.ok(
+      await writer?.stopAndVerify({
+        kubeconfig: kubectl.kubeconfig,
+        endpoint: `${lab.host("n2").address}:16443`,
+      }),
+    );
+  });
+
+  test("a node that is away is named", async () => {
+    await lab.stop("n3");
+    await assert.rejects(trivet("n1", "upgrade", "--cluster"), /trivet: n3 does not answer at /);
+  });
+
+  test("a backup of the last release is restored by this one", async (t) => {
+    await TestLab.down();
+    const dataDir = join(directory, "restored");
+    t.after(() => run(launcher, ["reset", "--yes", "--data-dir", dataDir]));
+    await must(launcher, ["restore", join(directory, "last.backup"), "--data-dir", dataDir]);
+    const restored = new Kubectl(join(dataDir, "kubeconfig"));
+    assert.equal(
+      await restored.ok(["get", "configmap", "old", "-o", "jsonpath={.data.by}"]),
+      "the last release",
+    );
+  });
+});
