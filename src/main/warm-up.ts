@@ -27,6 +27,8 @@ await Promise.all([
   import("#addons/registry/registry.ts"),
   import("#addons/registry/node-access.ts"),
   import("./query.ts"),
+  import("./release-facts.ts"),
+  import("#store/stored-format.ts"),
   import("./resilience.ts"),
   import("#cli/program.ts"),
   import("#cli/progress.ts"),
