@@ -51,6 +51,16 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
     write({ "site/kustomization.yaml": "resources: [a.yaml]" });
     assert.match(await trivet("enable ./site"), /change ConfigMap default\/a\n +remove ConfigMap default\/b/);
     assert.deepEqual([await valueOf("a"), await valueOf("b")], ["new", ""]);
+    const finalizers = (list: string) =>
+      kubectl.ok(["patch", "cm", "a", "-p", `{"metadata": {"finalizers": ${list}}}`]);
+    await finalizers('["example.com/slow"]');
+    await assert.rejects(trivet("disable site --timeout 0"), /site is still waiting/);
+    await waitFor("the reason", async () =>
+      /site is waiting for the deletion of/.test(await trivet("status || true")),
+    );
+    await finalizers("null");
+    await waitFor("the removal", async () => !(await trivet("addons")).includes("/site"));
+    await trivet("enable ./site");
     assert.equal(await trivet("disable ./site"), "site is disabled\n");
     assert.equal(await valueOf("a"), "");
   });

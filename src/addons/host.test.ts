@@ -271,3 +271,14 @@ async function call(route: HttpHandler, method: string, body: unknown): Promise<
   assert.ok(response.body instanceof Uint8Array);
   return JSON.parse(new TextDecoder().decode(response.body));
 }
+
+test("a disabled add-on leaves another's object of the same name alone", async (context) => {
+  const world = await start(context);
+  const metadata = { name: "of-a", namespace: "default" };
+  const theirs = await world.client.create(configMaps, { metadata, data: { by: "another" } });
+  const host = world.host(noting("a", []), noting("b", []));
+  await host.switch({ enable: ["b"], disable: [] });
+  await until(() => host.list()[1]?.running, "the host to follow");
+  await host.switch({ enable: [], disable: ["a"] });
+  assert.deepEqual(await world.client.get(configMaps, "default", "of-a"), theirs);
+});

@@ -95,11 +95,12 @@ export class AddonHost {
     }));
   }
 
-  /** What enabled add-ons have to say in `trivet status`, a line each. */
+  /** What add-ons that are enabled, or being removed, have to say in `trivet status`, a line each. */
   notes(): string[] {
     return this.list()
-      .filter((each) => each.enabled)
-      .flatMap(({ name, trouble }) => [
+      .filter((each) => each.enabled || each.origin !== undefined)
+      .flatMap(({ name, trouble, waitsFor }) => [
+        ...(waitsFor ? [`${name} is waiting for ${waitsFor}`] : []),
         ...(this.#running.get(name)?.report?.().notes ?? []).map((note) => `${name}: ${note}`),
         ...(trouble === "" ? [] : [`${name} is in trouble: ${trouble}`]),
       ]);

@@ -3,10 +3,11 @@
  * and both may be done any number of times.
  */
 import { assert } from "#base/assert.ts";
-import { StatusError } from "#base/errors.ts";
 import type { Client, ResourceName } from "#client/types.ts";
 import { findKindByName } from "#kinds/all.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { unlessMissing } from "./custom/any-objects.ts";
+import { notOwned, ownerLabel, titleOf } from "./custom/manifest.ts";
 
 const fieldManager = "trivet-addons";
 
@@ -14,6 +15,9 @@ export async function applyObjects(client: Client, objects: readonly KubeObject[
   for (const { status, ...object } of objects) {
     const resource = resourceOf(object);
     const { namespace, name = "" } = object.metadata;
+    const live = await unlessMissing(client.get(resource, namespace, name));
+    if (live?.metadata.labels?.[ownerLabel] !== undefined)
+      throw new Error(`${titleOf(live)}: ${notOwned(live)}`);
     const options = { fieldManager, force: true };
     await client.patch(resource, namespace, name, "apply", object, options);
     if (status === undefined) continue;
@@ -26,12 +30,19 @@ export async function applyObjects(client: Client, objects: readonly KubeObject[
 export async function deleteObjects(client: Client, objects: readonly KubeObject[]): Promise<void> {
   for (const object of objects.toReversed()) {
     const { namespace, name = "" } = object.metadata;
-    try {
-      await client.delete(resourceOf(object), namespace, name);
-    } catch (error) {
-      if (!(error instanceof StatusError && error.reason === "NotFound")) throw error;
-    }
+    const resource = resourceOf(object);
+    const live = await unlessMissing(client.get(resource, namespace, name));
+    if (live === undefined || !isOfBuiltIn(live)) continue;
+    await unlessMissing(
+      client.delete(resource, namespace, name, { preconditions: { uid: live.metadata.uid ?? "" } }),
+    );
   }
+}
+
+/** Others use the same names, as metrics-server does. An object with nothing but a name has no managers. */
+function isOfBuiltIn({ metadata: { labels, managedFields = [] } }: KubeObject): boolean {
+  if (labels?.[ownerLabel] !== undefined) return false;
+  return managedFields.length === 0 || managedFields.some(({ manager }) => manager === fieldManager);
 }
 
 function resourceOf(object: KubeObject): ResourceName {

@@ -4,7 +4,7 @@ import { createClient } from "#client/client.ts";
 import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
-import type { Client } from "#client/types.ts";
+import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readWorkerPki } from "#cluster/pki.ts";
 import { kubeconfigPath } from "./management-client.ts";
@@ -18,9 +18,24 @@ export function accessOf(dataDir: string, { role, endpoints }: NodeIdentity): Ht
 export async function withClient<T>(
   dataDir: string,
   identity: NodeIdentity,
-  use: (client: Client) => Promise<T>,
+  use: (client: ApiClient) => Promise<T>,
 ): Promise<T> {
-  const transport = httpsTransport(accessOf(dataDir, identity));
+  return connected(accessOf(dataDir, identity), use);
+}
+
+/** On a control-plane node. */
+export async function withAdminClient<T>(
+  dataDir: string,
+  use: (client: ApiClient) => Promise<T>,
+): Promise<T> {
+  return connected(readKubeconfig(kubeconfigPath(dataDir)).transport, use);
+}
+
+async function connected<T>(
+  access: HttpsTransportOptions,
+  use: (client: ApiClient) => Promise<T>,
+): Promise<T> {
+  const transport = httpsTransport(access);
   try {
     return await use(createClient({ transport: transport.handler, userAgent: `trivet-cli/${version}` }));
   } finally {

@@ -17,6 +17,7 @@ import { attempt } from "./progress.ts";
 import { giveKubeconfig, kubectlUsers } from "./user-kubeconfig.ts";
 import { newNode, readGiven } from "./setup/given.ts";
 import { waitReady } from "./status.ts";
+import { prepareCommands } from "./tools/at-start.ts";
 import { isOnPath } from "./tools/links.ts";
 import {
   findProgram,
@@ -42,11 +43,15 @@ export interface NodeFlags {
 
 /** The end of `up` and `join`: a Ready node, and what its users need to speak with it. Returns their kubeconfig. */
 export async function startForUsers(context: CommandContext, flags: NodeFlags): Promise<string> {
-  return startAndWait(context, flags, kubectlUsers());
+  const commands = prepareCommands(context, flags);
+  const kubeconfig = await startAndWait(context, flags, kubectlUsers());
+  await commands.finish();
+  return kubeconfig;
 }
 
 /** The same for a node that is Ready. */
 export async function equipUsers(context: CommandContext, flags: NodeFlags): Promise<string> {
+  await prepareCommands(context, flags).finish();
   return copyKubeconfig(context, flags.dataDir, kubectlUsers());
 }
 

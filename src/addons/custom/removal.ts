@@ -1,4 +1,5 @@
 /** Deletes objects of a custom add-on, and none of anybody else's with them. */
+import { StatusError } from "#base/errors.ts";
 import type { ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { NotYet } from "./any-objects.ts";
@@ -49,9 +50,15 @@ export async function reasonToKeep(api: AnyObjects, live: KubeObject): Promise<s
   if (live.metadata.deletionTimestamp !== undefined) return undefined;
   if (live.metadata.annotations?.["helm.sh/resource-policy"] === "keep")
     return "its helm.sh/resource-policy says so";
-  for await (const inner of contentsOf(api, live))
-    if (!isIncidental(inner) && !(await isGoing(api, inner, 0)))
-      return `${titleOf(inner)} would be deleted with it`;
+  try {
+    for await (const inner of contentsOf(api, live))
+      if (!isIncidental(inner) && !(await isGoing(api, inner, 0)))
+        return `${titleOf(inner)} would be deleted with it`;
+  } catch (error) {
+    // An aggregated API or a conversion webhook may never answer again.
+    if (!(error instanceof StatusError && [500, 503].includes(error.code))) throw error;
+    return `what it holds can't be listed (${error.message})`;
+  }
   return undefined;
 }
 

@@ -3,7 +3,7 @@ import { recordIn } from "#addons/custom/record.ts";
 import type { AddonSpec } from "#addons/custom/record.ts";
 import { readSecret, storeWish, wakeNodes } from "#addons/custom/storage.ts";
 import type { CommandContext } from "../context.ts";
-import { withAdminClient } from "./admin-client.ts";
+import { withAdminClient } from "../node-access.ts";
 import { reportKept, untilCarriedOut } from "./outcome.ts";
 
 /** Does nothing where there is none of this name. */

@@ -18,20 +18,27 @@ const setByServer = [
 export function objectsOf(bytes: Uint8Array, origin: string): KubeObject[] {
   let linesBefore = 0;
   try {
-    return decodeText(bytes)
-      .split(/^(?=---(?:\s|$))/m)
-      .flatMap((document) => {
-        const objects = itemsOf(parseYaml(Buffer.from(document)).value)
-          .map(checked)
-          .map(applicable);
-        linesBefore += document.split("\n").length - 1;
-        return objects;
-      });
+    return documentsOf(decodeText(bytes)).flatMap((document) => {
+      if ([/^kind:/gm, /^metadata:/gm].every((key) => (document.match(key)?.length ?? 0) > 1))
+        throw new Error('two objects need a line "---" between them');
+      const objects = itemsOf(parseYaml(Buffer.from(document)).value)
+        .map(checked)
+        .map(applicable);
+      linesBefore += document.split("\n").length - 1;
+      return objects;
+    });
   } catch (cause) {
     const { message } = cause as Error;
     const [, line = "1", problem = message] = /^yaml: line (\d+): (.*)/s.exec(message) ?? [];
     throw new Error(`${origin}, line ${linesBefore + Number(line)}: ${problem}`, { cause });
   }
+}
+
+/** The reader stops after one document, and an object that is overlooked would be pruned. */
+function documentsOf(text: string): string[] {
+  return text
+    .split(/^(?=---(?:\s|$))|^\.\.\.(?=\s|$)/m)
+    .flatMap((part) => (/^(---)?\s*\{/.test(part) ? part.split(/^(?=\{)(?<=\}\s*)/m) : part));
 }
 
 function itemsOf(value: unknown): unknown[] {

@@ -13,7 +13,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { listAddons } from "../addon-states.ts";
 import type { CommandContext } from "../context.ts";
 import { kubeconfigPath } from "../management-client.ts";
-import { withAdminClient } from "./admin-client.ts";
+import { withAdminClient } from "../node-access.ts";
 import { openSource } from "./open.ts";
 import { reportKept, untilCarriedOut } from "./outcome.ts";
 import { placed, preflight } from "./preflight.ts";

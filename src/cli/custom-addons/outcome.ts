@@ -39,7 +39,7 @@ export async function untilCarriedOut(
     const status = record.status.observedRevision === record.spec.revision ? record.status : undefined;
     if (!status?.trouble) untroubledAtMs = performance.now();
     else if (performance.now() > Math.min(untroubledAtMs + troublePatienceMs, deadlineMs))
-      throw new Error(`${name}: ${status.trouble} ${goesOn}`);
+      throw new Error(`${name}: ${status.trouble} (the change is stored, see "trivet addons")`);
     if (status?.waitsFor && status.waitsFor !== waitsFor) {
       waitsFor = status.waitsFor;
       context.progress.line(`  waiting for ${waitsFor}`);

@@ -4,7 +4,7 @@ import { buffer } from "node:stream/consumers";
 import { createGunzip, createZstdDecompress } from "node:zlib";
 import { extract } from "tar-stream";
 import { checkedChunks, downloadText } from "../download.ts";
-import { DownloadError } from "../http-get.ts";
+import { DownloadError, withoutCredentials } from "../http-get.ts";
 import type { GetOptions } from "../http-get.ts";
 import { writeWholeFile } from "../whole-file.ts";
 import { newestPackage, payloadOf } from "./conda.ts";
@@ -18,7 +18,7 @@ export interface FetchOptions extends GetOptions {
 
 interface Offer {
   version: string;
-  url: string;
+  from: string;
   /** Throws when the checksum is wrong. */
   program: AsyncIterable<Uint8Array>;
 }
@@ -41,15 +41,18 @@ export async function fetchTool(tool: Tool, file: string, options: FetchOptions)
   try {
     for (const ask of [askOfficial, askConda].filter((each) => each !== undefined)) {
       try {
-        const { version, url, program } = await ask();
+        const { version, from, program } = await ask();
         clearTimeout(headStart);
         for (const failure of failures) options.report(failure);
-        options.report(`downloading ${tool} ${version} from ${new URL(url).host}`);
+        options.report(`downloading ${tool} ${version} from ${from}`);
         return await writeWholeFile(file, program, 0o755);
       } catch (error) {
         // No other source mends this machine's disk.
         if ((error as NodeJS.ErrnoException).syscall !== undefined) throw error;
-        failures.push((error as Error).message);
+        const { message } = error as Error;
+        failures.push(
+          conda ? message.replace(`${withoutCredentials(conda.directoryUrl)}/`, "conda-forge's ") : message,
+        );
       }
     }
   } finally {
@@ -73,14 +76,18 @@ async function officialOffer(origin: OfficialOrigin, options: GetOptions): Promi
   if (sha256 === undefined) throw new DownloadError(checksumUrl, "the answer is no checksum");
   const chunks = checkedChunks({ ...options, url, sha256 });
   const program = member === undefined ? chunks : tarMember(member, () => buffer(chunks), createGunzip);
-  return { version, url, program };
+  return { version, from: new URL(url).host, program };
 }
 
 async function condaOffer(tool: Tool, origin: CondaOrigin, options: GetOptions): Promise<Offer> {
   const { file, version, sha256 } = await newestPackage(origin, options);
   const url = `${origin.directoryUrl}/${file}`;
   const load = async () => payloadOf(await buffer(checkedChunks({ ...options, url, sha256 })));
-  return { version: `v${version}`, url, program: tarMember(`bin/${tool}`, load, createZstdDecompress) };
+  return {
+    version: `v${version}`,
+    from: "conda-forge",
+    program: tarMember(`bin/${tool}`, load, createZstdDecompress),
+  };
 }
 
 /** The archive is loaded whole first, so that nothing unchecked is unpacked. */

@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { objectsOf } from "./documents.ts";
+
+const yaml = (name: string) =>
+  `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\ndata:\n  k: |\n    ---\n`;
+const items = ["a", "b"].map((name) => ({
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { name },
+  data: { k: "---\n" },
+}));
+const plain = `# none\n---\n${yaml("a")}--- # next\n${yaml("b")}---`;
+const read = (text: string | Buffer) => objectsOf(Buffer.from(text), "file");
+
+for (const [form, text] of Object.entries({
+  "documents, some empty": plain,
+  "Windows' UTF-16": Buffer.from(`\ufeff${plain.replaceAll("\n", "\r\n")}`, "utf16le"),
+  "documents with end markers": `${yaml("a")}...\n${yaml("b")}...\n`,
+  "a stream of JSON": items.map((each) => JSON.stringify(each, undefined, "\t")).join("\n"),
+  "a List": JSON.stringify({ kind: "List", items }),
+}))
+  test(`all objects are read from ${form}`, () => assert.deepEqual(read(text), items));
+
+test("a forgotten separator loses no object silently", () => {
+  assert.throws(() => read(yaml("a") + yaml("b")), /file, line 1: two objects need a line "---"/);
+});
+
+test("what the cluster fills in is dropped, and stringData becomes data", () => {
+  const [secret, service] =
+    read(`{apiVersion: v1, kind: Secret, metadata: {name: a, uid: b}, stringData: {k: v}}
+{apiVersion: apiregistration.k8s.io/v1, kind: APIService, metadata: {name: a}, spec: {caBundle: ""}, status: {}}`);
+  assert.deepEqual(secret, {
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: { name: "a" },
+    data: { k: "dg==" },
+  });
+  assert.deepEqual([service?.["spec"], service?.["status"]], [{}, undefined]);
+});
