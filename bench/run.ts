@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: runs every benchmark in turn, or those named (`npm run bench -- store api`). Each prints its own
  * table. `--quick`, `--seconds N` and `--rounds N` go to all of them, `--lab` to the API's; `npm run bench -- datastore`
- * is all of the datastore. `survival` and `busy` take 20 and 30 minutes, and run only when they are named.
+ * is all of the datastore. `install`, `survival` and `busy` take 10, 20 and 30 minutes, and run only when they are named.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -34,13 +34,13 @@ const datastore = [
   "footprint",
 ];
 const usual = ["node", "api", "api-scale", ...datastore, "scheduling", "takeover", "upgrade"];
-const all = [...usual, "survival", "busy"];
+const all = [...usual, "survival", "busy", "install"];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
-const onOwnHost = ["idle", "upgrade", "survival", "busy"];
+const onOwnHost = ["idle", "upgrade", "survival", "busy", "install"];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -75,9 +75,13 @@ for (const name of wanted.length > 0 ? wanted : usual) {
 
 async function run(name: string, args: string[]): Promise<number | null> {
   if (!onOwnHost.includes(name)) return spawnSync(process.execPath, args, { stdio: "inherit" }).status;
-  if (process.getuid?.() === 0) return runOnTestHost([process.execPath, ...args]);
-  console.error(`${name} needs root`);
-  return 1;
+  if (process.getuid?.() !== 0) {
+    console.error(`${name} needs root`);
+    return 1;
+  }
+  // Its downloads: that host has no way out.
+  if (name === "install") await import("../scripts/install-clean-roots.ts");
+  return runOnTestHost([process.execPath, ...args]);
 }
 
 function refuse(message: string): never {

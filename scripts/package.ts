@@ -7,6 +7,7 @@ import { Command, InvalidArgumentError } from "commander";
 import { version } from "#base/version.ts";
 import { architectures, isVersion, packageFileName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
+import { fetchArchive, makeArchive } from "./package/archive.ts";
 import type { Build } from "./package/build.ts";
 import { makeDeb } from "./package/deb.ts";
 import { makeNpm } from "./package/npm.ts";
@@ -16,6 +17,7 @@ import { publish } from "./package/publish.ts";
 const makers = {
   npm: { make: makeNpm, fetch: undefined },
   deb: { make: makeDeb, fetch: fetchPrograms },
+  archive: { make: makeArchive, fetch: fetchArchive },
 };
 const kinds = Object.keys(makers) as (keyof typeof makers)[];
 const root = dirname(import.meta.dirname);

@@ -1,7 +1,7 @@
 /**
  * Runs the tests, and ends by saying what was skipped and what would bring it.
  *
- *   node scripts/run-tests.ts unit|e2e|all|machines [--FLAG=OF-NODE ...] [FILE ...]
+ *   node scripts/run-tests.ts unit|e2e|all|machines|packages [--FLAG=OF-NODE ...] [FILE ...]
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
@@ -30,6 +30,7 @@ const e2e: Suite = {
   environment: [`PATH=${commandLines.path("")}:${process.env["PATH"]}`],
   run: process.getuid?.() === 0 ? runOnTestHost : runHere,
 };
+const packages: Suite = { ...e2e, files: "e2e/packages/*.roots.ts" };
 const machines: Suite = {
   files: "e2e/machines/debian-*.ts",
   flags: ["--test-concurrency=2"],
@@ -41,6 +42,7 @@ const choices = new Map([
   ["e2e", [e2e]],
   ["all", [unit, e2e]],
   ["machines", [machines]],
+  ["packages", [packages]],
 ]);
 
 function runHere([command = "", ...args]: readonly string[]): number {

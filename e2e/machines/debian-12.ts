@@ -1,4 +1,6 @@
 /** `npm run machines` on Debian 12. */
 import { describeLife } from "./life.ts";
+import { describePackages } from "./packages.ts";
 
 describeLife(12);
+describePackages(12);

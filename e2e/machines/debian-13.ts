@@ -1,4 +1,6 @@
 /** `npm run machines` on Debian 13. */
 import { describeLife } from "./life.ts";
+import { describePackages } from "./packages.ts";
 
 describeLife(13);
+describePackages(13);

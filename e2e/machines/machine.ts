@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { installPackages } from "#cli/system.ts";
 import { must, root, run } from "../harness.ts";
 import type { Outcome } from "../harness.ts";
@@ -24,11 +24,23 @@ export class Machine {
     this.#version = String(version);
   }
 
-  /** As Debian's installer leaves it, and /opt/trivet. Builds it first where that has not been done. */
+  /** With the checkout in /opt/trivet. */
   async start(): Promise<void> {
+    await this.startBare();
+    await this.#copyCheckout();
+  }
+
+  /** As Debian's installer leaves it. Builds it first where that has not been done. */
+  async startBare(): Promise<void> {
     await this.#build();
     await must(script, ["start", this.#version, "--fresh"], patient);
-    await this.#copyCheckout();
+  }
+
+  /** A file of this computer into /media. Returns its path there. */
+  async copy(file: string): Promise<string> {
+    const path = join("/media", basename(file));
+    await must(script, ["copy", this.#version, file, path], patient);
+    return path;
   }
 
   /** A line of bash, as root. */

@@ -50,8 +50,14 @@ export function writeAs(account: Account, path: string, text: string): void {
   runAs(account, script, path, text);
 }
 
+/** With its directory, if no more than kubectl's cache is left there. */
 export function removeAs(account: Account, path: string): void {
-  runAs(account, 'rm -f "$1"', path);
+  const script = `rm -f "$1"
+    directory=$(dirname "$1")
+    [ ! -L "$directory" ] || exit 0
+    [ "$(ls -A "$directory")" != cache ] || rm -rf "$directory/cache/discovery" "$directory/cache/http"
+    rmdir "$directory/cache" "$directory" 2>/dev/null || true`;
+  runAs(account, script, path);
 }
 
 function runAs({ uid, gid }: Account, script: string, path: string, input = ""): string {

@@ -9,7 +9,7 @@ import { networkInterfaces } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { FatalError } from "#base/errors.ts";
-import { findCniPlugins, findProgram, systemDirectories } from "#client/host-paths.ts";
+import { carriedRuntime, findCniPlugins, findProgram, systemDirectories } from "#client/host-paths.ts";
 import { readIfThere } from "#cluster/files.ts";
 
 export { findProgram };
@@ -48,18 +48,20 @@ export function missingPackages(): string[] {
   const missing = requirements.filter((each) => findProgram(each.program) === undefined);
   const packages = new Set(missing.map((each) => each.package));
   if (findCniPlugins() === undefined) packages.add("containernetworking-plugins");
-  // Without the parser, containerd confines nothing.
+  // Without the parser, containerd confines nothing. It belongs to the system's profiles, so the archive only warns.
   const hasAppArmor =
     readIfThere("/sys/module/apparmor/parameters/enabled")?.startsWith("Y") === true &&
     existsSync("/sys/kernel/security/apparmor");
-  if (hasAppArmor && findProgram("apparmor_parser") === undefined) packages.add("apparmor");
+  if (hasAppArmor && carriedRuntime() === undefined && findProgram("apparmor_parser") === undefined)
+    packages.add("apparmor");
   return [...packages];
 }
 
-/** A PATH in which a node finds the programs that this command has found. */
+/** A PATH in which a node finds the programs that this command has found. Carried ones it takes from its own release. */
 export function nodeSearchPath(): string {
   const found = requirements.flatMap(({ program }) => findProgram(program) ?? []).map(dirname);
-  return [...new Set([...systemDirectories, ...found])].join(":");
+  const ofHost = found.filter((directory) => dirname(directory) !== carriedRuntime());
+  return [...new Set([...systemDirectories, ...ofHost])].join(":");
 }
 
 /** Installs Debian packages, waiting for apt's locks, and removes none; throws with apt-get's reason. */
@@ -67,7 +69,7 @@ export async function installPackages(packages: string[], report?: (detail: stri
   if (findProgram("apt-get") === undefined)
     throw new FatalError(
       "unsupported",
-      `this system has no apt-get; install these yourself and try again: ${packages.join(", ")}`,
+      `this system has no apt-get; use Trivet's archive, which carries these, or install them yourself: ${packages.join(", ")}`,
     );
   const installing = run("/bin/sh", [join(import.meta.dirname, "install-packages.sh"), ...packages]);
   installing.child.stdout?.on("data", (line: string) => report?.(line.trim()));

@@ -17,7 +17,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { formatKubeconfig } from "#client/kubeconfig-text.ts";
-import { invokingAccount } from "./home-files.ts";
+import { invokingAccount, writeAs } from "./home-files.ts";
 import { giveKubeconfig, removeKubeconfig } from "./user-kubeconfig.ts";
 
 const options = { skip: process.getuid?.() !== 0 && needs.root };
@@ -40,7 +40,19 @@ test("the user owns the copy, and it goes with its cluster alone", options, (t) 
   assert.deepEqual(readdirSync(kube), ["config"]);
   issue("CA", "renewed");
   removeKubeconfig(dataDir, account);
-  assert.deepEqual(readdirSync(kube), []);
+  assert.deepEqual(readdirSync(account.home), []);
+});
+
+test("kubectl's cache goes with the last kubeconfig", options, (t) => {
+  const { dataDir, account, kube, give } = machine(t);
+  give();
+  for (const path of ["cache/http/answer", "other"]) writeAs(account, join(kube, path), "");
+  removeKubeconfig(dataDir, account);
+  assert.deepEqual(readdirSync(kube), ["cache", "other"]);
+  rmSync(join(kube, "other"));
+  give();
+  removeKubeconfig(dataDir, account);
+  assert.deepEqual(readdirSync(account.home), []);
 });
 
 test("a kubeconfig of another origin stays, and the copy lies beside it", options, (t) => {

@@ -11,12 +11,25 @@ export const systemDirectories = [
   "/bin",
 ];
 const cniDirectories = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni", "/usr/local/lib/cni"];
-const cniPlugins = ["bridge", "host-local", "loopback", "portmap"];
+export const cniPlugins = ["bridge", "host-local", "loopback", "portmap"];
 
-/** PATH, then the system's directories, which cron and `su` leave out. Never the working directory. */
+/**
+ * Where the archive has containerd and the host tools; undefined for other installations. By way of the node's link to
+ * its release where there is one: shims remember their PATH, and outlive the release that started them.
+ */
+export function carriedRuntime(): string | undefined {
+  return [process.env["TRIVET_RELEASE_LINK"], process.env["TRIVET_ROOT"]]
+    .flatMap((tree) => (tree !== undefined && isAbsolute(tree) ? join(tree, "runtime") : []))
+    .find((directory) => existsSync(directory));
+}
+
+/**
+ * PATH, then the system's directories, which cron and `su` leave out; around them, what the archive carries. Never the
+ * working directory.
+ */
 export function programDirectories(): string[] {
   const given = (process.env["PATH"] ?? "").split(":").filter(isAbsolute);
-  return [...new Set([...given, ...systemDirectories])];
+  return [...new Set([...carried("bin"), ...given, ...systemDirectories, ...carried("fallback")])];
 }
 
 /** The path of a program, or undefined. */
@@ -27,7 +40,9 @@ export function findProgram(name: string): string | undefined {
 }
 
 /** The first directory that has all the CNI plugins that pods need. */
-export function findCniPlugins(directories: readonly string[] = cniDirectories): string | undefined {
+export function findCniPlugins(
+  directories: readonly string[] = [...carried("cni"), ...cniDirectories],
+): string | undefined {
   return directories.find((directory) => cniPlugins.every((name) => isProgram(join(directory, name))));
 }
 
@@ -37,6 +52,11 @@ export function canonicalPath(path: string): string {
   return existsSync(absolute)
     ? realpathSync(absolute)
     : join(canonicalPath(dirname(absolute)), basename(absolute));
+}
+
+function carried(place: "bin" | "fallback" | "cni"): string[] {
+  const runtime = carriedRuntime();
+  return runtime === undefined ? [] : [join(runtime, place)];
 }
 
 export function isProgram(path: string): boolean {

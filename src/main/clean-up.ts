@@ -4,9 +4,11 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import type { Dirent } from "node:fs";
+import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Cgroups } from "#agent/cgroups.ts";
 import { runtimeProcesses } from "#agent/containerd-processes.ts";
+import { ignoring } from "#agent/files/pinned.ts";
 import { removeTree } from "#agent/files/remove-tree.ts";
 import { detachMountsBelow } from "#agent/host-mounts.ts";
 import { removeLogsExcept } from "#agent/log-directories.ts";
@@ -16,6 +18,17 @@ import { sharesNamespace } from "#client/host-processes.ts";
 import { removeNetwork } from "#network/start.ts";
 import { nodePaths } from "./paths.ts";
 import { stopPods } from "./stop-pods.ts";
+
+/** What the agent, containerd and its CNI library make outside the data directory, the innermost first. */
+const sharedDirectories = [
+  "/var/log/pods",
+  "/var/log/containers",
+  "/var/lib/cni/results",
+  "/var/lib/cni",
+  "/opt/containerd/bin",
+  "/opt/containerd/lib",
+  "/opt/containerd",
+];
 
 /** A step that fails is reported and the others are done. Rejects only where the data can't be removed safely. */
 export async function cleanUp(dataDir: string, report: (detail: string) => void): Promise<void> {
@@ -31,9 +44,16 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   }
   if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
   await attempt("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
+  if (nodeThatShares("mnt") === undefined)
+    await attempt("removing directories", report, removeEmptyDirectories);
   await detachMountsBelow(dataDir);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);
+}
+
+async function removeEmptyDirectories(): Promise<void> {
+  for (const path of sharedDirectories)
+    await rmdir(path).catch(ignoring("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }
 
 async function removeCgroups(uids: readonly string[]): Promise<void> {
@@ -43,7 +63,7 @@ async function removeCgroups(uids: readonly string[]): Promise<void> {
 }
 
 /** The data directory of a node whose containerd or pods still run in the same namespace as this command. */
-function nodeThatShares(namespace: "net" | "cgroup"): string | undefined {
+function nodeThatShares(namespace: "net" | "cgroup" | "mnt"): string | undefined {
   return runtimeProcesses()
     .filter(({ pid }) => sharesNamespace(pid, namespace))
     .map(({ path }) => dirname(dirname(path)))

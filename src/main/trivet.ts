@@ -4,8 +4,11 @@ import type { CommandContext } from "#cli/context.ts";
 import { addPackageCommands } from "#cli/package/commands.ts";
 import { Progress } from "#cli/progress.ts";
 import { createProgram, runProgram } from "#cli/program.ts";
+import { carriedRuntime, programDirectories } from "#client/host-paths.ts";
 import { addLabCommands } from "#lab/program.ts";
 import { version } from "#base/version.ts";
+
+if (carriedRuntime() !== undefined) process.env["PATH"] = programDirectories().join(":");
 
 const context: CommandContext = {
   launcher: process.env["TRIVET_COMMAND"] ?? join(import.meta.dirname, "../../trivet"),

@@ -1,0 +1,58 @@
+/** The .deb and the archive under systemd, cgroup v2 and AppArmor, which clean roots lack. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { after, before, describe, test } from "node:test";
+import { waitFor } from "../harness.ts";
+import { builtPackage, nextVersion } from "../packages/built.test-suite.ts";
+import { assertNothingRuns, upgrade } from "../packages/life.test-suite.ts";
+import { Machine } from "./machine.ts";
+import { install } from "./node.ts";
+
+const commands = {
+  archive: {
+    install: "cd /media; tar -xzf trivet-*.tar.gz; trivet-*/install",
+    remove: "/opt/trivet/uninstall --purge",
+  },
+  deb: { install: `${install} /media/trivet_*.deb`, remove: "apt-get purge -y --autoremove trivet" },
+};
+
+export function describePackages(version: 12 | 13): void {
+  for (const kind of ["archive", "deb"] as const)
+    describe(`the ${kind} package on Debian ${version}`, () => {
+      const machine = new Machine(version);
+      let store = "";
+      before(() => {
+        store = mkdtempSync("/var/tmp/trivet-packages-");
+        return machine.startBare();
+      });
+      after(() => {
+        rmSync(store, { recursive: true });
+        return machine.stop();
+      });
+
+      test("gives a user the demo and kubectl", async () => {
+        await machine.copy(await builtPackage(kind, { store }));
+        await machine.must(commands[kind].install);
+        const typed = "sudo trivet up --timeout 600 && sudo trivet demo --timeout 600 && kubectl get nodes";
+        assert.match(await machine.must(`su - debian -c '${typed}'`), /The demo answers at.* Ready /s);
+        assert.equal(await machine.must("systemctl is-active trivet"), "active");
+      });
+
+      test("comes back by itself after a reboot", async () => {
+        await machine.reboot();
+        await waitFor("the API", () => machine.must("kubectl get --raw /readyz"));
+        assert.match(await machine.must("trivet demo --timeout 600"), /The demo answers at/);
+      });
+
+      test("is upgraded, and its containers go on", async () => {
+        await upgrade(machine, await machine.copy(await builtPackage(kind, { store, version: nextVersion })));
+      });
+
+      test("leaves no unit, process or file of its name", async () => {
+        await machine.must(commands[kind].remove);
+        await assertNothingRuns(machine);
+        assert.equal(await machine.must("systemctl list-units --all --no-legend 'trivet*'"), "");
+        assert.equal(await machine.must("find / -xdev -name '*trivet*' ! -path '/media/*'"), "");
+      });
+    });
+}

@@ -1,0 +1,92 @@
+/** The archive's whole life on each system, a cluster of two, and the programs of the other architecture. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, statSync } from "node:fs";
+import { basename, join } from "node:path";
+import { test } from "node:test";
+import { version } from "#base/version.ts";
+import { cniPlugins } from "#client/host-paths.ts";
+import { sha256OfFile } from "#release/download.ts";
+import { must, root as checkout, run } from "../harness.ts";
+import { builtPackage, nextVersion } from "./built.test-suite.ts";
+import { bootCleanRoots } from "./clean-root.test-suite.ts";
+import type { CleanRoot } from "./clean-root.test-suite.ts";
+import { liveThrough } from "./life.test-suite.ts";
+import { arm64Glibc, systems } from "./systems.test-suite.ts";
+
+async function installCommands(root: CleanRoot): Promise<string> {
+  const file = await root.copy(await builtPackage("archive"));
+  return `tar -xzf ${file}; trivet-${version}/install; rm -r trivet-${version}`;
+}
+
+for (const system of systems)
+  test(`the archive on ${system}`, async (t) => {
+    const [root] = await bootCleanRoots(t, system);
+    await liveThrough(t, root, {
+      install: await installCommands(root),
+      next: await root.copy(await builtPackage("archive", { version: nextVersion })),
+      remove: "/opt/trivet/uninstall --purge",
+    });
+  });
+
+test("two machines with nothing but the archive form a cluster", async (t) => {
+  const [first, second] = await bootCleanRoots(t, "fedora-like", 2);
+  assert.ok(second);
+  for (const root of [first, second]) await root.must(await installCommands(root));
+  await first.must("trivet up");
+  await second.must(`trivet join ${await first.must("trivet add-node --format short")}`);
+  assert.match(await first.must("trivet demo"), /The demo answers at/);
+  const places = await first.must("trivet kubectl get pods -o jsonpath='{..nodeName}'");
+  assert.deepEqual(new Set(places.split(" ")), new Set([first.name, second.name]));
+});
+
+test("another build of the archive, with another umask, has the same bytes", async () => {
+  const first = await builtPackage("archive", { architecture: "arm64" });
+  const out = mkdtempSync("/var/lib/again-");
+  const build = [
+    join(checkout, "scripts/package.ts"),
+    "--kind=archive",
+    "--arch=arm64",
+    "--quick",
+    `--out=${out}`,
+  ];
+  await must("sh", ["-c", 'umask 077; exec "$@"', "sh", process.execPath, ...build], {
+    timeoutMs: 1_800_000,
+  });
+  assert.equal(await sha256OfFile(join(out, basename(first))), await sha256OfFile(first));
+});
+
+test("the programs of the arm64 archive start with nothing but glibc", async () => {
+  const file = await builtPackage("archive", { architecture: "arm64" });
+  assert.ok(statSync(file).size <= 150e6);
+  const tree = mkdtempSync("/var/lib/arm64-");
+  await must("tar", ["-xzf", file, "--strip-components=1", "-C", tree]);
+  const start = (program: string, words: string[], env = {}) =>
+    must("qemu-aarch64", ["-L", arm64Glibc, join(tree, program), ...words], { env });
+
+  assert.ok((await start("bin/node", [join(tree, "src/main/trivet.js"), "version"])).includes(version));
+  assert.match(await start("bin/kubectl", ["version", "--client"]), /v1\.\d+/);
+  // Its libseccomp is looked for where the archive is installed.
+  const lib = join(tree, "runtime/lib");
+  assert.match(
+    await start("runtime/bin/runc", ["--version"], { QEMU_SET_ENV: `LD_LIBRARY_PATH=${lib}` }),
+    /libseccomp/,
+  );
+  assert.match(
+    await start("runtime/libexec/xtables-nft-multi", ["iptables-restore", "--version"]),
+    /nf_tables/,
+  );
+  // It opens a netfilter socket before anything else, which qemu-user may refuse.
+  const nft = await run("qemu-aarch64", ["-L", arm64Glibc, join(tree, "runtime/fallback/nft"), "--version"]);
+  assert.match(nft.stdout + nft.stderr, /nftables v|Unable to initialize Netlink socket/);
+  const flags: Record<string, string> = {
+    ip: "-V",
+    bridge: "-V",
+    busybox: "--help",
+    "containerd-shim-runc-v2": "-v",
+  };
+  for (const place of ["runtime/bin", "runtime/fallback"])
+    for (const name of readdirSync(join(tree, place)).filter((each) => !/^(runc|nft|ip6?tables)/.test(each)))
+      assert.match(await start(`${place}/${name}`, [flags[name] ?? "--version"]), /\d\.\d/, name);
+  for (const name of cniPlugins)
+    assert.match(await start(`runtime/cni/${name}`, [], { CNI_COMMAND: "VERSION" }), /supportedVersions/);
+});

@@ -1,0 +1,59 @@
+/** The archive on a system that has little more than glibc and a shell. `npm run test:packages` has the long form. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { test } from "node:test";
+import { version } from "#base/version.ts";
+import { contents } from "../../scripts/package/archive-contents.ts";
+import { skipUnlessRoot } from "../harness.ts";
+import { builtPackage } from "./built.test-suite.ts";
+import { bootCleanRoots } from "./clean-root.test-suite.ts";
+import { assertNothingRuns, serveHostPort } from "./life.test-suite.ts";
+
+test("the archive, offline", { skip: skipUnlessRoot }, async (t) => {
+  const [root] = await bootCleanRoots(t, "fedora-like");
+  const file = await root.copy(await builtPackage("archive"));
+  const before = root.files();
+  const install = `trivet-${version}/install`;
+
+  await t.test("has at most 150 MB, even when hardly compressed", () => {
+    assert.ok(statSync(root.pathOf(file)).size <= 150e6);
+  });
+
+  await t.test("is refused when half downloaded", async () => {
+    const { stderr } = await root.run(`head -c 2M ${file} | tar -xz 2>/dev/null || ${install}`);
+    assert.match(stderr, /^error: bin\/\w+ is missing or damaged: download and unpack the archive again\n$/);
+  });
+
+  await t.test("brings all that a node needs", async () => {
+    assert.match(await root.must(`tar -xzf ${file}; ${install}; rm -r trivet-*`), /sudo trivet up$/);
+    await root.must("trivet up");
+    const [demo] = await Promise.all([root.must("trivet demo"), serveHostPort(root, root.address)]);
+    assert.match(demo, /The demo answers at/);
+  });
+
+  await t.test("has a licence and an SBOM entry for all that it carries", () => {
+    const sbom = readFileSync(root.pathOf("/opt/trivet/sbom.cdx.json"), "utf8");
+    const { components } = JSON.parse(sbom) as { components: { name: string }[] };
+    const licenses = readdirSync(root.pathOf("/opt/trivet/licenses"));
+    for (const name of ["node", "kubectl", ...Object.keys(contents)]) {
+      assert.ok(
+        components.some((each) => each.name === name),
+        name,
+      );
+      assert.ok(
+        licenses.some((each) => each.startsWith(`${name}-`)),
+        name,
+      );
+    }
+  });
+
+  await t.test("takes its node along only when told to, and leaves no trace", async () => {
+    assert.match(
+      (await root.run("/opt/trivet/uninstall")).stderr,
+      /^error: this machine is a node: .*--purge.*\n$/,
+    );
+    await root.must("/opt/trivet/uninstall --purge");
+    assert.deepEqual(root.changesSince(before), []);
+    await assertNothingRuns(root);
+  });
+});

@@ -1,0 +1,25 @@
+/** Downloads and installs what `npm run test:packages` and `npm run bench -- install` need: they have no network. */
+import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
+import { arm64Glibc, installedSystem, systems } from "../e2e/packages/systems.test-suite.ts";
+
+if (process.getuid?.() !== 0) {
+  console.error("clean roots need root");
+  process.exit(1);
+}
+const missing = [
+  ...missingPackages(),
+  ...(findProgram("debootstrap") === undefined ? ["debootstrap"] : []),
+  ...(findProgram("qemu-aarch64") === undefined ? ["qemu-user"] : []),
+  ...(existsSync(arm64Glibc) ? [] : ["libc6-arm64-cross"]),
+];
+if (missing.length > 0) {
+  console.log(`installing ${missing.join(", ")} ...`);
+  await installPackages(missing);
+}
+for (const system of systems) {
+  console.log(`the clean root ${system} ...`);
+  await installedSystem(system);
+}
+execFileSync(process.execPath, [`${import.meta.dirname}/package.ts`, "--fetch"], { stdio: "inherit" });

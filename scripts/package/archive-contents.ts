@@ -1,0 +1,75 @@
+/** What the archive takes from Debian. From Debian 12, whose programs run on the glibc of RHEL 9 and Ubuntu 22.04. */
+import { cniPlugins } from "#client/host-paths.ts";
+
+export const suite = "bookworm";
+
+/**
+ * Directories of TREE/runtime. `bin` is searched before the host's and `fallback` after them: a firewall's rules are
+ * best read by the tools that wrote them.
+ */
+export const places = ["bin", "fallback", "cni", "libexec"] as const;
+
+export interface Content extends Partial<Record<(typeof places)[number], string[]>> {
+  license: string;
+  /** The package that has its copyright file, if that is another. */
+  copyrightIn?: string;
+}
+
+const gccLibrary = { license: "GPL-3.0-or-later WITH GCC-exception-3.1", copyrightIn: "gcc-12-base" };
+
+/** By package. Of libraries, those are taken that a program needs. */
+export const contents: Record<string, Content> = {
+  containerd: {
+    license: "Apache-2.0",
+    bin: ["usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"],
+  },
+  runc: { license: "Apache-2.0", bin: ["usr/sbin/runc"] },
+  "containernetworking-plugins": {
+    license: "Apache-2.0",
+    cni: cniPlugins.map((name) => `usr/lib/cni/${name}`),
+  },
+  "docker-registry": { license: "Apache-2.0", bin: ["usr/bin/docker-registry"] },
+  "busybox-static": { license: "GPL-2.0-only", bin: ["bin/busybox"] },
+  iproute2: { license: "GPL-2.0-only", bin: ["bin/ip", "sbin/bridge"] },
+  nftables: { license: "GPL-2.0-only", fallback: ["usr/sbin/nft"] },
+  iptables: { license: "GPL-2.0-only", libexec: ["usr/sbin/xtables-nft-multi"] },
+  mount: { license: "GPL-2.0-or-later", fallback: ["bin/mount", "bin/umount"] },
+  "util-linux": {
+    license: "GPL-2.0-only",
+    fallback: ["usr/bin/flock", "usr/bin/nsenter", "usr/bin/setpriv", "usr/bin/unshare"],
+  },
+  findutils: { license: "GPL-3.0-or-later", fallback: ["usr/bin/find"] },
+  hostname: { license: "GPL-2.0-only", fallback: ["bin/hostname"] },
+
+  libatomic1: gccLibrary,
+  libblkid1: { license: "LGPL-2.1-or-later" },
+  libbpf1: { license: "LGPL-2.1-only OR BSD-2-Clause" },
+  libbsd0: { license: "BSD-3-Clause AND BSD-2-Clause AND ISC AND MIT" },
+  "libcap-ng0": { license: "LGPL-2.1-or-later" },
+  libcap2: { license: "BSD-3-Clause OR GPL-2.0-only" },
+  libedit2: { license: "BSD-3-Clause" },
+  libelf1: { license: "LGPL-3.0-or-later OR GPL-2.0-or-later" },
+  "libgcc-s1": gccLibrary,
+  libgmp10: { license: "LGPL-3.0-or-later OR GPL-2.0-or-later" },
+  libjansson4: { license: "MIT" },
+  libmd0: { license: "BSD-3-Clause AND BSD-2-Clause AND ISC AND Beerware" },
+  libmnl0: { license: "LGPL-2.1-or-later" },
+  libmount1: { license: "LGPL-2.1-or-later" },
+  "libnetfilter-conntrack3": { license: "GPL-2.0-or-later" },
+  libnfnetlink0: { license: "GPL-2.0-only" },
+  libnftables1: { license: "GPL-2.0-only" },
+  libnftnl11: { license: "GPL-2.0-or-later" },
+  "libpcre2-8-0": { license: "BSD-3-Clause" },
+  libseccomp2: { license: "LGPL-2.1-only" },
+  libselinux1: { license: "LicenseRef-public-domain" },
+  "libstdc++6": gccLibrary,
+  libtinfo6: { license: "X11" },
+  libxtables12: { license: "GPL-2.0-only" },
+  zlib1g: { license: "Zlib" },
+};
+
+/** The names by which Trivet and the portmap plugin call xtables-nft-multi. */
+export const iptablesNames = ["iptables", "iptables-nft", "ip6tables"].flatMap((name) => [
+  name,
+  `${name}-restore`,
+]);
