@@ -42,6 +42,10 @@ export async function backupCommand(
     return `${mebibytes(summary.sizeBytes)}, revision ${summary.header.revision}`;
   });
   if (file !== "-" && summary !== undefined) context.print(describeBackup(summary).join("\n"));
+  if (["list", "now", "schedule"].includes(file))
+    context.progress.line(
+      `the file "${file}" holds the cluster's keys; did you mean "trivet backups ${file}"?`,
+    );
 }
 
 /** A backup that can be read more than once. */

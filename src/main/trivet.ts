@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import type { CommandContext } from "#cli/context.ts";
 import { addPackageCommands } from "#cli/package/commands.ts";
+import { groupHelp } from "#cli/manual/help-groups.ts";
 import { Progress } from "#cli/progress.ts";
 import { createProgram, runProgram } from "#cli/program.ts";
 import { carriedRuntime, programDirectories } from "#client/host-paths.ts";
@@ -41,4 +42,5 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 const program = createProgram(context);
 addLabCommands(program, context);
 addPackageCommands(program, context);
+groupHelp(program);
 await runProgram(program, process.argv.slice(2));

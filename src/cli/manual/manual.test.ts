@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Command, Option } from "commander";
 import { candidates, inCobraFormat } from "./candidates.ts";
+import { groupHelp } from "./help-groups.ts";
 import { manPage } from "./man-page.ts";
 
 const program = new Command("trivet");
@@ -35,4 +36,14 @@ test("the man page has the visible commands and their flags, and no text becomes
   assert.ok(page.includes(".SS trivet images import [options] <file>\n\\&.tar, or \\(dqC:\\ex\\(dq\n"));
   assert.ok(page.includes("\\fB\\-o, \\-\\-format <format>\\fR\nhow (choices:"));
   assert.doesNotMatch(page, /internal/);
+});
+
+test("help lists the commands by task, and loses none that has no group", () => {
+  const grouped = new Command("trivet");
+  for (const name of ["novel", "rollback", "demo", "up"]) grouped.command(name);
+  groupHelp(grouped);
+  assert.match(
+    grouped.helpInformation().replaceAll(/\s+/g, " "),
+    /Getting started: up demo History: rollback Other: novel help/,
+  );
 });
