@@ -4,201 +4,228 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import type { Node, Pod } from "kubernetes-types/core/v1.js";
 import { needs } from "#base/needs.test-suite.ts";
+import { readPolicy } from "#cli/backups/plan.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { taintText } from "#cluster/node-taints.ts";
-import { builtInAddons } from "#config/settings.ts";
+import { builtInAddons } from "#config/entries.ts";
 import type { Lab } from "#lab/lab.ts";
 import { createLab } from "#lab/lab.ts";
 import { hasKubectl, Kubectl, launcher, must, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 import { startRegistry } from "./pod-files/registry.ts";
 
-describe(
-  "a declared cluster",
-  { skip: skipUnlessRoot || (hasKubectl ? false : needs.debianPackages) },
-  () => {
-    const stack = new AsyncDisposableStack();
-    let lab: Lab;
-    let kubectl: Kubectl;
-    const options = { env: { HOME: "/var/lib" }, timeoutMs: 300_000 };
-    const trivet = (host: string, ...args: string[]) => lab.must(host, [launcher, ...args], options);
-    const put = (host: string, name: string, text: string) =>
-      writeFileSync(lab.pathOf(host, `/etc/trivet/${name}`), text, { mode: 0o600 });
-    const read = (host: string, path: string) => readFileSync(lab.pathOf(host, path), "utf8");
-    const edit = (host: string, from: string | RegExp, to: string) =>
-      put(host, "config.yaml", read(host, "/etc/trivet/config.yaml").replace(from, to));
-    const processOf = (host: string) => read(host, "/var/lib/trivet/trivet.pid");
-    const configMap = async (name: string) =>
-      (await kubectl.json<{ data: Record<string, string> }>(["get", "configmap", "-n", "kube-system", name]))
-        .data;
-    const answersAs = async (name: string) =>
-      (await kubectl.run(["--tls-server-name", name, "get", "--raw", "/livez"])).code === 0;
+const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
-    async function marks(name: string): Promise<string[]> {
-      const { metadata, spec } = await kubectl.json<Node>(["get", "node", name]);
-      const all = [
-        ...Object.entries(metadata?.labels ?? {}).map((each) => each.join("=")),
-        ...(spec?.taints ?? []).map(taintText),
-      ];
-      return all.filter((each) => !/^(beta\.|node\.)?kubernetes\.io\//.test(each)).sort();
+describe("a declared cluster", { skip }, () => {
+  const stack = new AsyncDisposableStack();
+  let lab: Lab;
+  let kubectl: Kubectl;
+  const options = { env: { HOME: "/var/lib" }, timeoutMs: 300_000 };
+  const trivet = (host: string, ...args: string[]) => lab.must(host, [launcher, ...args], options);
+  const put = (host: string, name: string, text: string) =>
+    writeFileSync(lab.pathOf(host, `/etc/trivet/${name}`), text, { mode: 0o600 });
+  const read = (host: string, path: string) => readFileSync(lab.pathOf(host, path), "utf8");
+  const edit = (host: string, from: string | RegExp, to: string) =>
+    put(host, "config.yaml", read(host, "/etc/trivet/config.yaml").replace(from, to));
+  const processOf = (host: string) => read(host, "/var/lib/trivet/trivet.pid");
+  const configMap = async (name: string) =>
+    (await kubectl.json<{ data: Record<string, string> }>(["get", "configmap", "-n", "kube-system", name]))
+      .data;
+  const backups = { keep: { last: 3 }, destination: { path: "/var/lib/backups" } };
+  const backupPolicy = async () => (await readPolicy(lab.pathOf("n1", "/var/lib/trivet"))).policy;
+  const answersAs = async (name: string) =>
+    (await kubectl.run(["--tls-server-name", name, "get", "--raw", "/livez"])).code === 0;
+
+  async function marks(name: string): Promise<string[]> {
+    const { metadata, spec } = await kubectl.json<Node>(["get", "node", name]);
+    const all = [
+      ...Object.entries(metadata?.labels ?? {}).map((each) => each.join("=")),
+      ...(spec?.taints ?? []).map(taintText),
+    ];
+    return all.filter((each) => !/^(beta\.|node\.)?kubernetes\.io\//.test(each)).sort();
+  }
+
+  before(async () => {
+    await TestLab.down();
+    stack.defer(() => TestLab.down());
+    lab = await createLab({ nodes: 3 });
+    kubectl = new Kubectl(lab.pathOf("n1", "/var/lib/trivet/kubeconfig"));
+    for (const [name, host] of [
+      ["token", "n2"],
+      ["worker-token", "n3"],
+    ] as const) {
+      const token = await must(launcher, ["token", "generate"]);
+      for (const each of ["n1", host]) put(each, name, token);
     }
-
-    before(async () => {
-      await TestLab.down();
-      stack.defer(() => TestLab.down());
-      lab = await createLab({ nodes: 3 });
-      kubectl = new Kubectl(lab.pathOf("n1", "/var/lib/trivet/kubeconfig"));
-      for (const [name, host] of [
-        ["token", "n2"],
-        ["worker-token", "n3"],
-      ] as const) {
-        const token = await must(launcher, ["token", "generate"]);
-        for (const each of ["n1", host]) put(each, name, token);
-      }
-      const join = `join: [${lab.host("n1").address}]\n`;
-      put(
-        "n1",
-        "config.yaml",
-        `token-file: token
+    const join = `join: [${lab.host("n1").address}]\n`;
+    put(
+      "n1",
+      "config.yaml",
+      `token-file: token
 worker-token-file: worker-token
+backup-schedule: 6h
+backup-keep: 3
+backup-to: /var/lib/backups
+undo-history: 30d
 tls-sans: [old.test]
 pod-failover: 45s
 addons: {dashboard: true, metrics: true, rebalance: false}
 `,
-      );
-      put("n2", "config.yaml", `${join}token-file: token\npod-failover: off\n`);
-      put(
-        "n3",
-        "config.yaml",
-        `${join}token-file: worker-token
+    );
+    put("n2", "config.yaml", `${join}token-file: token\npod-failover: off\n`);
+    put(
+      "n3",
+      "config.yaml",
+      `${join}token-file: worker-token
 role: worker
 labels: {node-role.kubernetes.io/gpu: "", model: a100}
 taints: [gpu=a100:NoSchedule]
 `,
-      );
-    });
-    after(() => stack.disposeAsync());
+    );
+  });
+  after(() => stack.disposeAsync());
 
-    test("comes up when the others are switched on before the first node", async () => {
-      const joining = Promise.allSettled(
-        ["n2", "n3"].map((host) =>
-          lab.run(host, ["sh", "-c", '"$0" up >/var/log/up 2>&1', launcher], options),
-        ),
-      );
-      await waitFor("both to wait", () =>
-        ["n2", "n3"].every((host) => read(host, "/var/log/up").includes("waiting, up to")),
-      );
-      await assert.rejects(trivet("n2", "up"), /another "trivet up" or "trivet join" is at work/);
-      await trivet("n1", "up");
-      await joining;
-      for (const host of ["n2", "n3"]) assert.match(read(host, "/var/log/up"), /has joined the cluster/);
-      assert.deepEqual(await marks("n2"), ["node-role.kubernetes.io/control-plane="]);
-      assert.deepEqual(await marks("n3"), [
-        "gpu=a100:NoSchedule",
-        "model=a100",
-        "node-role.kubernetes.io/gpu=",
-      ]);
-      assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "45");
-      const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;
-      assert.deepEqual(enabled, ["dashboard", "image-sharing", "metrics"]);
-      assert.deepEqual(new Set([...enabled, ...disabled]), new Set(builtInAddons));
-      assert.ok(await answersAs("old.test"));
+  test("comes up when the others are switched on before the first node", async () => {
+    const joining = Promise.allSettled(
+      ["n2", "n3"].map((host) => lab.run(host, ["sh", "-c", '"$0" up >/var/log/up 2>&1', launcher], options)),
+    );
+    await waitFor("both to wait", () =>
+      ["n2", "n3"].every((host) => read(host, "/var/log/up").includes("waiting, up to")),
+    );
+    await assert.rejects(trivet("n2", "up"), /another "trivet up" or "trivet join" is at work/);
+    await trivet("n1", "up");
+    await joining;
+    for (const host of ["n2", "n3"]) assert.match(read(host, "/var/log/up"), /has joined the cluster/);
+    assert.deepEqual(await marks("n2"), ["node-role.kubernetes.io/control-plane="]);
+    assert.deepEqual(await marks("n3"), [
+      "gpu=a100:NoSchedule",
+      "model=a100",
+      "node-role.kubernetes.io/gpu=",
+    ]);
+    assert.partialDeepStrictEqual(await configMap("trivet-settings"), {
+      podFailoverSeconds: "45",
+      "undo-history": "30d",
     });
+    assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
+    const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;
+    assert.deepEqual(enabled, ["dashboard", "image-sharing", "metrics"]);
+    assert.deepEqual(new Set([...enabled, ...disabled]), new Set(builtInAddons));
+    assert.ok(await answersAs("old.test"));
+  });
 
-    test("a worker's labels and taints follow its file without a restart, and others' stay", async () => {
-      const process = processOf("n3");
-      await kubectl.ok(["taint", "node", "n3", "repair:NoSchedule"]);
-      edit("n3", /labels.*/s, "labels: {model: h100}\ntaints: [spot:PreferNoSchedule]\n");
-      const changes = `Changes (/etc/trivet/config.yaml):
+  test("a worker's labels and taints follow its file without a restart, and others' stay", async () => {
+    const process = processOf("n3");
+    await kubectl.ok(["taint", "node", "n3", "repair:NoSchedule"]);
+    edit("n3", /labels.*/s, "labels: {model: h100}\ntaints: [spot:PreferNoSchedule]\n");
+    const changes = `Changes (/etc/trivet/config.yaml):
   ~ labels: model=a100 -> model=h100
   - labels: node-role.kubernetes.io/gpu=
   + taints: spot:PreferNoSchedule
   - taints: gpu=a100:NoSchedule
 `;
-      assert.equal(await trivet("n3", "up", "--dry-run"), `${changes}dry run: no restart is needed\n`);
-      assert.equal(await trivet("n3", "up"), changes);
-      assert.deepEqual(await marks("n3"), ["model=h100", "repair:NoSchedule", "spot:PreferNoSchedule"]);
-      assert.equal(processOf("n3"), process);
-    });
+    assert.equal(await trivet("n3", "up", "--dry-run"), `${changes}dry run: no restart is needed\n`);
+    assert.equal(await trivet("n3", "up"), changes);
+    assert.deepEqual(await marks("n3"), ["model=h100", "repair:NoSchedule", "spot:PreferNoSchedule"]);
+    assert.equal(processOf("n3"), process);
+  });
 
-    test("the cluster's settings follow, and what commands have set stays", async () => {
-      const process = processOf("n1");
-      await Promise.all([trivet("n1", "disable", "metrics"), trivet("n2", "token", "revoke", "worker")]);
-      edit("n1", /tls-sans.*dashboard: true, /s, "tls-sans: ['*.new.test']\nvoters: 5\naddons: {");
+  test("the cluster's settings follow, and what commands have set stays", async () => {
+    const process = processOf("n1");
+    edit("n1", /backup-.*/g, "");
+    await Promise.all([trivet("n1", "disable", "metrics"), trivet("n2", "token", "revoke", "worker")]);
+    edit("n1", /tls-sans.*dashboard: true, /s, "tls-sans: ['*.new.test']\nvoters: 5\naddons: {");
+    await trivet("n1", "up");
+    assert.deepEqual(Object.keys(await configMap("trivet-addons")), ["image-sharing"]);
+    assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
+    assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "off", ...backups });
+    assert.match(await trivet("n1", "voters"), /^5 voters are wanted/);
+    assert.deepEqual([await answersAs("old.test"), await answersAs("api.new.test")], [false, true]);
+    assert.equal(processOf("n1"), process);
+  });
+
+  test("an add-on of one's own follows its files, and goes with its entry", async () => {
+    edit("n1", /$/, "custom-addons: {site: site.yaml}\n");
+    for (const colour of ["red", "blue"]) {
+      const metadata = { name: "site", namespace: "kube-system" };
+      put(
+        "n1",
+        "site.yaml",
+        JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data: { colour } }),
+      );
       await trivet("n1", "up");
-      assert.deepEqual(Object.keys(await configMap("trivet-addons")), ["image-sharing"]);
-      assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
-      assert.match(await trivet("n1", "voters"), /^5 voters are wanted/);
-      assert.deepEqual([await answersAs("old.test"), await answersAs("api.new.test")], [false, true]);
-      assert.equal(processOf("n1"), process);
-    });
+      assert.deepEqual(await configMap("site"), { colour });
+    }
+    edit("n1", /custom-addons.*/, "");
+    await trivet("n1", "up");
+    await assert.rejects(configMap("site"), /NotFound/);
+  });
 
-    test("a revoked token admits nobody, and another data directory does not read the machine's file", async () => {
-      const other = ["--data-dir", "/var/lib/other"];
-      assert.match(
-        await trivet("n3", "up", "--dry-run", ...other),
-        /^dry run: .*control-plane node n3 of a new cluster/,
-      );
-      const worker = [
-        "--worker",
-        "--name",
-        "n4",
-        "--agent-port",
-        "20250",
-        "--token-file",
-        "/etc/trivet/worker-token",
-      ];
-      await assert.rejects(
-        trivet("n3", "join", lab.host("n1").address, ...worker, ...other),
-        /has revoked it/,
-      );
-      assert.equal(existsSync(lab.pathOf("n3", "/var/lib/other")), false);
-    });
+  test("a revoked token admits nobody, and another data directory does not read the machine's file", async () => {
+    const other = ["--data-dir", "/var/lib/other"];
+    assert.match(
+      await trivet("n3", "up", "--dry-run", ...other),
+      /^dry run: .*control-plane node n3 of a new cluster/,
+    );
+    const worker = [
+      "--worker",
+      "--name",
+      "n4",
+      "--agent-port",
+      "20250",
+      "--token-file",
+      "/etc/trivet/worker-token",
+    ];
+    await assert.rejects(trivet("n3", "join", lab.host("n1").address, ...worker, ...other), /has revoked it/);
+    assert.equal(existsSync(lab.pathOf("n3", "/var/lib/other")), false);
+  });
 
-    test("images come from a mirror with its own CA and a login; their pod outlives a change that restarts the node", async () => {
-      const ca = await createAuthority("mirror", 1);
-      const hosts = [lab.machineAddress];
-      const { key, certificate } = await issue(
-        ca,
-        { commonName: "m", hosts, usages: ["server"], validDays: 1 },
-        Date.now(),
-      );
-      const mirror = await startRegistry(stack, "me:sesame", { key, cert: certificate }, lab.machineAddress);
-      put("n2", "ca.crt", ca.certificate);
-      put("n2", "password", "sesame\n");
-      edit(
-        "n2",
-        /$/,
-        `registries:
+  test("images come from a mirror with its own CA and a login; their pod outlives a change that restarts the node", async () => {
+    const ca = await createAuthority("mirror", 1);
+    const hosts = [lab.machineAddress];
+    const { key, certificate } = await issue(
+      ca,
+      { commonName: "m", hosts, usages: ["server"], validDays: 1 },
+      Date.now(),
+    );
+    const mirror = await startRegistry(stack, "me:sesame", { key, cert: certificate }, lab.machineAddress);
+    put("n2", "ca.crt", ca.certificate);
+    put("n2", "password", "sesame\n");
+    edit(
+      "n2",
+      /$/,
+      `registries:
   registry.test: {mirrors: ["https://${mirror}"]}
   ${mirror}: {ca-file: ca.crt, username: me, password-file: password}
 `,
-      );
-      await trivet("n2", "up");
-      const containers = [
-        { name: "mirrored", image: "registry.test/a:1" },
-        { name: "direct", image: `${mirror}/b:1` },
-      ];
-      await kubectl.apply({
-        apiVersion: "v1",
-        kind: "Pod",
-        metadata: { name: "pulled" },
-        spec: { nodeName: "n2", containers },
-      });
-      await kubectl.ok(["wait", "--for=condition=Ready", "pod/pulled", "--timeout=180s"]);
-      const ids = async () =>
-        (await kubectl.json<Pod>(["get", "pod", "pulled"])).status?.containerStatuses?.map(
-          (each) => each.containerID,
-        );
-      const running = await ids();
-
-      edit("n2", /^/, "name: other\netcd-api: true\n");
-      await assert.rejects(trivet("n2", "up"), /config\.yaml:1: name can't change/);
-      edit("n2", "name: other", "taints: [late:NoSchedule]\ntls-sans: [late.test]");
-      assert.match(await trivet("n2", "up"), /\+ etcd-api: 12379/);
-      assert.match(JSON.parse(await trivet("n2", "status", "--format", "json")).etcdApi, /:12379$/);
-      assert.ok((await marks("n2")).includes("late:NoSchedule"));
-      assert.deepEqual(await ids(), running);
+    );
+    await trivet("n2", "up");
+    const containers = [
+      { name: "mirrored", image: "registry.test/a:1" },
+      { name: "direct", image: `${mirror}/b:1` },
+    ];
+    await kubectl.apply({
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name: "pulled" },
+      spec: { nodeName: "n2", containers },
     });
-  },
-);
+    await kubectl.ok(["wait", "--for=condition=Ready", "pod/pulled", "--timeout=180s"]);
+    const ids = async () =>
+      (await kubectl.json<Pod>(["get", "pod", "pulled"])).status?.containerStatuses?.map(
+        (each) => each.containerID,
+      );
+    const running = await ids();
+
+    edit("n2", /^/, "name: other\netcd-api: true\n");
+    await assert.rejects(trivet("n2", "up"), /config\.yaml:1: name can't change/);
+    await assert.rejects(
+      lab.must("n2", ["env", "TRIVET_NAME=n2", "TRIVET_ETCD_API=10250", launcher, "up"], options),
+      /port 10250 is taken/,
+    );
+    edit("n2", "name: other", "taints: [late:NoSchedule]\ntls-sans: [late.test]");
+    assert.match(await trivet("n2", "up"), /\+ etcd-api: 12379/);
+    assert.match(JSON.parse(await trivet("n2", "status", "--format", "json")).etcdApi, /:12379$/);
+    assert.ok((await marks("n2")).includes("late:NoSchedule"));
+    assert.deepEqual(await ids(), running);
+  });
+});

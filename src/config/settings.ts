@@ -5,10 +5,10 @@
 import type { JsonObject } from "#base/json.ts";
 import { podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts, defaultSettings } from "#cluster/identity.ts";
-import { didYouMean } from "./did-you-mean.ts";
+import { addons, customAddons, registries } from "./entries.ts";
 import { labels, taints } from "./node-marks.ts";
 import type { Field, Shape, ValuesOf } from "./shapes.ts";
-import { checked, list, map, matching, oneOf, orEmpty, record } from "./shapes.ts";
+import { list, matching, oneOf, orEmpty, record } from "./shapes.ts";
 import * as value from "./values.ts";
 
 export type Settings = ValuesOf<typeof settings>;
@@ -17,36 +17,6 @@ export type SettingKey = keyof Settings;
 export const machineConfigPath = "/etc/trivet/config.yaml";
 export const defaultVoters = 3;
 export const defaultTimeoutSeconds = { ready: 120, join: 1800 };
-
-const registryHost = matching(
-  "a registry's HOST or HOST:PORT, as in the names of its images",
-  /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:\d{1,5})?$/,
-);
-
-const registry = checked(
-  record({
-    mirrors: { shape: list(value.httpUrl), description: "URLs that are asked before the registry itself" },
-    "ca-file": { shape: value.path, description: "the CA of its certificate (PEM)" },
-    "cert-file": { shape: value.path, description: "a client certificate (PEM)" },
-    "key-file": { shape: value.path, description: "the key of the client certificate (PEM)" },
-    "plain-http": { shape: value.yesOrNo, description: "it speaks no TLS" },
-    "skip-verify": { shape: value.yesOrNo, description: "accept any certificate" },
-    username: { shape: value.text, description: "a login for all pods of this node" },
-    "password-file": { shape: value.path, description: "the file with its password or token" },
-  }),
-  (given) => {
-    if ("username" in given !== "password-file" in given) return "needs both username and password-file";
-    return "cert-file" in given !== "key-file" in given ? "needs both cert-file and key-file" : undefined;
-  },
-);
-
-export const builtInAddons = ["dashboard", "fencing", "image-sharing", "metrics", "rebalance"];
-
-const addonName = checked({ ...value.text, schema: { enum: builtInAddons } }, (name) =>
-  builtInAddons.includes(name)
-    ? undefined
-    : `names "${name}", which is no built-in add-on${didYouMean(name, builtInAddons)}`,
-);
 
 export const settings = {
   name: setting("<name>", value.nodeName, "the node's name (default: the host name)"),
@@ -76,11 +46,7 @@ export const settings = {
   ),
   labels: setting("<labels>", labels, "labels of this node: KEY=VALUE"),
   taints: setting("<taints>", taints, "taints of this node: KEY=VALUE:EFFECT"),
-  registries: setting(
-    "<yaml>",
-    map(registryHost, registry, {}),
-    "mirrors, CAs and logins of image registries, by host",
-  ),
+  registries: setting("<yaml>", registries, "mirrors, CAs and logins of image registries, by host"),
 
   join: setting(
     "<hosts>",
@@ -119,11 +85,32 @@ export const settings = {
     value.podFailover,
     `how soon pods of a dead node run elsewhere, or "off" for Kubernetes' 5 minutes (default ${podFailoverSeconds.ofNewClusters}s)`,
   ),
-  addons: setting(
-    "<names>",
-    map(addonName, value.yesOrNo, "true"),
-    "built-in add-ons to enable; NAME=false disables one",
+  addons: setting("<names>", addons, "built-in add-ons to enable; NAME=false disables one"),
+  "custom-addons": setting("<sources>", customAddons, "add-ons of one's own: NAME=./DIRECTORY or NAME=CHART"),
+  "undo-history": setting(
+    "<duration>",
+    value.textOrOff,
+    'how far undelete and rollback reach: 12h, 30d, or "off"',
   ),
+  "release-source": setting(
+    "<place>",
+    value.pathOrUrl,
+    "directory or https URL where upgrade finds the packages of a version",
+  ),
+
+  "backup-schedule": setting("<when>", value.textOrOff, 'when backups are taken: 6h, "0 3 * * *", or "off"'),
+  "backup-keep": setting(
+    "<rule>",
+    value.text,
+    "which are kept: a number, or last=4,daily=7,weekly=4,monthly=6",
+  ),
+  "backup-to": setting("<place>", value.pathOrUrl, "where they go: a directory or s3://BUCKET/PREFIX"),
+  "backup-s3-endpoint": setting("<url>", value.text, "the S3 server: https://HOST[:PORT]"),
+  "backup-s3-region": setting("<region>", value.text, "the bucket's region"),
+  "backup-s3-credentials-file": setting("<file>", value.path, "the access key and the secret key"),
+  "backup-s3-ca-file": setting("<file>", value.path, "the CA of the S3 server's certificate"),
+  "backup-s3-addressing": setting("<style>", oneOf("path", "virtual"), "of buckets: path or virtual"),
+  "backup-s3-allow-http": setting("[yes]", value.yesOrNo, "send backups without TLS"),
 
   datastore: setting(
     "<endpoints>",

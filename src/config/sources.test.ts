@@ -65,6 +65,15 @@ test("values are taken as typed, in each of their usual forms", () => {
     ["addons: {metrics: yes, rebalance: off}", { metrics: true, rebalance: false }],
     ["pod-failover: false", "off"],
     ["pod-failover: 1m30s", 90],
+    [
+      "custom-addons: {a: ./a, b: b.yaml, c: repo/chart, d: 'oci://r/d'}",
+      {
+        a: { source: "/etc/a" },
+        b: { source: "/etc/b.yaml" },
+        c: { source: "repo/chart" },
+        d: { source: "oci://r/d" },
+      },
+    ],
     ["etcd-api: true", 12379],
     ["voters: '5'", 5],
     [

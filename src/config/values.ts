@@ -18,6 +18,13 @@ export const path = scalar("a path", { ...string, minLength: 1 }, (typed, { dire
   typed === "" ? undefined : resolve(directory, typed),
 );
 
+export const pathOrUrl = scalar("a directory or a URL", path.schema, (typed, place) =>
+  /^[^/]*:/.test(typed) ? typed : path.read(typed, place),
+);
+
+/** To YAML 1.1, which Ansible and cloud-init write, "off" is false. */
+export const textOrOff = scalar("a text", text.schema, (typed) => (truthOf(typed) === false ? "off" : typed));
+
 export const nodeName = scalar("a name", { type: ["string", "number"] }, (typed, place) => {
   const name = typed.toLowerCase();
   if (/^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$/.test(name)) return name;
@@ -74,7 +81,6 @@ export const seconds = scalar("a number of seconds", { type: ["number", "string"
 
 export const podFailover = scalar(
   `whole seconds from ${podFailoverSeconds.least}s to ${podFailoverSeconds.most / 3600}h, such as 20s or 2m, or "off" for Kubernetes' 5 minutes`,
-  // To YAML 1.1, which Ansible and cloud-init write, "off" is false.
   { type: ["string", "integer", "boolean"] },
   (typed): number | "off" | undefined => {
     if (truthOf(typed) === false) return "off";

@@ -18,6 +18,7 @@ import {
   processesOf,
   removeCgroups,
 } from "./cgroups.ts";
+import { settingKeys, variableOf } from "#config/settings.ts";
 import { mountDisk } from "./disk.ts";
 import { childrenOf, execute, identify, isAlive, signal, waitUntil } from "./processes.ts";
 import type { CommandResult, ProcessId } from "./processes.ts";
@@ -173,10 +174,13 @@ function entering(lab: LabState, host: HostState, argv: readonly string[]): stri
   return ["sh", "-ec", [...join, enter].join("\n"), "sh", ...argv];
 }
 
-/** The caller's, without what holds on the machine only: who is behind sudo, and proxies, which a host can't reach. */
+/** The caller's, without what holds on the machine only: who is behind sudo, its settings, and proxies, which a host can't reach. */
 function hostEnvironment(): NodeJS.ProcessEnv {
-  const ofMachine = /^(SUDO_.*|DOAS_USER|(https?|all)_proxy)$/i;
-  const kept = Object.entries(process.env).filter(([name]) => !ofMachine.test(name));
+  const ofMachine = /^(SUDO_.*|DOAS_USER|TRIVET_CONFIG|(https?|all)_proxy)$/i;
+  const settings = settingKeys.map(variableOf);
+  const kept = Object.entries(process.env).filter(
+    ([name]) => !ofMachine.test(name) && !settings.includes(name),
+  );
   // /usr/local is the machine's.
   return { ...Object.fromEntries(kept), TRIVET_COMMANDS_PREFIX: "/var/lib/trivet-lab-local" };
 }

@@ -101,7 +101,6 @@ export async function startControlPlane(
     running.push(recorder);
     api.addRoute(catchUpRoute(recorder));
     running.push(forgetMoves(dataDir, replica, systemClock));
-    serving.client = as(masters);
     if (isOwn) {
       const keeping = { node: identity.name, dataDir, clusterKey: pki.authorities.serviceAccountKey };
       serving.backups = startBackups(api, { ...keeping, replica, client: as(masters), logger });
@@ -126,6 +125,8 @@ export async function startControlPlane(
       logger,
     });
     serving.addons = addons;
+    // From here on it may call itself Ready, and commands count on all the routes above.
+    serving.client = as(masters);
     running.push(addons);
     if (!options.apiOnly) {
       const controllersClient = as(masters, "kube-controller-manager");

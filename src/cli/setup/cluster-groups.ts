@@ -1,14 +1,16 @@
 /** Settings of the whole cluster. Each also has a command; whichever changed it last holds. */
 import { podFailoverSeconds } from "#base/pod-failover.ts";
-import { writePodFailover } from "#client/cluster-settings.ts";
+import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
 import type { SharedTokenChange } from "#cluster/shared-token.ts";
 import { sharedTokenRoles, storedForm } from "#cluster/shared-token.ts";
 import { single } from "#config/changes.ts";
 import { readToken } from "#config/input-files.ts";
 import { defaultVoters } from "#config/settings.ts";
+import { parseRetention, retentionKey } from "#undo/journal/retention.ts";
+import { withAdminClient } from "../node-access.ts";
 import { callManagement } from "../management-client.ts";
-import { withClient } from "../node-access.ts";
 import type { Group } from "./group.ts";
+import { stays } from "./group.ts";
 
 export const ofCluster = { roles: ["control-plane"], isClusterWide: true } as const;
 /** An add-on may have to download a program. */
@@ -67,8 +69,24 @@ const podFailover: Group = {
     return {
       facts: single(typeof time === "number" ? `${time}s` : time),
       isAtomic: true,
-      send: identity && (() => withClient(dataDir, identity, (client) => writePodFailover(client, seconds))),
+      send: identity && (() => withAdminClient(dataDir, (client) => writePodFailover(client, seconds))),
     };
+  },
+};
+
+/** It stays when it leaves the file: the default might be shorter, and delete history. */
+const undoHistory: Group = {
+  ...ofCluster,
+  name: "undo-history",
+  keys: ["undo-history"],
+  check({ "undo-history": time }) {
+    if (time !== undefined && parseRetention(time) === undefined)
+      throw new Error(`it takes 10m or more, such as 12h or 30d, or "off", not "${time}"`);
+  },
+  prepare({ "undo-history": time }, { dataDir }) {
+    if (time === undefined) return stays;
+    const send = () => withAdminClient(dataDir, (client) => writeSetting(client, retentionKey, time));
+    return { facts: single(time), isAtomic: true, send };
   },
 };
 
@@ -93,4 +111,4 @@ const addons: Group = {
   }),
 };
 
-export const clusterGroups = [tokens, voters, podFailover, addons];
+export const clusterGroups = [tokens, voters, podFailover, undoHistory, addons];

@@ -5,6 +5,7 @@ import { readInput } from "#config/input-files.ts";
 import { configSchema, machineConfigPath } from "#config/settings.ts";
 import { gather } from "#config/sources.ts";
 import type { CommandContext } from "../context.ts";
+import { checkSyntax } from "./plan.ts";
 
 export function schemaCommand(context: CommandContext): void {
   context.print(JSON.stringify(configSchema(), undefined, 2));
@@ -12,12 +13,13 @@ export function schemaCommand(context: CommandContext): void {
 
 export function checkCommand(context: CommandContext, file: string | undefined): void {
   const path = resolve(file ?? (process.env["TRIVET_CONFIG"] || machineConfigPath));
-  const { all } = gather({
+  const given = gather({
     flags: {},
     environment: {},
     directory: "/",
     file: { path, text: readInput(path) },
   });
+  checkSyntax(given);
   context.progress.line(`${path} is valid`);
-  if (Object.keys(all).length > 0) context.print(stringify(all).trimEnd());
+  if (Object.keys(given.all).length > 0) context.print(stringify(given.all).trimEnd());
 }

@@ -19,11 +19,15 @@ import { typedSettings } from "./setting-flags.ts";
 /** `flags`: all that the command has parsed. */
 export function readGiven(flags: { dataDir: string; config?: string }): Given {
   const path = flags.config ? resolve(flags.config) : defaultFile(flags.dataDir);
+  const file = path === undefined ? undefined : { path, text: readInput(path) };
+  // What a write to a full disk leaves must not remove add-ons and revoke tokens.
+  if (file?.text === "" && hasFileSettings(flags.dataDir))
+    throw new Error(`${path} is empty: write {} into it if all its settings are to go`);
   return gather({
     flags: typedSettings(flags),
     environment: process.env,
     directory: process.cwd(),
-    file: path === undefined ? undefined : { path, text: readInput(path) },
+    file,
   });
 }
 
@@ -52,4 +56,8 @@ function defaultFile(dataDir: string): string | undefined {
   if (canonicalPath(dataDir) !== canonicalPath(defaultDataDir)) return undefined;
   if ((readApplied(dataDir).file ?? machineConfigPath) !== machineConfigPath) return undefined;
   return lstatSync(machineConfigPath, { throwIfNoEntry: false }) && machineConfigPath;
+}
+
+function hasFileSettings(dataDir: string): boolean {
+  return Object.values(readApplied(dataDir).groups).some(({ inFile }) => Object.keys(inFile).length > 0);
 }

@@ -13,6 +13,8 @@ export interface Group {
   roles?: readonly NodeRole[];
   /** A node that joins leaves it as the cluster has it. */
   isClusterWide?: true;
+  /** Throws for a value whose syntax is known to its own room, which is too much to load with every command. */
+  check?(values: Settings): unknown;
   /** Reads the files that the values name. Changes nothing, and throws for what can't be used. */
   prepare(values: Settings, site: Site): Prepared;
 }
@@ -26,6 +28,9 @@ export interface Site {
   warn: (text: string) => void;
 }
 
+/** For a setting that has left the file, and stays in force. */
+export const stays: Prepared = { facts: [], present: [] };
+
 export interface Prepared {
   facts: Fact[];
   /** What the node has, where that is known better than by what was applied last. */
@@ -34,6 +39,8 @@ export interface Prepared {
   refusal?: string | undefined;
   /** The node reads it at its start alone: it is stopped before `write`. */
   needsRestart?: true;
+  /** Rejects where the node would not come back from that restart. */
+  verify?(): Promise<void>;
   /** When `send` fails, nothing has changed. */
   isAtomic?: true;
   /** To the data directory, which holds a node by then. */

@@ -1,5 +1,6 @@
 /** Settings that stand in node.json. Most are what the node is, and stay; a few change with a restart. */
 import assert from "node:assert/strict";
+import { FatalError } from "#base/errors.ts";
 import type { ClusterSettings, DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity, writeIdentity } from "#cluster/identity.ts";
 import type { Fact } from "#config/changes.ts";
@@ -8,7 +9,7 @@ import { digestOf } from "#config/input-files.ts";
 import type { Settings } from "#config/settings.ts";
 import { datastoreKeys } from "#config/settings.ts";
 import { datastoreSetting, mayCorrect } from "../datastore.ts";
-import { machineAddresses } from "../system.ts";
+import { machineAddresses, requirePort } from "../system.ts";
 import type { Group } from "./group.ts";
 
 type FixedKey =
@@ -43,6 +44,12 @@ const etcdApi: Group = {
     facts: single(port === false ? "off" : port),
     present: identity && single(identity.settings.etcdApiPort ?? (port === false ? "off" : undefined)),
     needsRestart: true,
+    async verify() {
+      if (!port) return;
+      await requirePort(port, "etcd API").catch((cause: unknown) => {
+        throw new FatalError("portTaken", `etcd-api: port ${port} is taken; nothing was done`, { cause });
+      });
+    },
     write: () =>
       changeSettings(dataDir, (settings) => {
         const { etcdApiPort: _, ...rest } = settings;

@@ -5,12 +5,14 @@ import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { readIdentity } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
+import { settingKeys } from "#config/settings.ts";
 import type { Sources } from "#config/sources.ts";
 import { gather } from "#config/sources.ts";
 import { stoppedNode } from "../stopped-node.test-suite.ts";
 import { postponePlan, sendPlan, writePlan } from "./apply.ts";
+import { readGiven } from "./given.ts";
 import { groups, planSetup } from "./plan.ts";
-import { settingKeys } from "#config/settings.ts";
+import { declaredReleaseSource } from "./release-source.ts";
 
 async function machine(t: TestContext) {
   const { dataDir, context } = await stoppedNode(t);
@@ -147,4 +149,28 @@ test("registries: a login is for its own host alone, and others' files are never
   await up("");
   assert.deepEqual(["docker.io", "m.test", "mine.test"].map(hosts).map(existsSync), [false, false, true]);
   assert.deepEqual(readNodeSettings(dataDir).registryLogins, {});
+});
+
+test("backups are checked beforehand and follow their credentials; the release source is remembered", async (t) => {
+  const { plan, up, put, dataDir } = await machine(t);
+  for (const key of ["backup-schedule", "backup-keep", "undo-history", "backup-s3-region"])
+    assert.throws(() => plan(`\n${key}: often`), new RegExp(`c.yaml:2: ${key}: `));
+  const keys = (secret: string) => put("keys", `AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=${secret}\n`);
+  const file = "backup-to: s3://b\nbackup-s3-endpoint: https://s3.test\nbackup-s3-credentials-file: keys";
+  keys("first");
+  assert.throws(() => plan(file.replace("https", "http")), /backup-s3-allow-http/);
+  await up(file);
+  keys("second");
+  assert.deepEqual(await up(file), ["~ backup-to: s3://b (other content)"]);
+  assert.deepEqual(await up("release-source: /srv/{version}"), []);
+  assert.equal(declaredReleaseSource(dataDir), "/srv/{version}");
+});
+
+test("a file of no bytes is refused where it would take settings away", async (t) => {
+  const { up, put, dataDir } = await machine(t);
+  const flags = { dataDir, config: join(dataDir, "c.yaml") };
+  put("c.yaml", "");
+  assert.deepEqual(readGiven(flags).file?.settings, {});
+  await up("addons: [metrics]");
+  assert.throws(() => readGiven(flags), /is empty/);
 });

@@ -7,10 +7,13 @@ import { differenceOf, nothingApplied, wantedValues } from "#config/changes.ts";
 import { MissingFileError } from "#config/input-files.ts";
 import type { Given } from "#config/sources.ts";
 import { isLeftAlone } from "../not-taken.ts";
+import { backupGroups } from "./backup-groups.ts";
 import { clusterGroups } from "./cluster-groups.ts";
+import { customAddons } from "./custom-addon-group.ts";
 import type { Group, Prepared, Site } from "./group.ts";
 import { identityGroups } from "./identity-groups.ts";
 import { nodeGroups } from "./node-groups.ts";
+import { releaseSource } from "./release-source.ts";
 
 export interface Plan {
   file: string | undefined;
@@ -28,9 +31,17 @@ export interface Change extends Prepared {
 }
 
 /** In the order of applying: machines may be waiting for the tokens, and add-ons for those machines. */
-export const groups: readonly Group[] = [...identityGroups, ...nodeGroups, ...clusterGroups];
+export const groups: readonly Group[] = [
+  ...identityGroups,
+  ...nodeGroups,
+  releaseSource,
+  ...clusterGroups,
+  ...backupGroups,
+  customAddons,
+];
 
 export function planSetup(given: Given, site: Site, node: { role: NodeRole; isJoining: boolean }): Plan {
+  checkSyntax(given);
   const { identity, warn } = site;
   const record = identity && readApplied(site.dataDir);
   if (given.file === undefined && record?.file !== undefined)
@@ -74,7 +85,21 @@ export function planSetup(given: Given, site: Site, node: { role: NodeRole; isJo
       plan.settled[name] = applied;
     else if (prepared.refusal === undefined)
       plan.changes.push({ ...prepared, name, difference, before, applied });
-    else throw new Error(`${origin} can't change: ${prepared.refusal}; nothing was done`);
+    else
+      throw new Error(
+        `${origin} ${identity ? "can't change" : "is refused"}: ${prepared.refusal}; nothing was done`,
+      );
   }
   return plan;
+}
+
+/** Needs neither a node nor the files that the settings name. */
+export function checkSyntax({ all, originOf }: Given): void {
+  for (const group of groups) {
+    try {
+      group.check?.(all);
+    } catch (cause) {
+      throw new Error(`${originOf(group.keys[0]!)}: ${(cause as Error).message}`, { cause });
+    }
+  }
 }

@@ -62,9 +62,12 @@ export async function joinCommand(
   const given = readGiven({ ...flags, ...((flags.worker || flags.witness) && { role: roleOf(flags) }) });
   const hasToken = "token-file" in given.all || "worker-token-file" in given.all;
   const invitation = hasToken && !/\d\/./.test(target) ? undefined : parseInvitation(target);
-  if (invitation === undefined) given.all.join = [readTyped(apiEndpoint, "join", [target])];
+  const endpoint = invitation?.endpoint ?? readTyped(apiEndpoint, "join", [target]);
+  if (invitation === undefined) given.all.join = given.flags.join = [endpoint];
   await withSetupLock(flags.dataDir, async () => {
     const run = runOf(context, flags, given);
+    const wasInterrupted = run.identity?.state === "creating" && run.identity.endpoints[0] === endpoint;
+    if (run.identity !== undefined && wasInterrupted) return changeNode(run, run.identity);
     if (run.identity !== undefined)
       throw new Error(
         `this machine already is node "${run.identity.name}" of a cluster (${flags.dataDir}): run "trivet leave" or "trivet reset" first`,
@@ -100,6 +103,7 @@ async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
   const hasChanges = plan.changes.length > 0;
   const mustRestart = plan.changes.some((each) => each.needsRestart) && isStarted(dataDir);
   if (mustRestart && !flags.start) throw new Error("these settings need a restart: leave out --no-start");
+  for (const change of plan.changes) await change.verify?.();
   announce(run, plan);
   if (flags.dryRun) {
     const effect = mustRestart ? "the node would restart, and its pods keep running" : "no restart is needed";
@@ -108,27 +112,30 @@ async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
   const etcdPort = given.flags["etcd-api"] || undefined;
   const corrected = correctDatastore(dataDir, identity, datastore);
   const awaitsRestart = rememberEtcdApi(dataDir, corrected, etcdPort?.toString()) !== identity;
+  const staysUp = !mustRestart && findNode(dataDir) !== undefined && (await notReadyReason(dataDir)) === "";
+  // Before the node is stopped: a full disk must not leave it down.
+  if (!staysUp && identity.role !== "witness") await prepareMachine(context, dataDir);
   if (mustRestart)
     await context.progress.step("stopping the node (containers go on running)", () =>
       stopNode(dataDir, stopTimeoutMs),
     );
   writePlan(plan, dataDir);
   let kubeconfig: string;
-  if (findNode(dataDir) !== undefined && (await notReadyReason(dataDir)) === "") {
+  if (staysUp) {
     await sendPlan(plan, run);
     const done = hasChanges ? "the changes are applied" : "nothing to do";
     const next = awaitsRestart ? '"trivet restart" makes it serve the etcd API' : done;
     context.progress.line(`node ${identity.name} is already up and Ready: ${next}`);
     kubeconfig = await equipUsers(context, flags);
   } else {
-    if (identity.role !== "witness") await prepareMachine(context, dataDir);
     if (!isStarted(dataDir))
       await (identity.role === "witness"
         ? requirePort(identity.ports.peer, "peer")
         : requireFreePorts(identity.ports));
     kubeconfig = await startAndSend(run, plan);
   }
-  if (identity.role === "control-plane" && !hasChanges) printNextSteps(context, kubeconfig);
+  if (identity.role === "control-plane" && (!hasChanges || identity.state === "creating"))
+    printNextSteps(context, kubeconfig);
 }
 
 /** Returns the user's kubeconfig. */

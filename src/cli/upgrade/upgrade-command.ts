@@ -13,6 +13,7 @@ import { rollOut } from "#upgrade/rollout.ts";
 import { findOffer, offerOf } from "#upgrade/source.ts";
 import type { Offer } from "#upgrade/source.ts";
 import type { CommandContext } from "../context.ts";
+import { declaredReleaseSource } from "../setup/release-source.ts";
 import { table } from "../status.ts";
 import { parseTimeoutMs, requireRoot } from "../system.ts";
 import { surveyNodes } from "./checks.ts";
@@ -68,7 +69,7 @@ export async function upgradeCommand(
   const offer =
     wanted === undefined
       ? offerOf({ manifest: { version: context.version, ...(await context.hooks.releaseFacts()) } })
-      : await findOffer(wanted, flags.releaseSource, releases.directory);
+      : await findOffer(wanted, sourceOf(wanted, flags), releases.directory);
   try {
     await upgrade(run, offer);
   } catch (error) {
@@ -80,6 +81,11 @@ export async function upgradeCommand(
   } finally {
     await run.view.close?.();
   }
+}
+
+/** A mistake in config.yaml is no obstacle to an upgrade from a file. */
+function sourceOf(wanted: string, { releaseSource, dataDir }: UpgradeFlags): string | undefined {
+  return releaseSource || (/^v?\d/.test(wanted) ? declaredReleaseSource(dataDir) : undefined);
 }
 
 async function upgrade(run: Run, offer: Offer): Promise<void> {

@@ -1,0 +1,73 @@
+/**
+ * The settings of scheduled backups. A place or a retention rule that leaves the file stays in force: the defaults might
+ * delete backups, or put the next ones on the disk that they are to protect.
+ */
+import { defaultPolicy } from "#backup/policy.ts";
+import { parseRetention } from "#backup/retention.ts";
+import { parseSchedule } from "#backup/schedule.ts";
+import type { BackupSettings } from "#backup/settings.ts";
+import { resolveDestination } from "#backup/settings.ts";
+import type { Fact } from "#config/changes.ts";
+import { single } from "#config/changes.ts";
+import { digestOf, readInput, readSecret } from "#config/input-files.ts";
+import { settingKeys } from "#config/settings.ts";
+import { planBackups } from "../backups/plan.ts";
+import { ofCluster } from "./cluster-groups.ts";
+import type { Group, Prepared } from "./group.ts";
+import { stays } from "./group.ts";
+
+const destination: Group = {
+  ...ofCluster,
+  name: "backup-to",
+  keys: settingKeys.filter((key) => /^backup-(to|s3-)/.test(key)),
+  prepare(values, { dataDir, warn }) {
+    if (Object.keys(values).length === 0) return stays;
+    const { "backup-to": to, "backup-s3-credentials-file": credentials, "backup-s3-ca-file": ca } = values;
+    if (to === undefined) throw new Error("it needs backup-to, given as s3://BUCKET/PREFIX");
+    const settings: BackupSettings = {
+      to,
+      s3Endpoint: values["backup-s3-endpoint"],
+      s3Region: values["backup-s3-region"],
+      s3Addressing: values["backup-s3-addressing"],
+      s3AllowHttp: values["backup-s3-allow-http"],
+      s3CredentialsFile: credentials,
+      s3CaFile: ca,
+    };
+    const digest = digestOf([settings, credentials && readSecret(credentials, warn), ca && readInput(ca)]);
+    return { ...sending(dataDir, [{ id: "", text: to, digest }], settings), refusal: problemOf(settings) };
+  },
+};
+
+const retention: Group = {
+  ...ofCluster,
+  name: "backup-keep",
+  keys: ["backup-keep"],
+  check: ({ "backup-keep": keep }) => keep === undefined || parseRetention(keep),
+  prepare: ({ "backup-keep": keep }, { dataDir }) =>
+    keep === undefined ? stays : sending(dataDir, single(keep), { keep }),
+};
+
+const schedule: Group = {
+  ...ofCluster,
+  name: "backup-schedule",
+  keys: ["backup-schedule"],
+  check: ({ "backup-schedule": schedule = "off" }) => parseSchedule(schedule),
+  prepare: ({ "backup-schedule": schedule }, { dataDir }) =>
+    sending(dataDir, single(schedule), { schedule: schedule ?? "off" }),
+};
+
+export const backupGroups = [destination, retention, schedule];
+
+function sending(dataDir: string, facts: Fact[], settings: BackupSettings): Prepared {
+  return { facts, isAtomic: true, send: async () => (await planBackups(dataDir, settings)).apply() };
+}
+
+/** Not thrown: credentials from the environment need not be there while nothing changes. */
+function problemOf(settings: BackupSettings): string | undefined {
+  try {
+    resolveDestination(settings, defaultPolicy.destination);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message.replaceAll("--s3-", "backup-s3-");
+  }
+}
