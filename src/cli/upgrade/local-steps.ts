@@ -16,6 +16,8 @@ import { identityOf, siteOf, troubleOf } from "./local-node.ts";
 import { readLastMove, startMover } from "./mover.ts";
 
 const moveMsMax = 900_000;
+/** A few segments of the log. */
+const startBytes = 32 * 2 ** 20;
 /** A node is not Ready during an election, or while it is very busy. */
 const hiccupMs = 5_000;
 
@@ -46,7 +48,10 @@ export function localSteps(context: CommandContext, dataDir: string): NodeSteps 
       change(`can't run ${release.version}`, () => stageRelease(siteOf(context, dataDir), release, content)),
     move: (move) =>
       change("can't move", async () => {
-        if (readLastMove(releases)?.id !== move.id) await startMover(dataDir, move);
+        if (readLastMove(releases)?.id === move.id) return;
+        if (freeBytes(dataDir) < startBytes)
+          throw new Error("its disk is full, and it would not start again");
+        await startMover(dataDir, move);
       }),
     finish: () => change("can't install the package", () => settle(siteOf(context, dataDir))),
   };
@@ -64,7 +69,6 @@ async function gatherFacts(context: CommandContext, dataDir: string): Promise<No
   const previous = releases.read("previous");
   // What an interrupted step has left must not count as used.
   await releases.removeAbandoned();
-  const { bavail, bsize } = statfsSync(dataDir);
   return {
     name,
     role,
@@ -76,13 +80,18 @@ async function gatherFacts(context: CommandContext, dataDir: string): Promise<No
     architecture: process.arch === "x64" ? "amd64" : process.arch,
     glibc: glibcVersion(),
     nodeVersion: process.versions.node,
-    freeBytes: bavail * bsize,
+    freeBytes: freeBytes(dataDir),
     storedFormat: await context.hooks.storedFormat(dataDir),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),
     hasWayBack: hasWayBack(site),
     previous: previous && versionOfTree(previous),
     lastMove: readLastMove(releases),
   };
+}
+
+function freeBytes(directory: string): number {
+  const { bavail, bsize } = statfsSync(directory);
+  return bavail * bsize;
 }
 
 function glibcVersion(): string {

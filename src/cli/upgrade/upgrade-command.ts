@@ -122,10 +122,13 @@ async function upgrade(run: Run, offer: Offer): Promise<void> {
     return "done";
   });
   run.nodes = "settled";
-  if (failure !== undefined)
+  if (unstaged !== undefined) throw new Error(`${unstaged}; nothing was changed`);
+  if (failure !== undefined) {
+    const ahead = nodes.filter(({ facts }) => facts.version === offer.version).map(({ facts }) => facts.name);
     throw new Error(
-      `${failure}; ${unstaged === undefined ? "the upgrade was rolled back" : "nothing was changed"}`,
+      `${failure}; ${ahead.length === 0 ? "the upgrade was rolled back" : `${offer.version} stays only on ${ahead.join(", ")}`}`,
     );
+  }
   context.print(plan.moves.length === 0 && !isResumed ? idle : result);
 }
 
