@@ -28,7 +28,7 @@ for (const system of systems)
     });
   });
 
-test("two machines with nothing but the archive form a cluster", async (t) => {
+test("two machines with nothing but the archive form a cluster, with a registry", async (t) => {
   const [first, second] = await bootCleanRoots(t, "fedora-like", 2);
   assert.ok(second);
   for (const root of [first, second]) await root.must(await installCommands(root));
@@ -37,6 +37,7 @@ test("two machines with nothing but the archive form a cluster", async (t) => {
   assert.match(await first.must("trivet demo"), /The demo answers at/);
   const places = await first.must("trivet kubectl get pods -o jsonpath='{..nodeName}'");
   assert.deepEqual(new Set(places.split(" ")), new Set([first.name, second.name]));
+  await first.must("trivet enable registry && trivet registry list && trivet registry gc");
 });
 
 test("another build of the archive, with another umask, has the same bytes", async () => {

@@ -88,8 +88,13 @@ async function layRuntime(
   const ofHost = [`/usr/lib/${triplet}`, "/usr/lib64", "/usr/lib"];
   const node = join(tree, "bin/node");
   await layProgram(linker, node, node, [...ofHost, "$ORIGIN/../runtime/lib"]);
-  // runc runs a copy of itself from memory, which has no $ORIGIN.
-  const searchPaths = new Map([["runc", [...ofHost, `${installDir}/runtime/lib`]]]);
+  const installed = `${installDir}/runtime/lib`;
+  const searchPaths = new Map([
+    // It runs a copy of itself from memory, which has no $ORIGIN.
+    ["runc", [...ofHost, installed]],
+    // It runs as the registry's user, who can't enter the node's copy of the tree.
+    ["find", ["$ORIGIN/../lib", installed]],
+  ]);
   for (const { content, directory } of packages)
     for (const place of places)
       for (const path of content[place] ?? []) {
