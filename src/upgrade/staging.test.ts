@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import {
   cpSync,
   createReadStream,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -125,6 +126,16 @@ for (const [place, kind, installed] of [
       [tree],
     );
   });
+
+test("a package's containerd is taken only where the archive is installed", async (t) => {
+  for (const isArchive of [false, true]) {
+    const directory = scratch(t);
+    const site = await startedNode(directory, "usr", "deb");
+    if (isArchive) mkdirSync(join(site.installed, "runtime"));
+    mkdirSync(join(directory, "package/runtime"), { recursive: true });
+    assert.equal(existsSync(join(await stage(site, pack(directory)), "runtime")), isArchive);
+  }
+});
 
 test("after git pull, the way back is in the clone's history", async (t) => {
   const site = await startedNode(scratch(t), "clone");

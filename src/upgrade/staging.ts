@@ -38,7 +38,7 @@ export async function stageRelease(
       if ((await sha256OfFile(file)) !== release.sha256)
         throw new Error("the package has changed since it was checked");
       await unpackPackage(file, part);
-      await inheritPrograms(site.running.tree, part);
+      await inheritPrograms(site, part);
     });
   if (!(await isExecutable(tree)))
     throw new Error(`${tree}/trivet can't be executed: its file system must not be mounted with noexec`);
@@ -89,10 +89,11 @@ export async function settle({ releases, installed, running: { tree, version } }
   await releases.prune(tree);
 }
 
-/** Whatever the kind of the package, a node keeps its kubectl, and its containerd stays the host's or a carried one. */
-async function inheritPrograms(old: string, tree: string): Promise<void> {
-  if (!existsSync(join(old, "runtime"))) await rm(join(tree, "runtime"), { recursive: true, force: true });
-  for (const name of ["bin", "lib", "runtime"])
+/** Whatever the kind of the package, a node keeps its Node, and containerd is carried only where the archive is installed. */
+async function inheritPrograms({ installed, running: { tree: old } }: Site, tree: string): Promise<void> {
+  if (![old, installed].some((each) => existsSync(join(each, "runtime"))))
+    await rm(join(tree, "runtime"), { recursive: true, force: true });
+  for (const name of ["bin", "runtime"])
     if (existsSync(join(old, name)) && !existsSync(join(tree, name)))
       await copyTree(join(old, name), join(tree, name));
   await provideNode(tree);
