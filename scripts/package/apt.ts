@@ -34,6 +34,9 @@ async function readIndex(home: string, suite: string, architecture: Architecture
     "Dir::State::Lists": join(home, "lists"),
     "Dir::State::Status": "/dev/null",
     "Dir::Cache": home,
+    // Container images switch it off, and each download would then read the whole index again.
+    "Dir::Cache::pkgcache": "pkgcache.bin",
+    "Acquire::GzipIndexes": "false",
     "APT::Architecture": architecture,
     "APT::Architectures": architecture,
     "Acquire::Languages": "none",
