@@ -35,6 +35,8 @@ export async function runTool(
   } catch (cause) {
     const { code, stderr, message } = cause as NodeJS.ErrnoException & { stderr?: string };
     const reason = code === "ENOENT" ? "it is not installed" : stderr?.trim() || message;
-    throw new Error(`${program} failed: ${reason.split("\n").slice(0, 3).join(" ")}`, { cause });
+    // apt's warnings come before its errors.
+    const lines = reason.split("\n").filter((line) => !line.startsWith("W: "));
+    throw new Error(`${program} failed: ${lines.slice(0, 3).join(" ")}`, { cause });
   }
 }

@@ -1,0 +1,54 @@
+/** The .deb on fresh systems, by apt. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { version } from "#base/version.ts";
+import { builtPackage, nextVersion } from "./built.test-suite.ts";
+import { bootCleanRoots } from "./clean-root.test-suite.ts";
+import { assertNothingRuns, liveThrough } from "./life.test-suite.ts";
+
+for (const system of ["debian-12", "debian-13"] as const)
+  test(`the .deb on ${system}`, async (t) => {
+    const [root] = await bootCleanRoots(t, system);
+    const file = await root.copy(await builtPackage("deb"));
+    // First, so that their traces are not taken for Trivet's.
+    await root.must(`apt-get satisfy -y --no-install-recommends "$(dpkg-deb --field ${file} Depends)"`);
+    await liveThrough(t, root, {
+      install: `apt-get install -y --no-install-recommends ${file}`,
+      next: await root.copy(await builtPackage("deb", { version: nextVersion })),
+      remove: "apt-get purge -y trivet",
+      notTraces: / \/var\/(lib|log|cache)\/(apt|dpkg)(?!.*trivet)/,
+    });
+  });
+
+test("apt and a running node", async (t) => {
+  const [root] = await bootCleanRoots(t, "debian-12");
+  const first = await root.copy(await builtPackage("deb"));
+  const next = await root.copy(await builtPackage("deb", { version: nextVersion }));
+  const served = (): Promise<string> => root.must("kubectl version | sed -n 's/.*+trivet.//p'");
+  await root.must(`apt-get install -y ${first} && trivet up && trivet demo`);
+
+  await t.test("a newer package leaves node and configuration alone, until trivet upgrade", async () => {
+    const facts = "cat /var/lib/trivet/trivet.pid /etc/trivet/config.yaml /etc/default/trivet";
+    const before = await root.must(
+      `sed -i '$a # mine' /etc/trivet/config.yaml /etc/default/trivet; ${facts}`,
+    );
+    assert.match(await root.must(`apt-get install -y ${next}`), /until "sudo trivet upgrade"/);
+    assert.match(await root.must("kubectl explain pod"), /collection of containers/);
+    assert.equal(await root.must(facts), before);
+    assert.equal(await served(), version);
+    await root.must("trivet upgrade");
+    assert.equal(await served(), nextVersion);
+  });
+
+  await t.test("after a removal, the cluster comes back with the package", async () => {
+    await root.must("kubectl create namespace kept && apt-get remove -y trivet");
+    await assertNothingRuns(root);
+    await root.must(`apt-get install -y ${next} && trivet up && kubectl get namespace kept`);
+    assert.match(await root.must("trivet demo"), /The demo answers at/);
+  });
+
+  await t.test("a purge needs none of the dependencies", async () => {
+    await root.must("apt-get autoremove -y trivet && apt-get purge -y trivet");
+    assert.equal(await root.must("find /etc /root /usr /var -name '*trivet*'"), "");
+  });
+});

@@ -1,0 +1,81 @@
+/** The .deb under the real dpkg, on a lab host that has layers of its own over the machine's system directories. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { dirname } from "node:path";
+import { test } from "node:test";
+import { createLab } from "#lab/lab.ts";
+import { must, skipUnlessRoot } from "../harness.ts";
+import { builtPackage } from "./built.test-suite.ts";
+
+const ownSystem = `
+for directory in /usr /etc /var/cache; do
+  mkdir -p /var/lib/changes$directory /var/lib/work$directory
+  mount -t overlay -o lowerdir=$directory,upperdir=/var/lib/changes$directory,workdir=/var/lib/work$directory overlay $directory
+done
+rm -rf /usr/lib/trivet /usr/local/lib/trivet* /usr/local/bin/trivet /etc/trivet /etc/dpkg/dpkg.cfg.d
+mkdir -p /var/lib/dpkg /var/lib/home`;
+
+test("the .deb", { skip: skipUnlessRoot }, async (t) => {
+  const file = await builtPackage("deb");
+  const lab = await createLab({ dir: `/var/lib/trivet-deb-${randomUUID()}`, nodes: 1 });
+  t.after(() => lab.down());
+  await lab.start("n1");
+  const shell = [
+    "env",
+    "-i",
+    "HOME=/var/lib/home",
+    "PATH=/usr/local/bin:/usr/sbin:/usr/bin",
+    "bash",
+    "--norc",
+    "-ec",
+  ];
+  const sh = async (commands: string): Promise<string> =>
+    (await lab.must("n1", [...shell, commands], { timeoutMs: 600_000 })).trim();
+  await sh(ownSystem);
+  const inUse = "ls /sys/class/net; cut -d ' ' -f 2 /proc/mounts; readlink /proc/[0-9]*/exe || true";
+  const usedBefore = new Set((await sh(inUse)).split("\n"));
+  await must("cp", [file, `/proc/${lab.host("n1").init?.pid}/root/var/lib/package.deb`]);
+
+  await t.test("has a checksum", async () => {
+    assert.match(await must("env", ["-C", dirname(file), "sha256sum", "--check", "SHA256SUMS"]), /\.deb: OK/);
+  });
+
+  await t.test("keeps a configuration that was there before it, and asks nothing", async () => {
+    await sh("mkdir /etc/trivet && echo '# mine' >/etc/trivet/config.yaml");
+    // This dpkg knows nothing of the machine's packages.
+    await sh("dpkg --force-depends --force-unsafe-io --install /var/lib/package.deb </dev/null");
+    assert.equal(await sh("cat /etc/trivet/*"), "# mine");
+    assert.match(await sh("dpkg --verify trivet"), /^\S+ c \/etc\/trivet\/config.yaml$/);
+  });
+
+  await t.test("has a man page, and names and licenses of what it carries", async () => {
+    assert.match(await sh("zcat /usr/share/man/man1/trivet.1.gz"), /^\.TH "?TRIVET/m);
+    const sbom = await sh("cat /usr/lib/trivet/sbom.cdx.json");
+    const { components } = JSON.parse(sbom) as { components: { name: string }[] };
+    const licenses = await sh("cd /usr/share/doc/trivet/licenses && ls && cat node-* kubectl-*");
+    for (const name of ["node", "openssl", "kubectl", "golang-github-spf13-cobra", "commander"])
+      assert.ok(components.some((each) => each.name === name) && licenses.includes(name), name);
+    assert.doesNotMatch(sbom, /:\/\//);
+  });
+
+  await t.test("runs a node", async () => {
+    const output = await sh(
+      "export TRIVET_DATA_DIR='/var/lib/my node'; trivet up; trivet demo; trivet kubectl explain pod",
+    );
+    assert.match(output, /The demo answers at.*collection of containers/s);
+  });
+
+  const anothers = "/var/lib/trivet";
+  await t.test("its removal ends the pods, and keeps data and configuration", async () => {
+    await sh(`mkdir -p ${anothers}/replica && echo {} >${anothers}/node.json && dpkg --remove trivet`);
+    assert.deepEqual(new Set((await sh(inUse)).split("\n")).difference(usedBefore), new Set());
+    await sh("ls '/var/lib/my node/replica' /etc/trivet/config.yaml");
+  });
+
+  await t.test("a purge leaves nothing, but a node that was not the package's", async () => {
+    await sh("dpkg --purge trivet");
+    assert.equal(await sh("find /var/lib/changes -type f,l"), "");
+    assert.equal(await sh("find /var/lib -maxdepth 1 -name 'my node' -o -name 'trivet*'"), anothers);
+    await sh(`ls ${anothers}/replica`);
+  });
+});

@@ -1,0 +1,58 @@
+/** The npm package, installed by the real npm. */
+import assert from "node:assert/strict";
+import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { must, run, skipUnlessRoot } from "../harness.ts";
+import { builtPackage } from "./built.test-suite.ts";
+import { serveNodePackage } from "./npm-registry.test-suite.ts";
+
+test("npm install --global FILE", { skip: skipUnlessRoot }, async (t) => {
+  const top = mkdtempSync(join(tmpdir(), "trivet-npm-"));
+  const prefix = join(top, "my prefix");
+  const [trivet, tree] = [join(prefix, "bin/trivet"), join(prefix, "lib/node_modules/trivet")];
+  const registry = await serveNodePackage(t, "127.0.0.1");
+  const npm = {
+    npm_config_registry: registry,
+    npm_config_cache: join(top, "cache"),
+    npm_config_noproxy: "127.0.0.1",
+  };
+  const options = { env: { ...npm, TRIVET_DATA_DIR: join(top, "data"), HOME: top, SUDO_USER: "root" } };
+  t.after(async () => {
+    await run("sh", [trivet, "reset", "--yes"], options);
+    rmSync(top, { recursive: true });
+  });
+  // Offline, npm leaves Node out and says nothing.
+  await must(
+    "npm",
+    ["install", "--global", "--offline", "--prefix", prefix, await builtPackage("npm")],
+    options,
+  );
+
+  await t.test("the first command says so where it can't get Node, and gets it where it can", async () => {
+    const { code, stderr } = await run(trivet, ["version"], {
+      env: { ...options.env, npm_config_offline: "true" },
+    });
+    assert.equal(code, 1);
+    assert.match(stderr, /^trivet: npm could not get Node/m);
+    await must(trivet, ["version"], options);
+  });
+
+  await t.test("runs a node, with its threads and processes", async () => {
+    await must(trivet, ["up", "--etcd-api"], options);
+    assert.match(await must(trivet, ["demo"], options), /The demo answers at/);
+    assert.match(await must(trivet, ["sql", "select 6 * 7"], options), /42/);
+  });
+
+  await t.test("has JavaScript and no tests, and every module that it names", () => {
+    assert.deepEqual(globSync(["src/**/*.ts", "src/**/*.test*"], { cwd: tree }), []);
+    const modules = new Set(globSync(join(tree, "src/**/*.js")));
+    const named = [...modules].flatMap((file) =>
+      [...readFileSync(file, "utf8").matchAll(/"(#|(?=\.\.?\/))([^"]+\.[jt]s)"/g)].map(
+        ([, room, path = ""]) => (room ? join(tree, "src", path) : join(file, "..", path)),
+      ),
+    );
+    assert.deepEqual(new Set(named).difference(modules), new Set());
+  });
+});
