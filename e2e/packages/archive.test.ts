@@ -52,6 +52,9 @@ test("the archive, offline", { skip: skipUnlessRoot }, async (t) => {
       (await root.run("/opt/trivet/uninstall")).stderr,
       /^error: this machine is a node: .*--purge.*\n$/,
     );
+    // As a pod leaves them that was ended by force.
+    const id = "0".repeat(64);
+    await root.must(`touch /var/lib/cni/results/{trivet-${id}-eth0,cni-loopback-${id}-lo}`);
     await root.must("/opt/trivet/uninstall --purge");
     assert.deepEqual(root.changesSince(before), []);
     await assertNothingRuns(root);

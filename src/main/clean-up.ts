@@ -15,6 +15,7 @@ import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths } from "#agent/paths.ts";
 import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
+import { removeAttachments } from "#network/cni-state.ts";
 import { removeNetwork } from "#network/start.ts";
 import { nodePaths } from "./paths.ts";
 import { stopPods } from "./stop-pods.ts";
@@ -45,13 +46,14 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
   await attempt("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
   if (nodeThatShares("mnt") === undefined)
-    await attempt("removing directories", report, removeEmptyDirectories);
+    await attempt("removing directories", report, tidySharedDirectories);
   await detachMountsBelow(dataDir);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);
 }
 
-async function removeEmptyDirectories(): Promise<void> {
+async function tidySharedDirectories(): Promise<void> {
+  await removeAttachments();
   for (const path of sharedDirectories)
     await rmdir(path).catch(ignoring("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }

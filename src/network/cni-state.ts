@@ -1,5 +1,5 @@
 /** What the CNI plugins have written down about this node's pods: who has which address, and what each asked for. */
-import { readFile, readdir } from "node:fs/promises";
+import { readFile, readdir, rm } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import { join } from "node:path";
 
@@ -37,6 +37,16 @@ export async function readAttachment(sandboxId: string): Promise<Attachment | un
   const path = join(resultsDirectory, `${networkName}-${sandboxId}-eth0`);
   const text = await readFile(path, "utf8").catch(unlessMissing);
   return text ? (JSON.parse(text) as Attachment) : undefined;
+}
+
+/** Of all sandboxes of the machine's nodes: those that were ended by force leave theirs. */
+export async function removeAttachments(): Promise<void> {
+  const isOurs = new RegExp(`^${networkName}-[0-9a-f]{64}-eth0$`);
+  for (const name of (await readdir(resultsDirectory).catch(unlessMissing)) ?? []) {
+    if (!isOurs.test(name)) continue;
+    for (const each of [`cni-loopback-${name.split("-").at(-2)}-lo`, name])
+      await rm(join(resultsDirectory, each), { force: true });
+  }
 }
 
 function unlessMissing(error: NodeJS.ErrnoException): undefined {
