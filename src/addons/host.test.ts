@@ -19,6 +19,7 @@ import { allKinds } from "#kinds/all.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Addon } from "./addon.ts";
 import { AddonHost } from "./host.ts";
+import { applyObjects, deleteObjects } from "./objects.ts";
 import { metricsAddon } from "./metrics/metrics.ts";
 import { addonRoute, addonsPath } from "./route.ts";
 
@@ -281,4 +282,13 @@ test("a disabled add-on leaves another's object of the same name alone", async (
   await until(() => host.list()[1]?.running, "the host to follow");
   await host.switch({ enable: [], disable: ["a"] });
   assert.deepEqual(await world.client.get(configMaps, "default", "of-a"), theirs);
+});
+
+test("an object that an add-on made empty goes with it, whoever has filled it since", async (context) => {
+  const { client } = await start(context);
+  const empty = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "trivet-a", namespace: "default" } };
+  await applyObjects(client, [empty]);
+  await client.update(configMaps, { ...empty, data: { by: "a route" } });
+  await deleteObjects(client, [empty]);
+  await assert.rejects(client.get(configMaps, "default", "trivet-a"), /not found/);
 });

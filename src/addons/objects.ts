@@ -39,9 +39,10 @@ export async function deleteObjects(client: Client, objects: readonly KubeObject
   }
 }
 
-/** Others use the same names, as metrics-server does. An object with nothing but a name has no managers. */
-function isOfBuiltIn({ metadata: { labels, managedFields = [] } }: KubeObject): boolean {
+/** Others use the same names, as metrics-server does, unless they are Trivet's. Whoever applies a bare name is no manager. */
+function isOfBuiltIn({ metadata: { name = "", labels, managedFields = [] } }: KubeObject): boolean {
   if (labels?.[ownerLabel] !== undefined) return false;
+  if (name.startsWith("trivet")) return true;
   return managedFields.length === 0 || managedFields.some(({ manager }) => manager === fieldManager);
 }
 
