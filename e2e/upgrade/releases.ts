@@ -1,8 +1,16 @@
 /** Other releases than this one: the last, out of git, and a next one, which is this source under a higher version. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
 import { version } from "#base/version.ts";
 import { must, root } from "../harness.ts";
 
@@ -14,28 +22,34 @@ export const skipUnlessHistory =
   spawnSync("git", [...git, "cat-file", "-e", `${lastRelease.commit}^{tree}`]).status !== 0 &&
   `needs commit ${lastRelease.commit} of the last release: run the tests in a clone with its history`;
 
-/** Resolves with its launcher. It runs on this checkout's npm packages, with a compile cache of its own. */
+const lastPackages = join(root, "node_modules/.cache/trivet-tests", `release-${lastRelease.commit}`);
+
+/** Installs the npm packages of its own lock file, while there is still a network. */
+export async function bringLastRelease(): Promise<void> {
+  if (skipUnlessHistory || existsSync(join(lastPackages, "node_modules/.package-lock.json"))) return;
+  await extract(lastPackages, "package.json", "package-lock.json");
+  await must("npm", ["ci", "--prefix", lastPackages, "--omit=dev", "--ignore-scripts", "--no-audit"], {
+    timeoutMs: 600_000,
+  });
+}
+
+/** Resolves with its launcher. It runs on this checkout's Node, with a compile cache of its own. */
 export async function checkOutLastRelease(directory: string): Promise<string> {
-  const modules = join(directory, "node_modules");
-  mkdirSync(modules, { recursive: true });
-  await must("git", [
-    ...git,
-    "archive",
-    `--output=${directory}.tar`,
-    lastRelease.commit,
-    "trivet",
-    "package.json",
-    "src",
-  ]);
-  await must("tar", ["-xf", `${directory}.tar`, "-C", directory]);
-  const { dependencies } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as {
-    dependencies: object;
-  };
-  for (const name of [...Object.keys(dependencies), ".bin", ".package-lock.json"]) {
-    mkdirSync(dirname(join(modules, name)), { recursive: true });
-    symlinkSync(join(root, "node_modules", name), join(modules, name));
+  const brought = join(lastPackages, "node_modules");
+  assert.ok(existsSync(brought), 'the packages of the last release are missing: run "npm run pretest"');
+  await extract(directory, "trivet", "package.json", "src");
+  mkdirSync(join(directory, "node_modules"));
+  for (const name of readdirSync(brought)) {
+    const from = ["node", ".bin"].includes(name) ? join(root, "node_modules") : brought;
+    symlinkSync(join(from, name), join(directory, "node_modules", name));
   }
   return join(directory, "trivet");
+}
+
+async function extract(directory: string, ...paths: string[]): Promise<void> {
+  mkdirSync(directory, { recursive: true });
+  await must("git", [...git, "archive", `--output=${directory}.tar`, lastRelease.commit, ...paths]);
+  await must("tar", ["-xf", `${directory}.tar`, "-C", directory]);
 }
 
 /** Resolves with its npm package, beside which lies SHA256SUMS. */

@@ -137,17 +137,30 @@ test("a package's containerd is taken only where the archive is installed", asyn
   }
 });
 
-test("after git pull, the way back is in the clone's history", async (t) => {
-  const site = await startedNode(scratch(t), "clone");
+function pull({ installed: cwd }: Site): void {
   const env = { PATH: process.env["PATH"], EMAIL: "a@example.org" };
   const commit = () =>
-    execFileSync("sh", ["-c", "git init -q && git add . && git -c user.name=a commit -qm a"], {
-      cwd: site.installed,
-      env,
-    });
+    execFileSync("sh", ["-c", "git init -q && git add . && git -c user.name=a commit -qm a"], { cwd, env });
   commit();
-  writeTree(site.installed, "1.1.0");
+  writeTree(cwd, "1.1.0");
   commit();
+}
+
+test("the way back has packages of its own where the pull has dropped one", async (t) => {
+  const site = await startedNode(scratch(t), "clone");
+  const files = {
+    "package.json": JSON.stringify({ version: "1.0.0", dependencies: { dropped: "1.0.0" } }, undefined, 2),
+    "package-lock.json": "{}",
+    trivet: '#!/bin/sh\ncd "${0%/*}" && test -e package-lock.json && mkdir -p node_modules/dropped\n',
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(site.installed, name), text);
+  pull(site);
+  assert.ok(existsSync(join((await keepWayBack(site))!, "node_modules/dropped")));
+});
+
+test("after git pull, the way back is in the clone's history", async (t) => {
+  const site = await startedNode(scratch(t), "clone");
+  pull(site);
   assert.equal(versionOfTree((await keepWayBack(site))!), "1.0.0");
   rmSync(join(site.installed, ".git"), { recursive: true });
   assert.equal(hasWayBack(site), false);

@@ -1,6 +1,6 @@
 /** A node's disk before and after a move: the new tree, the tree to go back to, and what is left at the end. */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -70,11 +70,28 @@ export async function keepWayBack({ releases, running }: Site): Promise<string |
   const commit = lastCommitOf(running);
   if (commit === undefined) return undefined;
   return releases.add(releases.treeOf(running.version, commit), async (part) => {
-    const tar = git(running.tree, "archive", commit, "trivet", "package.json", "src");
+    const tar = git(running.tree, "archive", commit, "trivet", "package*.json", "src");
     if (tar === undefined) throw new Error(`git can't read ${commit} in ${running.tree}`);
     await unpackTar({ tar: Readable.from([tar]), top: /^/ }, part);
-    await symlink(join(running.tree, "node_modules"), join(part, "node_modules"));
+    if (hasDependenciesOf(part, running.tree)) {
+      // With a lock file, its launcher would install over the clone's packages.
+      await rm(join(part, "package-lock.json"), { force: true });
+      await symlink(join(running.tree, "node_modules"), join(part, "node_modules"));
+    } else {
+      // The launcher installs them: now, while a failure costs nothing.
+      const launcher = join(part, "trivet");
+      await runToEnd([launcher, "version"], releases.place("log"), { TRIVET_FOLLOWED: launcher });
+    }
   });
+}
+
+function hasDependenciesOf(tree: string, clone: string): boolean {
+  const { dependencies = {} } = JSON.parse(readFileSync(join(tree, "package.json"), "utf8")) as {
+    dependencies?: Record<string, string>;
+  };
+  return Object.entries(dependencies).every(
+    ([name, version]) => versionOfTree(join(clone, "node_modules", name)) === version,
+  );
 }
 
 /** The running release becomes the only one, and the one of the `trivet` command. */
