@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";
+import { setImmediate as turn } from "node:timers/promises";
 import { connect } from "node:tls";
 import { after, before, describe, test } from "node:test";
 import type { Logger } from "#base/ports.ts";
@@ -34,7 +35,13 @@ after(async () => {
 
 async function listen(
   id: number,
-  more: { tls?: PeerTls; clusterId?: string; addresses?: AddressBook; logger?: Logger } = {},
+  more: {
+    tls?: PeerTls;
+    clusterId?: string;
+    addresses?: AddressBook;
+    logger?: Logger;
+    listen?: { host: string; port: number };
+  } = {},
 ): Promise<Side> {
   const transport = await TlsTransport.listen({
     id,
@@ -61,6 +68,20 @@ const send = (side: Side, to: number, text: string, channel: "raft" | "bulk" = "
   side.transport.send(to, channel, Buffer.from(text));
 
 describe("TlsTransport", () => {
+  test("a peer that returns is called back, though no pause ever ends", { timeout: 60_000 }, async (t) => {
+    const [a, b] = [await listen(1), await listen(2)];
+    const { port } = b.transport;
+    await b.transport.close();
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    a.transport.setPeers([{ id: 2, address: b.address }]);
+    while (a.unreachable.length < 2) await turn(0, { signal: t.signal });
+    const again = await listen(2, { listen: { host: "127.0.0.1", port } });
+    again.transport.setPeers([{ id: 1, address: a.address }]);
+    while (!send(a, 2, "back") || again.frames.length === 0) await turn(0, { signal: t.signal });
+    assert.deepEqual(again.frames[0], { from: 1, text: "back" });
+    await Promise.all([a, again].map(({ transport }) => transport.close()));
+  });
+
   test("frames arrive in order, whole, on both channels; answers come back over the same connection", async () => {
     const a = await listen(1);
     const b = await listen(2);

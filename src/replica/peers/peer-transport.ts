@@ -46,6 +46,8 @@ const channels: Channel[] = ["raft", "bulk"];
 const connectTimeoutMs = 3000;
 const minRetryMs = 50;
 const maxRetryMs = 1000;
+/** A starting member greets once before it listens. Without a bound, members at each other's addresses would call in a circle. */
+const callBacksMax = 4;
 /** How long a refused peer has for reading why. */
 const farewellMs = 1000;
 
@@ -60,6 +62,8 @@ interface Line {
   /** Greeted: frames may be sent. */
   open: boolean;
   retryMs: number;
+  /** Since it was last open. */
+  callBacks: number;
   timer: NodeJS.Timeout | undefined;
   closed: boolean;
   /** Why it could not be opened, as far as the log has it; each reason once. */
@@ -141,6 +145,7 @@ export class TlsTransport implements PeerTransport {
           connection: undefined,
           open: false,
           retryMs: minRetryMs,
+          callBacks: 0,
           timer: undefined,
           closed: false,
           said: new Set(),
@@ -197,6 +202,7 @@ export class TlsTransport implements PeerTransport {
           if (!this.#isExpected(line, greeting, socket)) return;
           line.open = true;
           line.retryMs = minRetryMs;
+          line.callBacks = 0;
           line.said.clear();
           this.#addresses.learn(line.peer, line.address);
           this.#hear(greeting);
@@ -323,6 +329,7 @@ export class TlsTransport implements PeerTransport {
           connection.greet(this.#greeting(greeting.channel));
           this.#learnAddress(greeting);
           this.#hear(greeting);
+          this.#callBack(greeting);
         },
         onFrame: (frame) => {
           if (from !== undefined) this.#events?.onFrame(from, frame, (reply) => connection.send(reply));
@@ -332,6 +339,15 @@ export class TlsTransport implements PeerTransport {
       this.#formats,
     );
     this.#incoming.add(connection);
+  }
+
+  /** A member that has restarted hears of no leader, and holds up its clients, until the leader's line to it stands. */
+  #callBack({ id, channel }: Greeting): void {
+    const line = this.#lines.get(`${id}/${channel}`);
+    if (line?.timer === undefined || line.callBacks >= callBacksMax) return;
+    line.callBacks++;
+    clearTimeout(line.timer);
+    this.#connect(line);
   }
 
   /** A member of a cluster whose place this one took is told so; anybody else only where he has come to. */
