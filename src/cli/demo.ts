@@ -71,7 +71,11 @@ export async function demoCommand(
   const transport = httpsTransport(
     readKubeconfig(flags.kubeconfig ?? kubeconfigPath(flags.dataDir)).transport,
   );
-  const client = createClient({ transport: transport.handler, userAgent: `trivet-cli/${context.version}` });
+  const client = createClient({
+    transport: transport.handler,
+    userAgent: `trivet-cli/${context.version}`,
+    deadlineMs: timeoutMs,
+  });
   try {
     if (flags.remove === true) await remove(context, client);
     else await deploy(context, client, Date.now() + timeoutMs);
