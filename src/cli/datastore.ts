@@ -3,7 +3,7 @@ import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import { writeIdentity } from "#cluster/identity.ts";
-import { MissingFileError } from "#config/input-files.ts";
+import { MissingFileError } from "#apiconfig/input-file.ts";
 
 export interface DatastoreFlags {
   datastore?: string | undefined;

@@ -2,6 +2,8 @@
 import { existsSync, lstatSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { readIdentity } from "#cluster/identity.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
+import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import type { CommandContext } from "./context.ts";
 import { stopIdleContainerd } from "./idle-containerd.ts";
 import type { MoveFlags } from "./moved-node.ts";
@@ -60,6 +62,8 @@ export async function restartCommand(
   context: CommandContext,
   flags: MoveFlags & { timeout: string },
 ): Promise<void> {
+  requireRoot("restart");
+  await checkApiServerFiles(readNodeSettings(flags.dataDir).apiServer ?? {});
   await stopProcess(context, flags);
   await startCommand(context, flags);
 }

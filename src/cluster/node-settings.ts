@@ -13,6 +13,29 @@ export interface NodeSettings {
   tlsSans: string[];
   /** By the registry in an image's name: its mirrors' and its own. */
   registryLogins: Record<string, RegistryLogin[]>;
+  /** Unlike the others, read at the start alone. */
+  apiServer?: ApiServerFlags;
+}
+
+export interface ApiServerFlags {
+  "authentication-config"?: string;
+  "authentication-token-webhook-config-file"?: string;
+  "authentication-token-webhook-version"?: "v1" | "v1beta1";
+  /** Seconds. */
+  "authentication-token-webhook-cache-ttl"?: number;
+  "enable-bootstrap-token-auth"?: boolean;
+  "authorization-config"?: string;
+
+  "audit-policy-file"?: string;
+  "audit-log-path"?: string;
+  "audit-log-maxage"?: number;
+  "audit-log-maxbackup"?: number;
+  "audit-log-maxsize"?: number;
+  "audit-webhook-config-file"?: string;
+  "audit-webhook-mode"?: "batch" | "blocking" | "blocking-strict";
+
+  "encryption-provider-config"?: string;
+  "encryption-key-file"?: string;
 }
 
 export interface RegistryLogin {

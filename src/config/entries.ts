@@ -1,7 +1,7 @@
 /** The shapes of settings that have an entry per name: registries and add-ons. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { didYouMean } from "./did-you-mean.ts";
+import { didYouMean } from "#apiconfig/did-you-mean.ts";
 import { checked, list, map, matching, orText, record, scalar } from "./shapes.ts";
 import * as value from "./values.ts";
 

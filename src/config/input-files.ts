@@ -1,27 +1,9 @@
-/** Reads config.yaml and the files that it names. They steer root, and may have been saved on another system. */
+/** Reads the secrets that config.yaml names. */
 import { createHash } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
+import { readInput } from "#apiconfig/input-file.ts";
 import type { SharedToken } from "#cluster/shared-token.ts";
 import { deriveSharedToken } from "#cluster/shared-token.ts";
-
-const sizeBytesMax = 1024 * 1024;
-
-export class MissingFileError extends Error {
-  override name = "MissingFileError";
-}
-
-/** UTF-8, or UTF-16 with a byte order mark. A pipe is fine. */
-export function readInput(path: string): string {
-  const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats === undefined) throw new MissingFileError(`${path} does not exist`);
-  if (path === "/dev/null") return "";
-  if (!(stats.isFile() || stats.isFIFO())) throw new Error(`${path} is not a file`);
-  if (stats.size > sizeBytesMax) throw new Error(`${path} is larger than 1 MiB: is it the right file?`);
-  if ((stats.mode & 0o002) !== 0) throw new Error(`every user may change ${path}: run "chmod o-w ${path}"`);
-  const bytes = readFileSync(path);
-  const encoding = { fffe: "utf-16le", feff: "utf-16be" }[bytes.toString("hex", 0, 2)] ?? "utf-8";
-  return new TextDecoder(encoding).decode(bytes);
-}
 
 export function readSecret(path: string, warn: (text: string) => void): string {
   const secret = readInput(path).trim();

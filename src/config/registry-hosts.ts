@@ -7,7 +7,8 @@ import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { readIfThere, writePrivateFile } from "#cluster/files.ts";
 import type { RegistryLogin } from "#cluster/node-settings.ts";
-import { readInput, readSecret } from "./input-files.ts";
+import { readInput } from "#apiconfig/input-file.ts";
+import { readSecret } from "./input-files.ts";
 import type { Settings } from "./settings.ts";
 
 type Registries = NonNullable<Settings["registries"]>;

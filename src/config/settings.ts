@@ -5,10 +5,11 @@
 import type { JsonObject } from "#base/json.ts";
 import { podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts, defaultSettings } from "#cluster/identity.ts";
+import { apiServerSettings } from "./api-server-settings.ts";
 import { addons, customAddons, registries } from "./entries.ts";
 import { labels, taints } from "./node-marks.ts";
-import type { Field, Shape, ValuesOf } from "./shapes.ts";
-import { list, matching, oneOf, orEmpty, record } from "./shapes.ts";
+import type { ValuesOf } from "./shapes.ts";
+import { list, matching, oneOf, orEmpty, record, setting } from "./shapes.ts";
 import * as value from "./values.ts";
 
 export type Settings = ValuesOf<typeof settings>;
@@ -112,6 +113,8 @@ export const settings = {
   "backup-s3-addressing": setting("<style>", oneOf("path", "virtual"), "of buckets: path or virtual"),
   "backup-s3-allow-http": setting("[yes]", value.yesOrNo, "send backups without TLS"),
 
+  ...apiServerSettings,
+
   datastore: setting(
     "<endpoints>",
     list(value.httpUrl),
@@ -148,9 +151,4 @@ export function configSchema(): JsonObject {
     title: `Trivet's ${machineConfigPath}`,
     ...orEmpty(record(settings).schema),
   };
-}
-
-/** `argument`: of its flag, as the help shows it. */
-function setting<T>(argument: string, shape: Shape<T>, description: string): Field<T> & { argument: string } {
-  return { argument, shape, description };
 }

@@ -4,7 +4,7 @@
  */
 import type { JsonObject } from "#base/json.ts";
 import { isObject } from "#base/json.ts";
-import { didYouMean } from "./did-you-mean.ts";
+import { didYouMean } from "#apiconfig/did-you-mean.ts";
 
 export interface Shape<T> {
   schema: JsonObject;
@@ -36,6 +36,15 @@ export class ShapeError extends Error {
     super(message);
     this.path = path;
   }
+}
+
+/** `argument`: of its flag, as the help shows it. */
+export function setting<T>(
+  argument: string,
+  shape: Shape<T>,
+  description: string,
+): Field<T> & { argument: string } {
+  return { argument, shape, description };
 }
 
 /** Throws a whole sentence, which begins with what `nameOf` calls the faulty place. */

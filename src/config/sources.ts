@@ -5,7 +5,7 @@ import type { SettingKey, Settings } from "./settings.ts";
 import { settingKeys, settings, variableOf } from "./settings.ts";
 import type { Place, Shape } from "./shapes.ts";
 import { readNamed, record } from "./shapes.ts";
-import { readYaml } from "./yaml-text.ts";
+import { readYaml } from "#apiconfig/yaml-text.ts";
 
 export interface Sources {
   /** As typed; more than one text for a repeated flag. */

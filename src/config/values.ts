@@ -1,6 +1,7 @@
 /** The shapes of single values: ports, addresses, paths, names. */
 import { isIP, isIPv4 } from "node:net";
 import { resolve } from "node:path";
+import { truthOf } from "#apiconfig/layout.ts";
 import { isPodFailover, podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/identity.ts";
 import { dnsSubdomainErrors } from "#kinds/names.ts";
@@ -16,6 +17,14 @@ export const port = scalar("a port number from 1 to 65535", { type: "integer", .
 
 export const path = scalar("a path", { ...string, minLength: 1 }, (typed, { directory }) =>
   typed === "" ? undefined : resolve(directory, typed),
+);
+
+export const pathOrOutput = scalar('a path or "-"', path.schema, (typed, place) =>
+  typed === "-" ? typed : path.read(typed, place),
+);
+
+export const count = scalar("a whole number", { type: "integer", minimum: 0 }, (typed) =>
+  /^\d{1,9}$/.test(typed) ? Number(typed) : undefined,
 );
 
 export const pathOrUrl = scalar("a directory or a URL", path.schema, (typed, place) =>
@@ -88,11 +97,6 @@ export const podFailover = scalar(
     return value !== undefined && isPodFailover(value) ? value : undefined;
   },
 );
-
-function truthOf(typed: string): boolean | undefined {
-  if (/^(true|yes|on)$/i.test(typed)) return true;
-  return /^(false|no|off)$/i.test(typed) ? false : undefined;
-}
 
 function portOf(typed: string): number | undefined {
   const value = Number(typed);

@@ -3,6 +3,7 @@
  * alone) the manager and what every node has. The rooms find each other here and nowhere else.
  */
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
+import { exposition } from "#base/exposition.ts";
 import type { Logger } from "#base/ports.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
@@ -29,6 +30,8 @@ import { journalDirectory } from "#undo/journal/segments.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
 import { ApiDetour } from "./api-detour.ts";
+import type { ApiFiles } from "./api-files.ts";
+import { apiFiles } from "./api-files.ts";
 import { startBackups } from "./backups.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
@@ -76,7 +79,9 @@ export async function startControlPlane(
   const running: Running[] = [{ close: () => replica.stop() }];
   try {
     const serving: ServingNode = {};
-    const api = await startApi(identity, present, replica, logger, { ...options, machines }, serving);
+    const files = apiFiles(dataDir, identity.name, serving, logger);
+    running.push({ close: async () => files.reloader.close() });
+    const api = await startApi(identity, present, replica, logger, { ...options, machines, files }, serving);
     running.push({ close: () => api.close() });
     const handlerFor =
       (user: HttpUser): HttpHandler =>
@@ -187,7 +192,7 @@ async function startApi(
   present: PresentPki,
   replica: ReplicaHandle,
   logger: Logger,
-  options: ControlPlaneOptions & { machines: KnownMachines },
+  options: ControlPlaneOptions & { machines: KnownMachines; files: ApiFiles },
   serving: ServingNode,
 ): Promise<ServingApi> {
   const { settings, address, ports } = identity;
@@ -212,6 +217,7 @@ async function startApi(
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },
     ],
     moreMetrics: async () =>
+      exposition(options.files.reloader.families()) +
       (serving.backups?.metrics() ?? "") +
       (await replica
         .metrics()

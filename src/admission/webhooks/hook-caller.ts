@@ -16,7 +16,7 @@ import { forbiddenError } from "#base/status.ts";
 import { WebhookRejection, admissionReview, readAnswer, reviewVersion } from "./admission-review.ts";
 import type { AdmissionAnswer } from "./admission-review.ts";
 import type { ConcernedHook } from "./hook-index.ts";
-import { WebhookError } from "./webhook-client.ts";
+import { WebhookError } from "#apiconfig/webhook-answer.ts";
 import type { WebhookClient } from "./webhook-client.ts";
 import { newUid } from "#resources/generated.ts";
 

@@ -7,7 +7,8 @@ import { createAuthority, issue } from "#cluster/certificates.ts";
 import { testServer } from "#api/server.test-suite.ts";
 import type { WebhookTarget } from "#kinds/webhook-target.ts";
 import { Balancer } from "#resources/services/balancer.ts";
-import { WebhookClient, WebhookError } from "./webhook-client.ts";
+import { WebhookError } from "#apiconfig/webhook-answer.ts";
+import { WebhookClient } from "./webhook-client.ts";
 
 const api = testServer();
 const client = new WebhookClient(api.registry, new Balancer());

@@ -7,7 +7,7 @@ import type { ApiRequest } from "../api-core.ts";
 import { joinSockets, relayedAnswer } from "../listener/relay.ts";
 import type { UpgradingClient } from "../listener/relay.ts";
 import { headersToPass } from "../listener/relayed-headers.ts";
-import { goNetworkError } from "#admission/webhooks/network-errors.ts";
+import { goNetworkError } from "#apiconfig/network-errors.ts";
 import { checkBodySize } from "#wire/body.ts";
 import { identified } from "./remote-caller.ts";
 import type { RemoteCaller } from "./remote-caller.ts";

@@ -10,7 +10,7 @@ import type { Entry } from "#resources/cache/entry.ts";
 import type { CacheEvent } from "#resources/cache/resource-cache.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { storedOf } from "#resources/stored.ts";
-import { goNetworkError } from "#admission/webhooks/network-errors.ts";
+import { goNetworkError } from "#apiconfig/network-errors.ts";
 import { obstacle, passed, withAvailability } from "./availability.ts";
 import type { Availability } from "./availability.ts";
 import type { RemoteCaller } from "./remote-caller.ts";

@@ -3,7 +3,7 @@ import { assert } from "#base/assert.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { RemoteConversion } from "#resources/cache/converted-entries.ts";
 import { unclassifiedError } from "#base/status.ts";
-import { WebhookError } from "#admission/webhooks/webhook-client.ts";
+import { WebhookError } from "#apiconfig/webhook-answer.ts";
 import type { WebhookClient } from "#admission/webhooks/webhook-client.ts";
 import { BadReview, convertedObjects, conversionReview, reviewVersion } from "./conversion-review.ts";
 import type { CustomResourceDefinition } from "#crd/definition.ts";

@@ -16,7 +16,7 @@ import { placeOf } from "#resources/stored.ts";
 import { readyEndpoints } from "#resources/services/endpoints.ts";
 import type { Endpoint } from "#resources/services/endpoints.ts";
 import { badRequest, notFoundError } from "#base/status.ts";
-import { goNetworkError } from "#admission/webhooks/network-errors.ts";
+import { goNetworkError } from "#apiconfig/network-errors.ts";
 import { checkBodySize } from "#wire/body.ts";
 import { admitConnection } from "./admit.ts";
 import { readPod } from "./node-agent.ts";

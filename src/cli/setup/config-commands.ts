@@ -1,7 +1,7 @@
 /** `trivet config schema` and `check`: for whoever writes a config.yaml. They need neither root nor a node. */
 import { resolve } from "node:path";
 import { stringify } from "yaml";
-import { readInput } from "#config/input-files.ts";
+import { readInput } from "#apiconfig/input-file.ts";
 import { configSchema, machineConfigPath } from "#config/settings.ts";
 import { gather } from "#config/sources.ts";
 import type { CommandContext } from "../context.ts";

@@ -6,7 +6,7 @@ import { canonicalPath } from "#client/host-paths.ts";
 import { defaultPorts } from "#cluster/identity.ts";
 import type { NewNode } from "#cluster/join.ts";
 import { readApplied } from "#config/applied-record.ts";
-import { readInput } from "#config/input-files.ts";
+import { readInput } from "#apiconfig/input-file.ts";
 import type { Settings } from "#config/settings.ts";
 import { machineConfigPath } from "#config/settings.ts";
 import type { Given } from "#config/sources.ts";

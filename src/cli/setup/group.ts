@@ -41,6 +41,8 @@ export interface Prepared {
   needsRestart?: true;
   /** Rejects where the node would not come back from that restart. */
   verify?(): Promise<void>;
+  /** Rejects where a file that the node reads by itself is broken. Asked even where the setting stays. */
+  checkFiles?: () => Promise<void>;
   /** When `send` fails, nothing has changed. */
   isAtomic?: true;
   /** To the data directory, which holds a node by then. */

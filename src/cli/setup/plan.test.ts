@@ -174,3 +174,20 @@ test("a file of no bytes is refused where it would take settings away", async (t
   await up("addons: [metrics]");
   assert.throws(() => readGiven(flags), /is empty/);
 });
+
+test("the API server's flags reach the node by a restart, and their files are checked at every run", async (t) => {
+  const { dataDir, plan, up, put } = await machine(t);
+  const config = "audit-webhook-config-file: hook\naudit-log-maxage: 30";
+  const check = () => Promise.all(plan(config).fileChecks.map((each) => each()));
+  put("hook", "clusters: [{cluster: {server: https://127.0.0.1}}]");
+  await check();
+  assert.deepEqual(
+    plan(config).changes.map((each) => each.needsRestart),
+    [true, true],
+  );
+  await up(config);
+  put("hook", "\nclusters: 1");
+  await assert.rejects(check(), /hook:2: clusters: must be a list/);
+  await up("audit-log-maxage: 30");
+  assert.deepEqual(readNodeSettings(dataDir).apiServer, { "audit-log-maxage": 30 });
+});

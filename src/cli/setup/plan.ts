@@ -4,9 +4,10 @@ import type { NodeRole } from "#cluster/token.ts";
 import { readApplied } from "#config/applied-record.ts";
 import type { Applied, Difference } from "#config/changes.ts";
 import { differenceOf, nothingApplied, wantedValues } from "#config/changes.ts";
-import { MissingFileError } from "#config/input-files.ts";
+import { MissingFileError } from "#apiconfig/input-file.ts";
 import type { Given } from "#config/sources.ts";
 import { isLeftAlone } from "../not-taken.ts";
+import { apiServerGroups } from "./api-server-groups.ts";
 import { backupGroups } from "./backup-groups.ts";
 import { clusterGroups } from "./cluster-groups.ts";
 import { customAddons } from "./custom-addon-group.ts";
@@ -20,6 +21,7 @@ export interface Plan {
   changes: Change[];
   /** Groups that need nothing but to be remembered. */
   settled: Record<string, Applied>;
+  fileChecks: (() => Promise<void>)[];
 }
 
 export interface Change extends Prepared {
@@ -34,6 +36,7 @@ export interface Change extends Prepared {
 export const groups: readonly Group[] = [
   ...identityGroups,
   ...nodeGroups,
+  ...apiServerGroups,
   releaseSource,
   ...clusterGroups,
   ...backupGroups,
@@ -46,7 +49,7 @@ export function planSetup(given: Given, site: Site, node: { role: NodeRole; isJo
   const record = identity && readApplied(site.dataDir);
   if (given.file === undefined && record?.file !== undefined)
     warn(`the settings from ${record.file} stay as they were applied; --config reads a file`);
-  const plan: Plan = { file: given.file?.path, changes: [], settled: {} };
+  const plan: Plan = { file: given.file?.path, changes: [], settled: {}, fileChecks: [] };
   for (const group of groups) {
     const { name, keys } = group;
     // These flags are answered by `notTaken`, and hide what the file says.
@@ -76,6 +79,7 @@ export function planSetup(given: Given, site: Site, node: { role: NodeRole; isJo
       warn(`${problem}; what was applied stays`);
       continue;
     }
+    if (prepared.checkFiles) plan.fileChecks.push(prepared.checkFiles);
     const applied = { ...wanted, facts: prepared.facts };
     const difference = differenceOf(name, prepared.present ?? before.facts, prepared.facts);
     if (node.isJoining && group.isClusterWide) {

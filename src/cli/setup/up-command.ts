@@ -83,6 +83,7 @@ async function makeNode(run: Run, invitation?: Invitation): Promise<void> {
   const { node, role, endpoints } = beginning;
   const isJoining = endpoints.length > 0;
   const plan = planSetup(given, run, { role, isJoining });
+  for (const check of plan.fileChecks) await check();
   announce(run, plan);
   if (flags.dryRun) {
     const cluster = isJoining ? `the cluster at ${endpoints.join(", ")}` : "a new cluster";
@@ -100,6 +101,7 @@ async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
   const { datastore } = "datastore" in given.flags ? declaredDatastore(given.all) : {};
   for (const line of notTaken(identity, given.flags, datastore)) run.warn(line);
   const plan = planSetup(given, run, { role: identity.role, isJoining: false });
+  for (const check of plan.fileChecks) await check();
   const hasChanges = plan.changes.length > 0;
   const mustRestart = plan.changes.some((each) => each.needsRestart) && isStarted(dataDir);
   if (mustRestart && !flags.start) throw new Error("these settings need a restart: leave out --no-start");

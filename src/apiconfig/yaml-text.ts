@@ -1,12 +1,13 @@
-/** YAML as shapes want it: scalars as they were typed, and the line of every place. Pure. */
+/** An administrator's YAML: scalars as they were typed, and the line of every place. Pure. */
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseAllDocuments, visit } from "yaml";
-import type { Place } from "./shapes.ts";
+
+type Path = readonly (string | number)[];
 
 export interface YamlText {
   /** Null for a text that has only comments. */
   value: unknown;
   /** Of the place, or of the nearest one above it that the text has. */
-  lineOf(path: Place["path"]): number;
+  lineOf(path: Path): number;
 }
 
 /** Throws one line that begins with NAME:LINE. */
@@ -46,8 +47,8 @@ export function readYaml(text: string, name: string): YamlText {
   }
 }
 
-function offsetOf(node: unknown, [step, ...rest]: Place["path"], mark: unknown = node): number {
-  if (isSeq(node) && typeof step === "number") return offsetOf(node.items[step], rest);
+function offsetOf(node: unknown, [step, ...rest]: Path, mark: unknown = node): number {
+  if (isSeq(node) && typeof step === "number" && step in node.items) return offsetOf(node.items[step], rest);
   const pair = isMap(node) && node.items.find(({ key }) => isScalar(key) && key.value === step);
   if (pair) return offsetOf(pair.value, rest, pair.key);
   return isNode(mark) ? (mark.range?.[0] ?? 0) : 0;

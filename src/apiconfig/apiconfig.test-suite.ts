@@ -1,0 +1,82 @@
+/** For tests of what an administrator configures: files, a reloader, and an HTTPS server that the files can name. */
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import https from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import type { TestContext } from "node:test";
+import { stringify } from "yaml";
+import type { Clock } from "#base/ports.ts";
+import { createAuthority, issue } from "#cluster/certificates.ts";
+import { ConfigReloader } from "./reloader.ts";
+
+/** Returns a function that writes a text, or an object as YAML, and returns the path. */
+export function scratchFiles(t: TestContext): (name: string, content: string | object) => string {
+  const directory = mkdtempSync(join(tmpdir(), "trivet-apiconfig-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return (name, content) => {
+    const path = join(directory, name);
+    writeFileSync(path, typeof content === "string" ? content : stringify(content), { mode: 0o600 });
+    return path;
+  };
+}
+
+export function testReloader(t: TestContext, clock: Clock) {
+  const events: string[] = [];
+  const errors: string[] = [];
+  const logger = { debug() {}, info() {}, warn() {}, error: (message: string) => void errors.push(message) };
+  const reloader = new ConfigReloader({
+    clock,
+    logger,
+    node: "n",
+    onEvent: (...all) => events.push(all.join(" ")),
+  });
+  t.after(() => reloader.close());
+  return { reloader, events, errors };
+}
+
+/** What it returns is sent as JSON. With undefined it has answered by itself, or never will. */
+export type RemoteBehaviour = (body: string, request: IncomingMessage, response: ServerResponse) => unknown;
+
+let pki: ReturnType<typeof loopbackPki> | undefined;
+
+export async function startRemote(t: TestContext, behaviour: RemoteBehaviour) {
+  const tls = await (pki ??= loopbackPki());
+  const server = https.createServer(
+    { ...tls, requestCert: true, rejectUnauthorized: false },
+    (request, response) => {
+      text(request).then(
+        (body) => {
+          const answer = behaviour(body, request, response);
+          if (answer !== undefined) response.end(JSON.stringify(answer));
+        },
+        () => response.destroy(),
+      );
+    },
+  );
+  const close = (): void => server.close().closeAllConnections();
+  t.after(close);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const kubeconfig = (user = {}, cluster: object = { "certificate-authority-data": btoa(tls.ca) }) => ({
+    clusters: [{ name: "c", cluster: { server: url, ...cluster } }],
+    users: [{ name: "u", user }],
+    contexts: [{ name: "hook", context: { cluster: "c", user: "u" } }],
+    "current-context": "hook",
+  });
+  return { ...tls, url, kubeconfig, close };
+}
+
+export async function loopbackPki(): Promise<{ ca: string; cert: string; key: string }> {
+  const authority = await createAuthority("remote-ca", 1);
+  const { certificate, key } = await issue(authority, {
+    commonName: "remote",
+    hosts: ["127.0.0.1"],
+    usages: ["server", "client"],
+    validDays: 1,
+  });
+  return { ca: authority.certificate, cert: certificate, key };
+}

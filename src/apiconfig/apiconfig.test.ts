@@ -1,0 +1,141 @@
+import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
+import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import type { TLSSocket } from "node:tls";
+import { exposition } from "#base/exposition.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { scratchFiles, startRemote, testReloader } from "./apiconfig.test-suite.ts";
+import { choiceErrors, parseConfig } from "./config-file.ts";
+import { KubeconfigWebhook, withRetries } from "./webhook.ts";
+
+const head = "apiVersion: x/v1\nkind: K\n";
+
+function parse(text: string) {
+  return parseConfig(
+    { path: "f", text },
+    {
+      kind: "K",
+      apiVersions: ["x/v1"],
+      layout: { rules: [{ level: "string", size: "integer", all: "boolean", wait: "duration" }] } as const,
+      validate: ({ rules = [] }) =>
+        rules.flatMap(({ level }, at) => choiceErrors(`rules[${at}].level`, level, ["A"])),
+    },
+  );
+}
+
+test("YAML and JSON are decoded by their layout", () => {
+  const expected = { rules: [{ level: "A", size: 3, all: true, wait: 90_000 }] };
+  assert.deepEqual(
+    parse(`---\r\n${head}rules:\r\n- {level: A, size: 3, all: yes, wait: 1m30s}\n---\n`),
+    expected,
+  );
+  const json = { apiVersion: "x/v1", kind: "K", rules: [{ ...expected.rules[0], wait: "90s" }] };
+  assert.deepEqual(parse(JSON.stringify(json, undefined, "\t")), expected);
+});
+
+test("every mistake is told with its line", () => {
+  for (const [text, message] of [
+    ["# nothing", "f:1: the file is empty"],
+    ["apiVersion: x/v1\nkind: L", 'f:2: kind: Unsupported value: "L": supported values: "K"'],
+    [`${head}kind: K`, "f:3: invalid YAML: Map keys must be unique"],
+    [`${head}rule: []`, 'f:3: rule: unknown field; did you mean "rules"?'],
+    [`${head}rules: secret`, "f:3: rules: must be a list"],
+    [`${head}rules:\n- level: A\n  wait: 3`, "f:5: rules[0].wait: must be a duration such as 30s or 5m"],
+    [
+      `${head}rules:\n- level: A\n- size: 1\n- {}`,
+      "f:5: rules[1].level: Required value: one of A (and 1 more)",
+    ],
+  ] as const)
+    assert.throws(() => parse(text), { message });
+});
+
+test("a changed file is applied once it has settled, and a broken one is told once and tried again", async (t) => {
+  const put = scratchFiles(t);
+  let nowMs = 0;
+  let timer = (): void => {};
+  const { reloader, events, errors } = testReloader(t, {
+    nowMs: () => nowMs,
+    monotonicMs: () => nowMs,
+    setTimer(_, callback) {
+      timer = callback;
+      return { cancel() {} };
+    },
+  });
+  const tried: string[] = [];
+  const path = put("f", "first");
+  await reloader.follow({
+    path,
+    subject: "audit",
+    apply({ text }) {
+      tried.push(text);
+      if (text === "broken") throw new Error("f:1: no");
+    },
+  });
+  for (const text of ["first", "sec", "second", "second", "broken", "broken", "broken"]) {
+    put("f", text);
+    timer();
+    await setImmediate();
+  }
+  assert.deepEqual(tried, ["first", "second", "broken"]);
+  nowMs += 60_000;
+  await reloader.look();
+  assert.equal(tried.length, 4);
+  assert.deepEqual(errors, ["the previous audit configuration stays in force: f:1: no"]);
+  assert.deepEqual(events.slice(1), [`Warning ConfigReloadFailed ${errors[0]}`]);
+  assert.match(
+    exposition(reloader.families()),
+    /^apiserver_audit_config_controller_automatic_reloads_total.*"failure"} 2$/m,
+  );
+  rmSync(path);
+  await reloader.look();
+  assert.match(events.at(-1)!, /does not exist$/);
+  put("f", "second");
+  await reloader.look();
+  assert.match(events.at(-1)!, /^Normal ConfigReloaded/);
+});
+
+test("a webhook gets the kubeconfig's credentials, and must have a trusted certificate", async (t) => {
+  const put = scratchFiles(t);
+  const remote = await startRemote(t, (body, { headers, socket }) => [
+    body,
+    headers.authorization,
+    (socket as TLSSocket).authorized,
+  ]);
+  put("c.crt", remote.cert);
+  const user = {
+    "client-certificate": "c.crt",
+    "client-key-data": btoa(remote.key),
+    tokenFile: put("t", "a"),
+  };
+  const open = (config: object) => new KubeconfigWebhook(put("k", config));
+  const hook = open(remote.kubeconfig(user));
+  put("t", "rotated\n");
+  assert.equal(await hook.post("1", 60_000), '["1","Bearer rotated",true]');
+  await assert.rejects(open(remote.kubeconfig({}, {})).post("1", 60_000), /signed by unknown authority/);
+  assert.throws(
+    () => open(remote.kubeconfig({}, { "certificate-authority": "gone" })),
+    /k:5: .*gone does not exist/,
+  );
+  assert.throws(
+    () => open({ ...remote.kubeconfig(), "current-context": "x" }),
+    /k:14: current-context: Not found/,
+  );
+});
+
+test("a webhook that hangs, floods or fails costs bounded time and memory", async (t) => {
+  const calls: string[] = [];
+  const remote = await startRemote(t, (body, _, response) => {
+    if (body === "flood") response.write("x".repeat(2 << 20));
+    else if (body !== "hang") response.writeHead(Number(body)).end(String(calls.push(body)));
+  });
+  const hook = new KubeconfigWebhook(scratchFiles(t)("k", remote.kubeconfig()));
+  await assert.rejects(hook.post("hang", 20), /context deadline exceeded/);
+  await assert.rejects(hook.post("flood", 60_000), /longer than/);
+  for (const status of [500, 403])
+    await assert.rejects(
+      withRetries(systemClock, { initialMs: 0, attempts: 3 }, () => hook.post(String(status), 60_000)),
+      { status },
+    );
+  assert.deepEqual(calls, ["500", "500", "500", "403"]);
+});

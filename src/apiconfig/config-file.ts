@@ -1,0 +1,69 @@
+/** Decodes and validates a file in one of upstream's configuration formats. Every error names file and line. */
+import { isObject } from "#base/json.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { notSupported, required } from "#kinds/field-error.ts";
+import type { ConfigFile } from "./input-file.ts";
+import { ConfigFileError } from "./input-file.ts";
+import type { Decoded, Fields } from "./layout.ts";
+import { decode } from "./layout.ts";
+import type { YamlText } from "./yaml-text.ts";
+import { readYaml } from "./yaml-text.ts";
+
+export interface ConfigFormat<L extends Fields> {
+  kind: string;
+  apiVersions: readonly string[];
+  /** Without `apiVersion` and `kind`. */
+  layout: L;
+  /** Called only for a value that fits the layout. */
+  validate(value: Decoded<L>): readonly FieldError[];
+}
+
+/** Throws ConfigFileError. */
+export function parseConfig<L extends Fields>(file: ConfigFile, format: ConfigFormat<L>): Decoded<L> {
+  const { fields, check } = openDocument(file);
+  const { apiVersion, kind, ...rest } = fields;
+  check(choiceErrors("kind", kind, [format.kind]));
+  check(choiceErrors("apiVersion", apiVersion, format.apiVersions));
+  const errors: FieldError[] = [];
+  const value = decode(format.layout, rest, "", errors) as Decoded<L>;
+  check(errors);
+  check(format.validate(value));
+  return value;
+}
+
+export interface ConfigDocument {
+  fields: Record<string, unknown>;
+  /** Throws the first of the errors, with its line. */
+  check: (errors: readonly FieldError[]) => void;
+}
+
+export function openDocument({ path, text }: ConfigFile): ConfigDocument {
+  let yaml: YamlText;
+  try {
+    yaml = readYaml(text, path);
+  } catch (cause) {
+    throw new ConfigFileError((cause as Error).message, cause);
+  }
+  if (!isObject(yaml.value))
+    throw new ConfigFileError(`${path}:1: the file ${yaml.value === null ? "is empty" : "must be a map"}`);
+  return {
+    fields: yaml.value,
+    check([first, ...others]) {
+      if (first === undefined) return;
+      const place = `${path}:${yaml.lineOf(stepsOf(first.field))}: ${first.field}`;
+      const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
+      // CEL draws the place of an error on further lines.
+      throw new ConfigFileError(`${place}: ${first.message.split("\n")[0]}${more}`);
+    },
+  };
+}
+
+/** For a field that must be there, and one of a few words. */
+export function choiceErrors(field: string, value: unknown, choices: readonly string[]): FieldError[] {
+  if (!value) return [required(field, `one of ${choices.join(", ")}`)];
+  return choices.includes(value as string) ? [] : [notSupported(field, value, choices)];
+}
+
+function stepsOf(field: string): (string | number)[] {
+  return Array.from(field.matchAll(/\[(\d+)\]|[^.[\]]+/g), ([name, index]) => (index ? Number(index) : name));
+}

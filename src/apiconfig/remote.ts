@@ -1,0 +1,81 @@
+/** Calls a server that an administrator has named: a webhook or an issuer. Bounded in time, size and connections. */
+import type { Agent, IncomingMessage } from "node:http";
+import https from "node:https";
+import tls from "node:tls";
+import { answerTo } from "#resources/services/outgoing-answer.ts";
+import { goNetworkError } from "./network-errors.ts";
+import { readAll, wasClosedWhileIdle, WebhookError } from "./webhook-answer.ts";
+
+export type RemoteTls = Pick<https.AgentOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized">;
+
+export interface RemoteCall {
+  url: URL;
+  headers?: Record<string, string>;
+  /** With one it is a POST. */
+  body?: string;
+  timeoutMs: number;
+}
+
+export interface RemoteAnswer {
+  status: number;
+  text: string;
+  location: string | undefined;
+}
+
+const answerBytesMax = 1024 * 1024;
+const callsMax = 4096;
+/** Idle connections end by themselves, so a Remote that a reload has replaced can finish its calls and be forgotten. */
+const pool = { keepAlive: true, maxSockets: 128, maxFreeSockets: 8, timeout: 90_000 };
+
+export class Remote {
+  readonly #secure: Agent;
+  #plain: Agent | undefined;
+  #calls = 0;
+
+  /** It trusts as Go does: the host's CAs unless others are given, and those also where they are not roots. */
+  constructor({ ca, cert, key, ...rest }: RemoteTls) {
+    ca ??= [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
+    const secureContext = tls.createSecureContext({ ca, cert, key, allowPartialTrustChain: true });
+    this.#secure = new https.Agent({ ...pool, ...rest, secureContext });
+  }
+
+  /** Throws WebhookError where no whole answer comes. */
+  async call(call: RemoteCall): Promise<RemoteAnswer> {
+    const signal = AbortSignal.timeout(Math.max(1, Math.ceil(call.timeoutMs)));
+    try {
+      if (++this.#calls > callsMax) throw new Error("too many calls are waiting for an answer");
+      const response = await this.#send(call, signal);
+      const text = await readAll(response, answerBytesMax, signal);
+      return { status: response.statusCode ?? 0, text, location: response.headers.location };
+    } catch (cause) {
+      if (cause instanceof WebhookError) throw cause;
+      const what = `${call.body === undefined ? "Get" : "Post"} ${JSON.stringify(call.url.href)}`;
+      throw new WebhookError(`${what}: ${goNetworkError(cause)}`, { cause });
+    } finally {
+      this.#calls--;
+    }
+  }
+
+  close(): void {
+    this.#secure.destroy();
+    this.#plain?.destroy();
+  }
+
+  async #send(call: RemoteCall, signal: AbortSignal): Promise<IncomingMessage> {
+    const { url, headers, body } = call;
+    // An ES import would load all that the module has, fetch's library included.
+    const http = process.getBuiltinModule("node:http");
+    const request = http.request(url, {
+      agent: url.protocol === "https:" ? this.#secure : (this.#plain ??= new http.Agent(pool)),
+      method: body === undefined ? "GET" : "POST",
+      headers: { accept: "application/json, */*", ...headers },
+      signal,
+    });
+    try {
+      return await answerTo(request.end(body));
+    } catch (error) {
+      if (wasClosedWhileIdle(request, error) && !signal.aborted) return this.#send(call, signal);
+      throw error;
+    }
+  }
+}

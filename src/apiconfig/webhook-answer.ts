@@ -1,0 +1,99 @@
+/** Reads what a webhook answers. What is wrong with it is told in the words of upstream's client. */
+import type { ClientRequest, IncomingMessage } from "node:http";
+import { tooLate } from "./network-errors.ts";
+
+export class WebhookError extends Error {
+  override name = "WebhookError";
+  /** Of an answer that is no success. */
+  readonly status: number | undefined;
+
+  constructor(message: string, options: { cause?: unknown; status?: number } = {}) {
+    super(message, options);
+    this.status = options.status;
+  }
+
+  /** Whether upstream would try again. */
+  get isTransient(): boolean {
+    if (this.status === undefined) return isReset(this.cause);
+    return this.status === 429 || (this.status >= 500 && this.status !== 503);
+  }
+}
+
+/** Nobody can know that before sending: a new connection tells whether the server is there. */
+export function wasClosedWhileIdle(request: ClientRequest, error: unknown): boolean {
+  return request.reusedSocket && isReset(error);
+}
+
+function isReset(error: unknown): boolean {
+  const code = (error as NodeJS.ErrnoException | undefined)?.code;
+  return code === "ECONNRESET" || code === "EPIPE";
+}
+
+export async function readAll(
+  response: IncomingMessage,
+  maxBytes: number,
+  signal: AbortSignal,
+): Promise<string> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  try {
+    for await (const part of response as AsyncIterable<Buffer>) {
+      bytes += part.byteLength;
+      if (bytes > maxBytes) throw new WebhookError(`the webhook's answer is longer than ${maxBytes} bytes`);
+      parts.push(part);
+    }
+  } catch (error) {
+    if (error instanceof WebhookError) throw error;
+    const why = signal.aborted ? tooLate : "unexpected EOF";
+    throw new WebhookError(
+      `unexpected error when reading response body. Please retry. Original error: ${why}`,
+      { cause: error },
+    );
+  }
+  return Buffer.concat(parts).toString("utf8");
+}
+
+export function requireSuccess({ status, text }: { status: number; text: string }): string {
+  if (status < 200 || status >= 300) throw new WebhookError(refusal(status, text), { status });
+  return text;
+}
+
+export function parseAnswer(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new WebhookError(`couldn't get version/kind; json parse error: ${(error as Error).message}`, {
+      cause: error,
+    });
+  }
+}
+
+/** What upstream's client makes of answers that do not explain themselves (k8s.io/apimachinery, api/errors). */
+const refusals: Readonly<Record<number, string>> = {
+  400: "the server rejected our request for an unknown reason",
+  401: "the server has asked for the client to provide credentials",
+  404: "the server could not find the requested resource",
+  405: "the server does not allow this method on the requested resource",
+  409: "the server reported a conflict",
+  503: "the server is currently unable to handle the request",
+  504: "the server was unable to return a response in the time allotted, but may still be processing the request",
+};
+
+/** A Status speaks for itself. */
+function refusal(status: number, text: string): string {
+  try {
+    const { kind, message } = JSON.parse(text) as { kind?: string; message?: string };
+    if (kind === "Status" && message !== undefined) return message;
+  } catch {
+    // Not JSON: shown as it is.
+  }
+  const shortened = text.slice(0, 2048).trim();
+  if (status >= 300 && status < 400)
+    return `the server responded with the status code ${status}: redirects are not followed`;
+  if (status === 403 && shortened !== "") return shortened;
+  const known = refusals[status];
+  if (known !== undefined) return known;
+  return status >= 500
+    ? `an error on the server (${JSON.stringify(shortened)}) has prevented the request from succeeding`
+    : `the server responded with the status code ${status} but did not return more information`;
+}

@@ -1,0 +1,138 @@
+/** What a kubeconfig file says about a webhook: its URL, its CA, and how the API server identifies itself there. */
+import { X509Certificate } from "node:crypto";
+import { dirname, resolve } from "node:path";
+import { createSecureContext } from "node:tls";
+import { forbidden, invalid, notFound, omittedValue, required } from "#kinds/field-error.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { openDocument } from "./config-file.ts";
+import { readConfigFile } from "./input-file.ts";
+import type { Decoded } from "./layout.ts";
+import { decode } from "./layout.ts";
+import type { RemoteTls } from "./remote.ts";
+
+export interface WebhookAccess {
+  url: URL;
+  tls: RemoteTls;
+  /** The header's value of the moment: token files are rotated. */
+  authorization(): string | undefined;
+}
+
+const clusterLayout = {
+  server: "string",
+  "certificate-authority": "string",
+  "certificate-authority-data": "string",
+  "tls-server-name": "string",
+  "insecure-skip-tls-verify": "boolean",
+  "disable-compression": "boolean",
+  extensions: "any",
+} as const;
+
+const userLayout = {
+  "client-certificate": "string",
+  "client-certificate-data": "string",
+  "client-key": "string",
+  "client-key-data": "string",
+  token: "string",
+  tokenFile: "string",
+  username: "string",
+  password: "string",
+  exec: "any",
+  extensions: "any",
+} as const;
+
+const contextLayout = { cluster: "string", user: "string", namespace: "string", extensions: "any" } as const;
+
+const layout = {
+  apiVersion: "string",
+  kind: "string",
+  clusters: [{ name: "string", cluster: clusterLayout }],
+  users: [{ name: "string", user: userLayout }],
+  contexts: [{ name: "string", context: contextLayout }],
+  "current-context": "string",
+  preferences: "any",
+  extensions: "any",
+} as const;
+
+/** Throws ConfigFileError. */
+export function readWebhookAccess(path: string): WebhookAccess {
+  const { fields, check } = openDocument(readConfigFile(path));
+  const errors: FieldError[] = [];
+  const config = decode(layout, fields, "", errors) as Decoded<typeof layout>;
+  check(errors);
+  const { cluster, clusterField, user, userField } = currentEntries(config, errors);
+  check(errors);
+
+  const attempt = <T>(field: string, work: () => T): T | undefined => {
+    try {
+      return work();
+    } catch (error) {
+      return void errors.push(invalid(field, omittedValue, (error as Error).message));
+    }
+  };
+  const read = (name: string): string => readConfigFile(resolve(dirname(path), name)).text;
+  const pem = (entry: object, field: string, key: string): string | undefined => {
+    const { [key]: name, [`${key}-data`]: data } = entry as Record<string, string | undefined>;
+    if (data) return Buffer.from(data, "base64").toString();
+    return name ? attempt(`${field}.${key}`, () => read(name)) : undefined;
+  };
+  const authorization = (): string | undefined => {
+    const token = user.tokenFile ? read(user.tokenFile).trim() : user.token;
+    if (token) return `Bearer ${token}`;
+    return (
+      user.username && `Basic ${Buffer.from(`${user.username}:${user.password ?? ""}`).toString("base64")}`
+    );
+  };
+
+  const url = URL.parse(cluster.server ?? "");
+  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== "" || url.password !== "")
+    errors.push(required(`${clusterField}.server`, "an https:// or http:// URL without a login"));
+  const ca = pem(cluster, clusterField, "certificate-authority");
+  if (ca !== undefined && !hasCertificate(ca))
+    errors.push(invalid(clusterField, omittedValue, "the certificate authority is not a PEM certificate"));
+  const cert = pem(user, userField, "client-certificate");
+  const key = pem(user, userField, "client-key");
+  if ((cert === undefined) !== (key === undefined))
+    errors.push(required(userField, "both a client certificate and its key"));
+  else if (cert !== undefined) attempt(userField, () => createSecureContext({ cert, key }));
+  if (user.exec !== undefined)
+    errors.push(forbidden(`${userField}.exec`, "credential plugins are not supported"));
+  attempt(`${userField}.tokenFile`, authorization);
+  check(errors);
+
+  const servername = cluster["tls-server-name"];
+  const rejectUnauthorized = cluster["insecure-skip-tls-verify"] !== true;
+  return {
+    url: url!,
+    tls: { ca, cert, key, rejectUnauthorized, ...(servername && { servername }) },
+    authorization,
+  };
+}
+
+export function hasCertificate(pem: string): boolean {
+  try {
+    return new X509Certificate(pem).raw.length > 0;
+  } catch {
+    return false;
+  }
+}
+
+/** Without a current context, the cluster and the user that have no name count, as in client-go. */
+function currentEntries(config: Decoded<typeof layout>, errors: FieldError[]) {
+  const indexOf = (entries: { name?: string }[] = [], wanted = ""): number =>
+    entries.findIndex(({ name = "" }) => name === wanted);
+  const current = config["current-context"];
+  const contextAt = indexOf(config.contexts, current);
+  const context = config.contexts?.[contextAt]?.context ?? {};
+  const clusterAt = indexOf(config.clusters, context.cluster);
+  const userAt = indexOf(config.users, context.user);
+  if (contextAt < 0 && current) errors.push(notFound("current-context", current));
+  else if (contextAt < 0 && clusterAt < 0) errors.push(required("current-context"));
+  else if (clusterAt < 0)
+    errors.push(notFound(`contexts[${contextAt}].context.cluster`, context.cluster ?? ""));
+  return {
+    cluster: config.clusters?.[clusterAt]?.cluster ?? {},
+    clusterField: `clusters[${clusterAt}].cluster`,
+    user: config.users?.[userAt]?.user ?? {},
+    userField: `users[${userAt}].user`,
+  };
+}

@@ -1,0 +1,39 @@
+/** The API server's flags. The node reads them at its start, and from then on follows the files that they name. */
+import { readConfigFile } from "#apiconfig/input-file.ts";
+import type { ApiServerFlags } from "#cluster/node-settings.ts";
+import { changeNodeSettings, readNodeSettings } from "#cluster/node-settings.ts";
+import { apiServerSettings } from "#config/api-server-settings.ts";
+import { single } from "#config/changes.ts";
+import type { Group } from "./group.ts";
+
+type Flag = keyof ApiServerFlags;
+
+/** Each throws what the node would say of the file at its start. */
+const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
+  "authentication-config": async (path) => readConfigFile(path),
+  "authentication-token-webhook-config-file": checkKubeconfig,
+  "audit-webhook-config-file": checkKubeconfig,
+};
+
+export const apiServerGroups = (Object.keys(apiServerSettings) as Flag[]).map((key): Group => ({
+  name: key,
+  keys: [key],
+  roles: ["control-plane"],
+  prepare: ({ [key]: value }, { dataDir }) => ({
+    facts: single(value?.toString()),
+    needsRestart: true,
+    checkFiles: () => checkApiServerFiles({ [key]: value }),
+    write: () =>
+      changeNodeSettings(dataDir, { apiServer: { ...readNodeSettings(dataDir).apiServer, [key]: value } }),
+  }),
+}));
+
+/** Call it before a node is stopped: it would not come back with a broken file. */
+export async function checkApiServerFiles(flags: ApiServerFlags): Promise<void> {
+  for (const [key, value] of Object.entries(flags))
+    if (typeof value === "string") await checkers[key as Flag]?.(value);
+}
+
+async function checkKubeconfig(path: string): Promise<void> {
+  (await import("#apiconfig/webhook-kubeconfig.ts")).readWebhookAccess(path);
+}

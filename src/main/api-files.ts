@@ -1,0 +1,36 @@
+/** The API server's flags of this node, and the reloading of the files that they name. */
+import { ConfigReloader } from "#apiconfig/reloader.ts";
+import type { Logger } from "#base/ports.ts";
+import type { EventRecorder } from "#client/event-recorder.ts";
+import { createEventRecorder } from "#client/event-recorder.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import type { ApiServerFlags } from "#cluster/node-settings.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
+
+export interface ApiFiles {
+  flags: ApiServerFlags;
+  reloader: ConfigReloader;
+}
+
+/** Reloads become Events of the Node, from the moment that `serving` has a client. */
+export function apiFiles(
+  dataDir: string,
+  node: string,
+  serving: { client?: Client },
+  logger: Logger,
+): ApiFiles {
+  let recorder: EventRecorder | undefined;
+  const reloader = new ConfigReloader({
+    clock,
+    logger,
+    node,
+    onEvent(type, reason, message) {
+      const { client } = serving;
+      recorder ??=
+        client && createEventRecorder({ client, clock, logger, component: "kube-apiserver", host: node });
+      recorder?.event({ apiVersion: "v1", kind: "Node", name: node, uid: node }, type, reason, message);
+    },
+  });
+  return { flags: readNodeSettings(dataDir).apiServer ?? {}, reloader };
+}
