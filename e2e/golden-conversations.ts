@@ -2,9 +2,10 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 
-const golden = join(import.meta.dirname, "../../shared/golden/api");
+const golden = join(recordings, "api");
 
 /** Why tests are skipped, or false. */
 export const missingConversations = !existsSync(golden) && needs.golden;

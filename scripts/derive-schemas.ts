@@ -1,65 +1,70 @@
 /**
- * Derives src/kinds/schema/definitions.json from a recorded OpenAPI v3 (one file per group and version):
- * names, types, defaults, enumerations and the x-kubernetes extensions, without descriptions and paths.
- * A reference that upstream writes as `allOf` with one member becomes a plain `$ref` beside its default.
- * Properties stand in the order of upstream's Go fields where src/kinds/schema/protobuf.json has them
- * (derive that after a change of definitions, then this again).
- * Usage: node scripts/derive-schemas.ts [folder]   (default ../shared/golden/facts/openapi-v3)
+ * Derives the files of src/kinds/schema for Trivet's Kubernetes level:
+ * - definitions.json from the recorded OpenAPI v3, without descriptions, properties in the order of Go's fields.
+ *   A reference that upstream writes as `allOf` with one member becomes a plain `$ref` beside its default.
+ * - protobuf.json and go-types.json from the Go types in programs that are built on `k8s.io/api` of that level.
+ *
+ * Usage: node scripts/derive-schemas.ts PROGRAM...   (of each type, the first program that has it counts)
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { messageFields } from "#kinds/protobuf.ts";
+import { recordings } from "#base/golden.test-suite.ts";
+import { readStructs } from "./level/go-binary.ts";
+import { definitionName, factsOf, jsonFields, messageOf, stringsMessage } from "./level/go-facts.ts";
 
 type Json = Record<string, unknown>;
 
-const root = join(import.meta.dirname, "..");
-const folder = process.argv[2] ?? join(root, "../shared/golden/facts/openapi-v3");
-const definitions: Record<string, unknown> = {};
+const structs = new Map(
+  process.argv
+    .slice(2)
+    .toReversed()
+    .flatMap((program) => [...readStructs(program, "k8s.io/")])
+    .map(([name, fields]) => [definitionName(name), fields]),
+);
 
-/** Of the definitions that upstream's clients know no protobuf of. Last names of the definitions. */
-const goFields: Readonly<Record<string, string>> = {
-  APIServiceSpec: "service group version insecureSkipTLSVerify caBundle groupPriorityMinimum versionPriority",
-  ServiceReference: "namespace name path port",
-  CustomResourceDefinitionSpec: "group names scope versions conversion preserveUnknownFields",
-  CustomResourceDefinitionNames: "plural singular shortNames kind listKind categories",
-  CustomResourceDefinitionVersion:
-    "name served storage deprecated deprecationWarning schema subresources additionalPrinterColumns selectableFields",
-  CustomResourceDefinitionStatus: "conditions acceptedNames storedVersions",
-  CustomResourceDefinitionCondition: "type status lastTransitionTime reason message",
-  APIServiceCondition: "type status lastTransitionTime reason message",
-  JSONSchemaProps:
-    "id $schema $ref description type format title default maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf enum maxProperties minProperties required items allOf oneOf anyOf not properties additionalProperties patternProperties dependencies additionalItems definitions externalDocs example nullable",
-  CustomResourceColumnDefinition: "name type format description priority jsonPath",
-};
-
-for (const file of readdirSync(folder).sort()) {
+const folder = join(recordings, "facts/openapi-v3");
+const definitions = new Map<string, Json>();
+for (const file of readdirSync(folder)) {
   const document = JSON.parse(readFileSync(join(folder, file), "utf8")) as {
     components?: { schemas?: Record<string, Json> };
   };
   for (const [name, schema] of Object.entries(document.components?.schemas ?? {}))
-    definitions[name] = inGoOrder(name, flatten(schema) as Json);
+    definitions.set(name, inGoOrder(name, flatten(schema) as Json));
 }
 
-const names = Object.keys(definitions).sort();
-const lines = names.map((name) => `${JSON.stringify(name)}:${JSON.stringify(definitions[name])}`);
-writeFileSync(join(root, "src/kinds/schema/definitions.json"), `{\n${lines.join(",\n")}\n}\n`);
-console.log(`${names.length} definitions`);
+/** Sent as protobuf, though the recorded OpenAPI does not have them. */
+const undocumented = /metrics\.v1beta1\.(Node|Pod)MetricsList$|meta\.v1\.PartialObjectMetadataList$/;
+const messages = new Map([[stringsMessage, "1 items *s"]]);
+for (const name of structs.keys()) if (definitions.has(name) || undocumented.test(name)) addMessage(name);
 
-/** Upstream's objects begin with their type; then come the fields as the struct declares them. */
+const facts = [...messages.keys()].map((name) => [name, factsOf(structs, name)] as const);
+write("definitions.json", definitions);
+write("protobuf.json", messages);
+write("go-types.json", new Map(facts.filter(([, each]) => Object.keys(each).length > 0)));
+
+/** With those that it refers to. */
+function addMessage(name: string): void {
+  if (messages.has(name)) return;
+  const message = messageOf(structs.get(name) ?? []);
+  messages.set(name, message);
+  for (const [inner] of message.matchAll(/io\.k8s\.[\w.-]+/g)) addMessage(inner);
+}
+
+/** One line for each entry, so that the difference between two levels can be read. */
+function write(file: string, entries: ReadonlyMap<string, unknown>): void {
+  const lines = [...entries.keys()].sort().map((name) => `"${name}":${JSON.stringify(entries.get(name))}`);
+  writeFileSync(join(import.meta.dirname, "../src/kinds/schema", file), `{\n${lines.join(",\n")}\n}\n`);
+  console.log(`${file}: ${lines.length} entries`);
+}
+
 function inGoOrder(name: string, schema: Json): Json {
   const properties = schema["properties"] as Json | undefined;
   if (properties === undefined) return schema;
-  const order = fieldOrder(name);
-  if (!order.includes("kind") && !order.includes("apiVersion")) order.unshift("kind", "apiVersion");
-  const rank = (key: string): number => (order.includes(key) ? order.indexOf(key) : order.length);
-  const sorted = Object.entries(properties).sort(([left], [right]) => rank(left) - rank(right));
-  return { ...schema, properties: Object.fromEntries(sorted) };
-}
-
-function fieldOrder(name: string): string[] {
-  const fields = [...(messageFields(name)?.values() ?? [])];
-  if (fields.length === 0) return goFields[name.slice(name.lastIndexOf(".") + 1)]?.split(" ") ?? [];
-  return fields.flatMap((field) => (field.form === "inline" ? fieldOrder(field.type) : [field.name]));
+  const order = jsonFields(structs, name).map(([field]) => field);
+  const unknown = Object.keys(properties).find((field) => !order.includes(field));
+  if (unknown !== undefined)
+    throw new Error(`${name}.${unknown} is unknown: name a program of this level first`);
+  return { ...schema, properties: Object.fromEntries(order.map((field) => [field, properties[field]])) };
 }
 
 function flatten(value: unknown): unknown {

@@ -1,4 +1,5 @@
 /** Lifecycle hooks: runs postStart and preStop handlers (exec, httpGet, sleep). */
+import { kubernetesLevel } from "#base/version.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import { httpGet, httpTarget } from "./probes/http-probe.ts";
 import type { AnyContainer } from "./types.ts";
@@ -33,7 +34,7 @@ export async function runHook(input: HookInput): Promise<void> {
   } else if (handler.httpGet) {
     // As upstream: any answer will do, whatever its status.
     const response = await httpGet(
-      httpTarget(handler.httpGet, container, input.podIp, "kube-lifecycle/1.32"),
+      httpTarget(handler.httpGet, container, input.podIp, `kube-lifecycle/${kubernetesLevel}`),
       signal,
     );
     response.destroy();

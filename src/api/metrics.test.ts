@@ -30,7 +30,7 @@ test("/metrics has the API server's own numbers and those it is given", async ()
     text,
     /^apiserver_admission_step_admission_duration_seconds_count\{operation="CREATE",.*"admit"\} [1-9]/m,
   );
-  assert.match(text, /^kubernetes_build_info\{.*git_version="v1\.32/m);
+  assert.match(text, /^kubernetes_build_info\{.*git_version="v1\.36/m);
   for (const name of ["cpu_seconds_total", "max_fds", "open_fds", "start_time_seconds"])
     assert.ok(Number(new RegExp(`^process_${name} (\\S+)$`, "m").exec(text)?.[1]) > 0, name);
   assert.match(

@@ -5,6 +5,7 @@
 import { assert } from "#base/assert.ts";
 import { exposition } from "#base/exposition.ts";
 import type { HttpHandler, HttpRoute } from "#base/http.ts";
+import { kubernetesLevel } from "#base/version.ts";
 import type { ExtensionResource } from "#kinds/extension.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import { Aggregator } from "./aggregation/aggregator.ts";
@@ -127,7 +128,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const authenticator = new Authenticator(tokens, options.authenticateToken);
   const agents = new AgentProxy(options.agentDialer);
   let listener: Listener | undefined;
-  const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: "1.32", clock });
+  const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: kubernetesLevel, clock });
   registry.onChange(() => openApi.invalidate());
   const remotes = new RemoteServices(registry);
   const remoteCaller = new RemoteCaller(registry, options.frontProxy, balancer);

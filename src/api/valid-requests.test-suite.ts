@@ -1,13 +1,14 @@
 /** Objects as clients create them, with where they are posted to: recorded ones where there are, else a few. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { recordings } from "#base/golden.test-suite.ts";
 
 export interface ValidRequest {
   path: string;
   object: { apiVersion?: string; kind?: string; metadata?: { name?: string } } & Record<string, unknown>;
 }
 
-const corpus = join(import.meta.dirname, "../../../shared/golden/api/corpus");
+const corpus = join(recordings, "api/corpus");
 const container = { name: "c", image: "i", ports: [{ containerPort: 80 }], env: [{ name: "A", value: "1" }] };
 const template = { metadata: { labels: { a: "b" } }, spec: { containers: [container] } };
 

@@ -1,8 +1,6 @@
 /** What the API says of other core objects that are wrong: storage, nodes, limits, secrets, services. */
 import { type Mistake, type Row, rowsOf } from "./validation.test-suite.ts";
 
-const gi =
-  'resource.Quantity{i:resource.int64Amount{value:2, scale:0}, d:resource.infDecAmount{Dec:(*inf.Dec)(nil)}, s:"2", Format:"DecimalSI"}';
 const mode = "service.kubernetes.io/topology-mode";
 const hints = "service.kubernetes.io/topology-aware-hints";
 const ranges = "service.beta.kubernetes.io/load-balancer-source-ranges";
@@ -46,11 +44,11 @@ const created: readonly Row[] = [
         limits: [{ type: "Container", max: { storage: "1" }, min: { cpu: "2" }, default: { cpu: "1" } }],
       },
     },
-    "spec.limits[0].max[storage]: Invalid value: storage: must be a standard resource for containers",
-    "spec.limits[0].default[storage]: Invalid value: storage: must be a standard resource for containers",
-    "spec.limits[0].defaultRequest[storage]: Invalid value: storage: must be a standard resource for containers",
-    `spec.limits[0].defaultRequest[cpu]: Invalid value: ${gi.replace("value:2", "value:1").replace('s:"2"', 's:"1"')}: min value 2 is greater than default request value 1`,
-    `spec.limits[0].default[cpu]: Invalid value: ${gi}: min value 2 is greater than default value 1`,
+    'spec.limits[0].max[storage]: Invalid value: "storage": must be a standard resource for containers',
+    'spec.limits[0].default[storage]: Invalid value: "storage": must be a standard resource for containers',
+    'spec.limits[0].defaultRequest[storage]: Invalid value: "storage": must be a standard resource for containers',
+    `spec.limits[0].defaultRequest[cpu]: Invalid value: "1": min value 2 is greater than default request value 1`,
+    `spec.limits[0].default[cpu]: Invalid value: "2": min value 2 is greater than default value 1`,
   ],
   [
     "secrets",
@@ -67,7 +65,7 @@ const created: readonly Row[] = [
   [
     "configmaps",
     { metadata: { finalizers: ["a", "orphan", "foregroundDeletion"] } },
-    'metadata.finalizers: Invalid value: []string{"a", "orphan", "foregroundDeletion"}: finalizer orphan and foregroundDeletion cannot be both set',
+    'metadata.finalizers: Invalid value: ["a","orphan","foregroundDeletion"]: finalizer orphan and foregroundDeletion cannot be both set',
     'metadata.finalizers[0]: Invalid value: "a": name is neither a standard finalizer name nor is it fully qualified',
   ],
 ];
@@ -76,14 +74,14 @@ const updated: readonly Row[] = [
   [
     "nodes/status",
     { status: { capacity: { pods: "1500m" } } },
-    `status.capacity.pods: Invalid value: ${gi.replace("value:2, scale:0", "value:1500, scale:-3").replace('s:"2"', 's:"1500m"')}: must be an integer`,
-    `status.allocatable.pods: Invalid value: ${gi.replace("value:2, scale:0", "value:1500, scale:-3").replace('s:"2"', 's:"1500m"')}: must be an integer`,
+    `status.capacity.pods: Invalid value: "1500m": must be an integer`,
+    `status.allocatable.pods: Invalid value: "1500m": must be an integer`,
   ],
   [
     "persistentvolumeclaims/status",
     { status: { allocatedResourceStatuses: { storage: "Other", cpu: "NodeResizePending" } } },
     'status.allocatedResourceStatus: Unsupported value: "cpu": supported values: "storage"',
-    'status.allocatedResourceStatus: Unsupported value: storage: supported values: "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible", "NodeResizePending"',
+    'status.allocatedResourceStatus: Unsupported value: "storage": supported values: "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible", "NodeResizePending"',
   ],
   [
     "persistentvolumeclaims",
@@ -93,7 +91,7 @@ const updated: readonly Row[] = [
   [
     "services",
     { spec: { clusterIP: "None", clusterIPs: ["None"] } },
-    `spec.clusterIPs[0]: Invalid value: []string{"None"}: ${once}`,
+    `spec.clusterIPs[0]: Invalid value: ["None"]: ${once}`,
   ],
   ["resourcequotas", { spec: { scopes: ["Terminating", "BestEffort"] } }],
 ];

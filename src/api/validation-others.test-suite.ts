@@ -67,7 +67,7 @@ export const otherMistakes: readonly Mistake[] = rowsOf(
     [
       "runtimeclasses",
       { scheduling: { tolerations: [toleration, { ...toleration, tolerationSeconds: 5 }] } },
-      'scheduling.tolerations[1]: Duplicate value: core.Toleration{Key:"a", Operator:"Exists", Value:"", Effect:"NoExecute", TolerationSeconds:(*int64)(0xc000000000)}',
+      'scheduling.tolerations[1]: Duplicate value: {"Key":"a","Operator":"Exists","Value":"","Effect":"NoExecute","TolerationSeconds":5}',
     ],
     [
       "endpointslices",

@@ -31,7 +31,7 @@ const rows = rowsOf(
     [
       "statefulsets",
       { spec: { updateStrategy: { type: "RollingUpdate", rollingUpdate: { maxUnavailable: 0 } } } },
-      'spec.updateStrategy.rollingUpdate.maxUnavailable: Invalid value: intstr.IntOrString{Type:0, IntVal:0, StrVal:""}: cannot be 0',
+      "spec.updateStrategy.rollingUpdate.maxUnavailable: Invalid value: 0: cannot be 0",
     ],
   ],
   [
@@ -54,7 +54,7 @@ const rows = rowsOf(
           completedIndexes: "1",
         },
       },
-      "status.completionTime: Invalid value: 2024-05-01 10:00:00 +0000 UTC: completionTime cannot be set before startTime",
+      'status.completionTime: Invalid value: "2024-05-01T10:00:00Z": completionTime cannot be set before startTime',
       'status.completedIndexes: Invalid value: "1": error parsing completedIndexes: too large index: "1"',
       'status.completedIndexes: Invalid value: "1": cannot set non-empty completedIndexes when non-indexed completion mode',
     ],

@@ -130,7 +130,7 @@ export const mistakes: readonly Mistake[] = [
       `status.nominatedNodeName: Invalid value: "A": ${subdomain}`,
       'status.podIPs[1]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
       "status.podIPs: Internal error: failed to check for dual stack with error:invalid IP[1]: x",
-      'status.podIPs: Invalid value: []core.PodIP{core.PodIP{IP:"10.1.1.1"}, core.PodIP{IP:"x"}}: may specify no more than one IP for each IP family',
+      'status.podIPs: Invalid value: [{"IP":"10.1.1.1"},{"IP":"x"}]: may specify no more than one IP for each IP family',
     ],
   },
   {
@@ -139,7 +139,7 @@ export const mistakes: readonly Mistake[] = [
     update: true,
     change: { status: { podIPs: [{ ip: "10.1.1.1" }, { ip: "10.1.1.2" }] } },
     says: [
-      'status.podIPs: Invalid value: []core.PodIP{core.PodIP{IP:"10.1.1.1"}, core.PodIP{IP:"10.1.1.2"}}: may specify no more than one IP for each IP family',
+      'status.podIPs: Invalid value: [{"IP":"10.1.1.1"},{"IP":"10.1.1.2"}]: may specify no more than one IP for each IP family',
     ],
   },
   // Templates are laxer than pods in one respect, and as strict in others.
@@ -152,8 +152,8 @@ export const mistakes: readonly Mistake[] = [
     of: "deployments",
     change: { spec: { template: { spec: { overhead: { gpus: "1" } } } } },
     says: [
-      "spec.template.spec.overhead.limits[gpus]: Invalid value: gpus: must be a standard resource type or fully qualified",
-      "spec.template.spec.overhead.limits[gpus]: Invalid value: gpus: must be a standard resource for containers",
+      'spec.template.spec.overhead.limits[gpus]: Invalid value: "gpus": must be a standard resource type or fully qualified',
+      'spec.template.spec.overhead.limits[gpus]: Invalid value: "gpus": must be a standard resource for containers',
     ],
   },
   // Services
@@ -194,7 +194,7 @@ export const mistakes: readonly Mistake[] = [
   {
     of: "services",
     change: pod({ clusterIP: "10.96.0.9", clusterIPs: ["10.96.0.8"] }),
-    says: ['spec.clusterIPs: Invalid value: []string{"10.96.0.8"}: first value must match `clusterIP`'],
+    says: ['spec.clusterIPs: Invalid value: ["10.96.0.8"]: first value must match `clusterIP`'],
   },
   {
     of: "services",
@@ -245,7 +245,7 @@ export const mistakes: readonly Mistake[] = [
       loadBalancerClass: "c",
     }),
     says: [
-      'spec.clusterIPs[0]: Invalid value: []string{"10.96.77.7"}: may not change once set',
+      'spec.clusterIPs[0]: Invalid value: ["10.96.77.7"]: may not change once set',
       "spec.loadBalancerClass: Forbidden: may only be used when `type` is 'LoadBalancer'",
       "spec.loadBalancerClass: Forbidden: may only be used when `type` is 'LoadBalancer'",
     ],
@@ -257,15 +257,13 @@ export const mistakes: readonly Mistake[] = [
     says: [
       "spec.externalName: Required value",
       "spec.ports[0].name: Required value",
-      'spec.ports[1]: Duplicate value: core.ServicePort{Name:"", Protocol:"TCP", AppProtocol:(*string)(nil), Port:80, TargetPort:intstr.IntOrString{Type:0, IntVal:0, StrVal:""}, NodePort:0}',
+      'spec.ports[1]: Duplicate value: {"Name":"","Protocol":"TCP","AppProtocol":null,"Port":80,"TargetPort":0,"NodePort":0}',
     ],
   },
   {
     of: "services",
     change: pod({ clusterIPs: ["10.96.77.7"] }),
-    says: [
-      'spec.clusterIPs: Invalid value: []string{"10.96.77.7"}: must be empty when `clusterIP` is not specified',
-    ],
+    says: ['spec.clusterIPs: Invalid value: ["10.96.77.7"]: must be empty when `clusterIP` is not specified'],
   },
   {
     of: "services",
@@ -305,17 +303,17 @@ export const mistakes: readonly Mistake[] = [
     of: "resourcequotas",
     change: pod({ hard: { pods: null, storage: "1", "made-up": "1" } }),
     says: [
-      "spec.hard[made-up]: Invalid value: made-up: must be a standard resource type or fully qualified",
-      "spec.hard[made-up]: Invalid value: made-up: must be a standard resource for quota",
-      "spec.hard[storage]: Invalid value: storage: must be a standard resource for quota",
+      'spec.hard[made-up]: Invalid value: "made-up": must be a standard resource type or fully qualified',
+      'spec.hard[made-up]: Invalid value: "made-up": must be a standard resource for quota',
+      'spec.hard[storage]: Invalid value: "storage": must be a standard resource for quota',
     ],
   },
   {
     of: "resourcequotas",
     change: pod({ hard: { cpu: "1" }, scopes: ["BestEffort", "NotBestEffort"] }),
     says: [
-      'spec.scopes: Invalid value: []core.ResourceQuotaScope{"BestEffort", "NotBestEffort"}: unsupported scope applied to resource',
-      'spec.scopes: Invalid value: []core.ResourceQuotaScope{"BestEffort", "NotBestEffort"}: conflicting scopes',
+      'spec.scopes: Invalid value: ["BestEffort","NotBestEffort"]: unsupported scope applied to resource',
+      'spec.scopes: Invalid value: ["BestEffort","NotBestEffort"]: conflicting scopes',
     ],
   },
   {
@@ -341,9 +339,7 @@ export const mistakes: readonly Mistake[] = [
       dataSource: { kind: "PersistentVolumeClaim", name: "a" },
       dataSourceRef: { kind: "PersistentVolumeClaim", name: "b" },
     }),
-    says: [
-      'spec: Invalid value: field.Path{name:"dataSource", index:"", parent:(*field.Path)(0xc000000000)}: must match dataSourceRef',
-    ],
+    says: ["spec: Invalid value: {}: must match dataSourceRef"],
   },
   {
     of: "storageclasses",
@@ -419,7 +415,7 @@ export const mistakes: readonly Mistake[] = [
     update: true,
     change: pod({ drivers: [{ name: "d.example.com", nodeID: "other" }] }),
     says: [
-      'CSINodeDriver: Invalid value: storage.CSINodeDriver{Name:"d.example.com", NodeID:"other", TopologyKeys:[]string(nil), Allocatable:(*storage.VolumeNodeResources)(nil)}: field is immutable',
+      'CSINodeDriver: Invalid value: {"Name":"d.example.com","NodeID":"other","TopologyKeys":null,"Allocatable":null}: field is immutable',
     ],
   },
   {

@@ -3,5 +3,8 @@
 /** Trivet's own version. */
 export const version = "0.2.0";
 
-/** The level of the Kubernetes API that Trivet serves, with Trivet's version as build metadata. */
-export const kubernetesVersion = `v1.32.13+trivet.${version}`;
+/** The level of the Kubernetes API that Trivet serves. CONTRIBUTING.md says how to move to the next. */
+export const kubernetesLevel = "1.36";
+
+/** The release of that level whose behaviour was recorded, with Trivet's version as build metadata. */
+export const kubernetesVersion = `v${kubernetesLevel}.3+trivet.${version}`;

@@ -9,7 +9,6 @@ import { quoteValue } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { cloneJson, isObject, own } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
-import { goSyntax } from "#kinds/go/json-value.ts";
 import { isEmbedded, preservesUnknown } from "./structural.ts";
 
 const objectMetaName = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
@@ -97,7 +96,7 @@ class Pruner {
     const decoded = decodeMetadata(value);
     const [error] = decoded.errors;
     if (error !== undefined)
-      this.errors.push(ownerPath === "" ? error : `${path}: Invalid value: ${goSyntax(value)}: ${error}`);
+      this.errors.push(ownerPath === "" ? error : `${path}: Invalid value: ${quoteValue(value)}: ${error}`);
     this.unknownInMetadata.push(...decoded.unknownFields.map((each) => `${path}.${each}`));
     return decoded.object;
   }
@@ -105,7 +104,6 @@ class Pruner {
 
 function decodeMetadata(value: unknown): Decoded {
   const decoded = decode(objectMetaName, value);
-  if (decoded.object["creationTimestamp"] === null) delete decoded.object["creationTimestamp"];
   // Upstream writes this metadata anew, without empty lists: so `managedFields: []` resets nothing here.
   if (decoded.object["managedFields"] === undefined) forget(decoded.object, "managedFields");
   return decoded;

@@ -8,7 +8,6 @@ import type { Schema } from "#kinds/schema.ts";
 import { RuleSet } from "#cel/rule-set.ts";
 import { cloneJson, isObject } from "#base/json.ts";
 import { pruneDefault } from "./decode-custom.ts";
-import { goValue } from "#kinds/go/json-value.ts";
 import { isEmbedded } from "./structural.ts";
 import { validateEmbedded, validateValue } from "./validate-value.ts";
 
@@ -49,8 +48,8 @@ const objectFields = new Set(["apiVersion", "kind", "metadata"]);
 function valueErrors(schema: Schema, path: string): FieldError[] {
   const value = cloneJson(schema.default);
   const { unknownFields, errors: problems } = pruneDefault(value, schema);
-  if (unknownFields.length > 0) return [invalid(path, goValue(value), "must not have unknown fields")];
-  if (problems[0] !== undefined) return [invalid(path, goValue(value), problems[0])];
+  if (unknownFields.length > 0) return [invalid(path, value, "must not have unknown fields")];
+  if (problems[0] !== undefined) return [invalid(path, value, problems[0])];
   const found = validateEmbedded(value, schema, path);
   if (found.length > 0) return found;
   const errors = validateValue(value, schema);
@@ -77,5 +76,5 @@ function objectFieldErrors(schema: Schema, path: string, { whole, steps }: Place
     )[0];
   return problem === undefined
     ? []
-    : [invalid(path, goValue(schema.default), `must result in valid metadata: ${problem}`)];
+    : [invalid(path, schema.default, `must result in valid metadata: ${problem}`)];
 }

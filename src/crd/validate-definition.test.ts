@@ -84,7 +84,7 @@ test("a version in which objects are stored stays until they are not", () => {
   ]);
   assert.deepEqual(texts(definition([{ name: "v2" }], ["v2"]), both), []);
   assert.deepEqual(texts(definition([{}, {}], ["v2"]), both), [
-    'status.storedVersions: Invalid value: []string{"v2"}: must have the storage version v1',
+    'status.storedVersions: Invalid value: ["v2"]: must have the storage version v1',
   ]);
 });
 

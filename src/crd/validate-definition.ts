@@ -1,5 +1,4 @@
 /** Validation of a CustomResourceDefinition, in upstream's order and texts (apiextensions, validation). */
-import { goStrings } from "#kinds/go/go-syntax.ts";
 import { forbidden, invalid, notSupported, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
@@ -131,14 +130,13 @@ function validateConversion({
 
 function validateStoredVersions(stored: readonly string[], versions: readonly CustomVersion[]): FieldError[] {
   const at = "status.storedVersions";
-  if (stored.length === 0)
-    return [invalid(at, goStrings(undefined), "must have at least one stored version")];
+  if (stored.length === 0) return [invalid(at, undefined, "must have at least one stored version")];
   const errors: FieldError[] = [];
   const left = new Map(stored.map((version, index) => [version, index]));
   for (const { name, storage } of versions) {
     // A name that has been counted is not there a second time.
     if (storage === true && !left.has(name))
-      errors.push(invalid(at, goStrings(stored), `must have the storage version ${name}`));
+      errors.push(invalid(at, stored, `must have the storage version ${name}`));
     left.delete(name);
   }
   for (const [version, index] of left)

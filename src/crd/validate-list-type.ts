@@ -1,7 +1,6 @@
 /** x-kubernetes-list-type, -list-map-keys and -map-type in the schema of a definition. */
 import { forbidden, invalid, notSupported, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
-import { goStrings } from "#kinds/go/go-syntax.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { isObject } from "#base/json.ts";
 
@@ -75,7 +74,7 @@ function mapListErrors(items: Schema | undefined, keys: readonly string[], path:
   for (const [index, key] of keys.entries()) {
     const type = items.properties?.[key]?.type;
     if (items.properties?.[key] === undefined)
-      errors.push(invalid(at, goStrings(keys), "entries must all be names of item properties"));
+      errors.push(invalid(at, keys, "entries must all be names of item properties"));
     else if (type === "array" || type === "object")
       errors.push(
         invalid(
@@ -84,8 +83,7 @@ function mapListErrors(items: Schema | undefined, keys: readonly string[], path:
           "must be a scalar type if parent array's x-kubernetes-list-type is map",
         ),
       );
-    if (keys.indexOf(key) !== index)
-      errors.push(invalid(at, goStrings(keys), "must not contain duplicate entries"));
+    if (keys.indexOf(key) !== index) errors.push(invalid(at, keys, "must not contain duplicate entries"));
   }
   return errors;
 }

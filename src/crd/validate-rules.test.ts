@@ -35,7 +35,7 @@ function texts(schema: Schema): string[] {
 function problem(rule: string): string {
   const found = texts(withRule({ rule }));
   assert.equal(found.length, 1, `${rule}: ${found.join("; ")}`);
-  return found[0]?.replace(/^.*?OptionalOldSelf:\(\*bool\)\(nil\)\}: /s, "") ?? "";
+  return found[0]?.replace(/^.*?"OptionalOldSelf":null\}: /s, "") ?? "";
 }
 
 test("rules that are in order", () => {
@@ -91,7 +91,7 @@ test("literals of mixed types, or that are no time, duration or pattern", () => 
 test("a wrong rule is shown as upstream shows it", () => {
   assert.equal(
     texts(withRule({ rule: "self.count", message: "m" }))[0],
-    `${at}.rule: Invalid value: apiextensions.ValidationRule{Rule:"self.count", Message:"m", MessageExpression:"", Reason:(*apiextensions.FieldValueErrorReason)(nil), FieldPath:"", OptionalOldSelf:(*bool)(nil)}: cel expression must evaluate to a bool`,
+    `${at}.rule: Invalid value: {"Rule":"self.count","Message":"m","MessageExpression":"","Reason":null,"FieldPath":"","OptionalOldSelf":null}: cel expression must evaluate to a bool`,
   );
 });
 

@@ -4,6 +4,7 @@
  */
 import { forbidden, internal, invalid, notSupported, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import { goPrinted } from "#kinds/go/go-print.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { cardinalityOf, declaredType } from "#cel/declared-type.ts";
 import type { DeclaredType } from "#cel/declared-type.ts";
@@ -11,7 +12,6 @@ import { resolveFieldPath } from "#cel/field-path.ts";
 import { newLevel, storedLevel } from "#cel/levels.ts";
 import { checkRule } from "#cel/rule-check.ts";
 import type { SchemaRule as Rule } from "#cel/rule.ts";
-import { goQuote } from "#cel/go/texts.ts";
 import { isObject } from "#base/json.ts";
 
 /** Upstream's limits for one expression and for a whole schema. */
@@ -174,11 +174,13 @@ class RuleChecker {
       checkRule(rule, part, type, this.#stored.has(rule[part] ?? "") ? storedLevel : newLevel);
     const checked = check("rule");
     this.#observe(`${at}.rule`, checked.cost * (place.cardinality ?? cardinalityOf(type)), "rule");
-    if (checked.problem !== undefined) errors.push(invalid(`${at}.rule`, goRule(rule), checked.problem));
+    if (checked.problem !== undefined)
+      errors.push(invalid(`${at}.rule`, goPrinted("ValidationRule", rule), checked.problem));
     else if (rule.messageExpression !== undefined && rule.messageExpression !== "") {
       const message = check("messageExpression");
       const field = `${at}.messageExpression`;
-      if (message.problem !== undefined) errors.push(invalid(field, goRule(rule), message.problem));
+      if (message.problem !== undefined)
+        errors.push(invalid(field, goPrinted("ValidationRule", rule), message.problem));
       else this.#observe(field, message.cost, "messageExpression");
     }
     if (checked.usesOldSelf) {
@@ -228,18 +230,4 @@ function excess(what: string, cost: number, limit: number): string {
   const shown =
     factor > 100 ? "more than 100x" : factor < 1.5 ? `${factor.toFixed(6)}x` : `${factor.toFixed(1)}x`;
   return `${what} exceeds budget by factor of ${shown} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
-}
-
-/** As Go prints upstream's internal type of a rule. */
-function goRule(rule: Rule): { goSyntax: string } {
-  const text = (value: string | undefined) => goQuote(value ?? "");
-  const pointer = (type: string, value: unknown) =>
-    `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;
-  return {
-    goSyntax:
-      `apiextensions.ValidationRule{Rule:${text(rule.rule)}, Message:${text(rule.message)}, ` +
-      `MessageExpression:${text(rule.messageExpression)}, ` +
-      `Reason:${pointer("apiextensions.FieldValueErrorReason", rule.reason)}, ` +
-      `FieldPath:${text(rule.fieldPath)}, OptionalOldSelf:${pointer("bool", rule.optionalOldSelf)}}`,
-  };
 }

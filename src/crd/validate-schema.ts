@@ -5,9 +5,10 @@
 import { isGivenEmpty } from "#kinds/decode.ts";
 import { forbidden, invalid, notSupported } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import { goPrinted } from "#kinds/go/go-print.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { isObject } from "#base/json.ts";
-import { allowedBesideStatus, firstFieldBeside, goSchema } from "./go-schema.ts";
+import { allowedBesideStatus, firstFieldBeside } from "./go-schema.ts";
 import { defaultErrors } from "./validate-defaults.ts";
 import { listTypeErrors, mapTypeErrors } from "./validate-list-type.ts";
 import { validateRules, validateRuleTexts } from "./validate-rules.ts";
@@ -56,7 +57,7 @@ function besideStatusErrors(schema: Schema, path: string): FieldError[] {
     ];
   if (firstFieldBeside(schema, allowedBesideStatus) === undefined) return [];
   const detail = `only [${allowedBesideStatus}] fields are allowed at the root of the schema if the status subresource is enabled`;
-  return [invalid(path, goSchema(schema), detail)];
+  return [invalid(path, goPrinted("JSONSchemaProps", schema), detail)];
 }
 
 const types = ["array", "boolean", "integer", "number", "object", "string"];

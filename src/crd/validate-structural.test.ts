@@ -89,7 +89,7 @@ test("structural: what is usual", () => {
 
 test("the root says nothing that its status would lose", () => {
   const [error = ""] = texts(object({}, { oneOf: [{ required: ["a"] }] }), true);
-  assert.match(error, /^s: Invalid value: apiextensions\.JSONSchemaProps\{ID:"", .*OneOf:\[\]apiext/);
+  assert.match(error, /^s: Invalid value: \{"ID":"",.*"OneOf":\[\{"ID"/);
   assert.match(error, /: only \[Description Type .*\] fields are allowed at the root of the schema if /);
 });
 

@@ -21,7 +21,7 @@ import { equalJson, isObject, own } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
 import { goPattern } from "#cel/go-pattern.ts";
 import { matchesFormat } from "./formats.ts";
-import { goSyntax, goValue } from "#kinds/go/json-value.ts";
+import { goSyntax } from "#kinds/go/json-value.ts";
 import { isEmbedded } from "./structural.ts";
 
 /** `path` is "" for a whole object. `old` is the same part of the stored object, undefined where there is none. */
@@ -38,7 +38,7 @@ export function validateValue(value: unknown, schema: Schema, path = "", old?: u
     errors.push(
       notSupported(
         path,
-        goValue(value),
+        value,
         schema.enum.map((each) => (typeof each === "string" ? each : JSON.stringify(each))),
       ),
     );
@@ -252,12 +252,12 @@ export function validateEmbedded(value: unknown, schema: Schema, path: string): 
     if (apiVersion === undefined) errors.push(required(at("apiVersion"), empty));
     else if (apiVersion === "") errors.push(invalid(at("apiVersion"), apiVersion, empty));
     else if (typeof apiVersion !== "string")
-      errors.push(invalid(at("apiVersion"), goValue(apiVersion), "must be a string"));
+      errors.push(invalid(at("apiVersion"), apiVersion, "must be a string"));
     else if (apiVersion.split("/").length > 2)
       errors.push(invalid(at("apiVersion"), apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
     if (kind === undefined) errors.push(required(at("kind"), empty));
     else if (kind === "") errors.push(invalid(at("kind"), kind, empty));
-    else if (typeof kind !== "string") errors.push(invalid(at("kind"), goValue(kind), "must be a string"));
+    else if (typeof kind !== "string") errors.push(invalid(at("kind"), kind, "must be a string"));
     else {
       const problems = dns1035LabelErrors(kind.toLowerCase());
       if (problems.length > 0) errors.push(invalid(at("kind"), kind, mixedCase + problems.join(",")));
@@ -288,13 +288,13 @@ function validateListTypes(value: unknown, schema: Schema, path: string): FieldE
     for (const [index, element] of value.entries()) {
       if (type === "map" && !isObject(element) && element !== null) {
         const text = "must be an object for an array of list-type map";
-        errors.push(invalid(`${path}[${index}]`, goValue(element), text));
+        errors.push(invalid(`${path}[${index}]`, element, text));
         continue;
       }
       const identity = type === "set" ? element : keysOf(element, schema["x-kubernetes-list-map-keys"] ?? []);
       const text = goSyntax(identity);
       counts.set(text, (counts.get(text) ?? 0) + 1);
-      if (counts.get(text) === 2) errors.push(duplicate(`${path}[${index}]`, goValue(identity)));
+      if (counts.get(text) === 2) errors.push(duplicate(`${path}[${index}]`, identity));
     }
   }
   forEachChild(value, schema, path, (child, childSchema, at) =>

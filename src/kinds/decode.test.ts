@@ -42,7 +42,7 @@ test("unknown fields are collected, known ones become what Go would write", () =
   assert.deepEqual(errors, []);
   assert.deepEqual(unknownFields, ["spec.foo", "spec.containers[0].x"]);
   assert.deepEqual(object, {
-    metadata: { creationTimestamp: null },
+    metadata: {},
     spec: { containers: [{ name: "c", resources: { limits: { cpu: "1" } } }] },
     status: {},
   });

@@ -6,7 +6,8 @@
  */
 import { setMember } from "#base/member.ts";
 import { canonicalBase64, wrongBase64At } from "./base64.ts";
-import { omitsZero, packageOf, shortName, stringTypeOf, writesNull } from "./go/go-types.ts";
+import { omitsZero, ownTypeName, packageOf, shortName, writesNull } from "./go/go-types.ts";
+import { messageFields } from "./protobuf.ts";
 import { formatQuantity, parseQuantity, storedQuantity, tryParseQuantity } from "./quantity.ts";
 import type { Schema } from "./schema.ts";
 import { referencedName, schemaOf } from "./schemas.ts";
@@ -19,7 +20,7 @@ import {
   timeNames,
 } from "./special-definitions.ts";
 import { normalizeTime } from "./time.ts";
-import { isOptionalName, isRequired, zeroItem, zeroesOf } from "./go/zero-values.ts";
+import { isOptionalName, zeroItem, zeroesOf } from "./go/zero-values.ts";
 
 export interface Decoded {
   object: Record<string, unknown>;
@@ -111,9 +112,21 @@ function goPathOf(place: Place): string {
   return fieldPathOf(selfDecodingAround(place) ?? place);
 }
 
-function fieldPathOf({ outer, kind, key }: Place): string {
+function fieldPathOf({ struct, outer, kind, key }: Place): string {
   if (outer === undefined) return "";
-  return kind === "field" ? join(fieldPathOf(outer), String(key)) : fieldPathOf(outer);
+  if (kind !== "field") return fieldPathOf(outer);
+  // Only the fields that name an object's type are in no message.
+  return join(fieldPathOf(outer), throughEmbedded(struct, String(key)) ?? `TypeMeta.${key}`);
+}
+
+/** A field behind the embedded structs that it comes from: "VolumeSource.configMap". */
+function throughEmbedded(struct: string, key: string): string | undefined {
+  for (const { name, form, type } of messageFields(struct)?.values() ?? []) {
+    if (form !== "inline" && name === key) return key;
+    const inner = form === "inline" ? throughEmbedded(type, key) : undefined;
+    if (inner !== undefined) return `${shortName(type)}.${inner}`;
+  }
+  return undefined;
 }
 
 /** Path with indexes, as strict errors name it. */
@@ -173,7 +186,7 @@ class Decoder {
         if (zero !== undefined) result[key] = zero();
         continue;
       }
-      const decoded = this.#value(each, property, inner, name, key);
+      const decoded = this.#value(each, property, inner);
       if (decoded === undefined || this.#isOmitted(decoded, property, schema, name, key)) {
         if (Object.hasOwn(result, key)) delete result[key];
         if (typeof decoded === "object" && !this.#stores) noteEmpty(result, key);
@@ -186,14 +199,14 @@ class Decoder {
     return result;
   }
 
-  #value(value: unknown, schema: Schema, place: Place, definition: string, property: string): unknown {
+  #value(value: unknown, schema: Schema, place: Place): unknown {
     const reference = referencedName(schema);
     if (reference !== undefined) return this.definition(value, reference, place);
     switch (schema.type) {
       case "string":
         if (schema.format === "byte") return this.#bytes(value, place);
         if (typeof value === "string") return value;
-        return this.#mismatch(value, place, stringTypeOf(definition, property));
+        return this.#mismatch(value, place, goTypeOf(schema, place));
       case "boolean":
         return typeof value === "boolean" ? value : this.#mismatch(value, place, "bool");
       case "integer":
@@ -201,40 +214,41 @@ class Decoder {
       case "number":
         return typeof value === "number" ? value : this.#mismatch(value, place, "float64");
       case "array":
-        return this.#array(value, schema, place, definition, property);
+        return this.#array(value, schema, place);
       case "object":
-        return this.#map(value, schema, place, definition, property);
+        return this.#map(value, schema, place);
       default:
         return value;
     }
   }
 
-  #array(value: unknown, schema: Schema, place: Place, definition: string, property: string): unknown {
-    if (!Array.isArray(value)) return this.#mismatch(value, place, goTypeOf(schema, definition, property));
+  #array(value: unknown, schema: Schema, place: Place): unknown {
+    if (!Array.isArray(value)) return this.#mismatch(value, place, goTypeOf(schema, place));
     const items = schema.items ?? {};
     const inner: Place = { struct: place.struct, outer: place, kind: "element", key: 0 };
     return value.map((each, index) => {
       inner.key = index;
       if (each === null) return zeroItem(items);
-      return this.#value(each, items, inner, definition, property) ?? zeroItem(items);
+      return this.#value(each, items, inner) ?? zeroItem(items);
     });
   }
 
-  #map(value: unknown, schema: Schema, place: Place, definition: string, property: string): unknown {
+  #map(value: unknown, schema: Schema, place: Place): unknown {
     if (typeof value !== "object" || value === null || Array.isArray(value))
-      return this.#mismatch(value, place, goTypeOf(schema, definition, property));
+      return this.#mismatch(value, place, goTypeOf(schema, place));
     const items = typeof schema.additionalProperties === "object" ? schema.additionalProperties : {};
     const result: Record<string, unknown> = {};
-    const isQuantity = referencedName(items) === quantityName;
+    const isResourceList =
+      referencedName(items) === quantityName && !place.struct.startsWith("io.k8s.api.resource.");
     const members = Object.entries(value);
     if (this.#stores) members.sort(([left], [right]) => (left < right ? -1 : 1));
     const inner: Place = { struct: place.struct, outer: place, kind: "member", key: "" };
     for (const [key, each] of members) {
       inner.key = key;
-      let decoded = each === null ? undefined : this.#value(each, items, inner, definition, property);
+      let decoded = each === null ? undefined : this.#value(each, items, inner);
       decoded ??= zeroItem(items);
       // Lists of resources know nothing finer than thousandths.
-      if (isQuantity && typeof decoded === "string") decoded = roundToMilli(decoded);
+      if (isResourceList && typeof decoded === "string") decoded = roundToMilli(decoded);
       setMember(result, key, decoded);
     }
     return result;
@@ -320,14 +334,13 @@ class Decoder {
   #isOmitted(value: unknown, property: Schema, owner: Schema, definition: string, key: string): boolean {
     if (typeof value === "object" && value !== null) {
       const isEmpty = Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0;
-      return (
-        isEmpty && property.$ref === undefined && !isRequired(owner, key) && !writesNull(definition, key)
-      );
+      return isEmpty && property.$ref === undefined && !writesNull(definition, key);
     }
     if (isOptionalName(property, owner, definition, key)) return value === "";
-    if (property.default !== undefined || property.type === undefined) return false;
+    if (property.type === undefined || (property.type === "string" && property.default !== undefined))
+      return false;
     if (value !== "" && value !== 0 && value !== false) return false;
-    if (property.format === "byte") return !isRequired(owner, key);
+    if (property.format === "byte") return !writesNull(definition, key);
     return omitsZero(definition, key, property.type);
   }
 }
@@ -356,22 +369,22 @@ function isEmptyList(value: unknown): boolean {
   return Array.isArray(value) && value.length === 0;
 }
 
-function goTypeOf(schema: Schema, definition: string, property: string): string {
+/** `depth`: how far below the place the schema is, in lists and maps. */
+function goTypeOf(schema: Schema, place: Place, depth = 0): string {
+  if (place.kind !== "field" && place.outer !== undefined) return goTypeOf(schema, place.outer, depth + 1);
+  const own = ownTypeName(place.struct, String(place.key), depth);
+  if (own !== undefined) return own;
   const reference = referencedName(schema);
   if (reference !== undefined) return `${packageOf(reference)}.${shortName(reference)}`;
   switch (schema.type) {
     case "array":
-      if (property === "extra") return `${packageOf(definition)}.ExtraValue`;
-      if (property === "x-kubernetes-validations") return "v1.ValidationRules";
-      return `[]${goTypeOf(schema.items ?? {}, definition, property)}`;
+      return `[]${goTypeOf(schema.items ?? {}, place, depth + 1)}`;
     case "object": {
       const items = typeof schema.additionalProperties === "object" ? schema.additionalProperties : {};
-      if (referencedName(items) === quantityName) return "v1.ResourceList";
-      if (property === "allocatedResourceStatuses") return "map[v1.ResourceName]v1.ClaimResourceStatus";
-      return `map[string]${goTypeOf(items, definition, items.type === "array" ? property : "")}`;
+      return `map[string]${goTypeOf(items, place, depth + 1)}`;
     }
     case "string":
-      return schema.format === "byte" ? "[]uint8" : stringTypeOf(definition, property);
+      return schema.format === "byte" ? "[]uint8" : "string";
     case "boolean":
       return "bool";
     case "integer":

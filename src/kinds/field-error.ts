@@ -4,6 +4,8 @@
  */
 import { StatusError } from "#base/errors.ts";
 import { goFloat } from "./go/go-float.ts";
+import { goJson } from "./go/go-json.ts";
+import { goQuote } from "./go/go-quote.ts";
 
 export type FieldErrorReason =
   | "FieldValueRequired"
@@ -25,7 +27,7 @@ export interface FieldError {
 }
 
 /** Stands for a value that upstream does not print. */
-export const omittedValue: GoValue = { goSyntax: "" };
+export const omittedValue = Symbol("omitted");
 
 export function required(field: string, detail = ""): FieldError {
   return { reason: "FieldValueRequired", field, message: withDetail("Required value", detail) };
@@ -47,11 +49,6 @@ export function typeInvalid(field: string, value: unknown, detail: string): Fiel
     field,
     message: withDetail(`Invalid value: ${quoteValue(value)}`, detail),
   };
-}
-
-/** A value that upstream prints in Go's own notation (lists, maps, structs): `text` is printed as it is. */
-export interface GoValue {
-  goSyntax: string;
 }
 
 /** `supported` is printed quoted, in the order given (upstream sorts where it holds a set). */
@@ -87,7 +84,7 @@ export function tooLong(field: string, maxLength: number): FieldError {
   return {
     reason: "FieldValueTooLong",
     field,
-    message: `Too long: may not be more than ${maxLength} bytes`,
+    message: `Too long: may not be more than ${maxLength} ${maxLength === 1 ? "byte" : "bytes"}`,
   };
 }
 
@@ -95,7 +92,7 @@ export function tooMany(field: string, actual: number, max: number): FieldError 
   return {
     reason: "FieldValueTooMany",
     field,
-    message: `Too many: ${actual}: must have at most ${max} items`,
+    message: `Too many: ${actual}: must have at most ${max} ${max === 1 ? "item" : "items"}`,
   };
 }
 
@@ -134,9 +131,8 @@ function withDetail(text: string, detail: string): string {
   return detail === "" ? text : `${text}: ${detail}`;
 }
 
+/** Objects are quoted as maps, with sorted keys; `goPrinted` makes structs of them. */
 export function quoteValue(value: unknown): string {
   if (typeof value === "number" && !Number.isInteger(value)) return goFloat(value);
-  if (value === undefined || value === null) return '"null"';
-  if (typeof value === "object" && "goSyntax" in value) return String(value.goSyntax);
-  return JSON.stringify(value);
+  return typeof value === "string" ? goQuote(value) : goJson(value);
 }

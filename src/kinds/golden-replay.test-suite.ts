@@ -260,7 +260,7 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
   }
   if (expected.status >= 400)
     return [`accepted\n     expected ${expected.status} ${messageOf(recorded).slice(0, 600)}`];
-  if (step.compare === "errors" || step.compare === "status") return [];
+  if (step.compare === "errors" || step.compare === "status" || "$only" in (recorded ?? {})) return [];
   return differences(prune(recorded), prune(outcome.object), "", target.kind);
 }
 

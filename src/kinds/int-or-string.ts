@@ -1,6 +1,5 @@
 /** IntOrString: a number, or a percentage as text. */
 import { type FieldError, invalid } from "./field-error.ts";
-import { goIntOrString } from "./go/go-syntax.ts";
 
 export type IntOrString = number | string;
 
@@ -11,8 +10,7 @@ const percentDetail =
 /** A number that is not negative, or a percentage. */
 export function countOrPercentErrors(value: IntOrString | undefined, path: string): FieldError[] {
   if (value === undefined) return [];
-  if (typeof value === "string")
-    return percent.test(value) ? [] : [invalid(path, goIntOrString(value), percentDetail)];
+  if (typeof value === "string") return percent.test(value) ? [] : [invalid(path, value, percentDetail)];
   return nonNegativeErrors(value, path);
 }
 
@@ -22,7 +20,7 @@ export function nonNegativeErrors(value: number | undefined, path: string): Fiel
 
 export function atMostHundredPercentErrors(value: IntOrString | undefined, path: string): FieldError[] {
   if (typeof value !== "string" || !percent.test(value) || Number.parseInt(value, 10) <= 100) return [];
-  return [invalid(path, goIntOrString(value), "must not be greater than 100%")];
+  return [invalid(path, value, "must not be greater than 100%")];
 }
 
 /** The number, or the percentage's number; as upstream's getIntOrPercentValue. */

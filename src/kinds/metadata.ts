@@ -4,7 +4,8 @@
  */
 import { deepEqual } from "./equality.ts";
 import { type FieldError, forbidden, invalid, required, tooLong } from "./field-error.ts";
-import { goStrings, goTime } from "./go/go-syntax.ts";
+import { goPrinted, goPrintedList } from "./go/go-print.ts";
+import { goQuote } from "./go/go-quote.ts";
 import type { KindDefinition, Subresource } from "./kind.ts";
 import {
   dnsLabelErrors,
@@ -116,15 +117,13 @@ export function changeErrors(object: KubeObject, old: KubeObject, kind: NamedKin
   const current = object.metadata;
   const before = old.metadata;
   const errors: FieldError[] = [];
-  const shown = (value: unknown): unknown =>
-    typeof value === "string" && /^\d{4}-\d\d-\d\dT/.test(value) ? goTime(value) : value;
   if (before.deletionTimestamp !== undefined) {
     const added = (current.finalizers ?? []).filter((each) => !(before.finalizers ?? []).includes(each));
     if (added.length > 0)
       errors.push(
         forbidden(
           `${path}.finalizers`,
-          `no new finalizers can be added if the object is being deleted, found new finalizers ${goStrings(added.sort()).goSyntax}`,
+          `no new finalizers can be added if the object is being deleted, found new finalizers []string{${added.sort().map(goQuote).join(", ")}}`,
         ),
       );
   }
@@ -139,7 +138,7 @@ export function changeErrors(object: KubeObject, old: KubeObject, kind: NamedKin
     "deletionGracePeriodSeconds",
   ] as const)
     if (!deepEqual(current[field], before[field]))
-      errors.push(invalid(`${path}.${field}`, shown(current[field]), "field is immutable"));
+      errors.push(invalid(`${path}.${field}`, current[field], "field is immutable"));
   return [...errors, ...partErrors(current, path), ...domainErrors(current, kind, path)];
 }
 
@@ -217,20 +216,19 @@ function validateOwnerReferences(references: readonly OwnerReference[], path: st
       : ["", each.apiVersion ?? ""];
     if (version === "")
       errors.push(invalid(`${path}.apiVersion`, each.apiVersion ?? "", "version must not be empty"));
-    if (!each.kind) errors.push(invalid(`${path}.kind`, "", "kind must not be empty"));
-    if (!each.name) errors.push(invalid(`${path}.name`, "", "name must not be empty"));
-    if (!each.uid) errors.push(invalid(`${path}.uid`, "", "uid must not be empty"));
+    if (!each.kind) errors.push(invalid(`${path}.kind`, "", "must not be empty"));
+    if (!each.name) errors.push(invalid(`${path}.name`, "", "must not be empty"));
+    if (!each.uid) errors.push(invalid(`${path}.uid`, "", "must not be empty"));
     if (group === "" && version === "v1" && each.kind === "Event")
       errors.push(
-        invalid(path, { goSyntax: goOwner(each) }, "/v1, Kind=Event is disallowed from being an owner"),
+        invalid(path, goPrinted("OwnerReference", each), "/v1, Kind=Event is disallowed from being an owner"),
       );
     if (each.controller !== true) continue;
     if (controller !== undefined) {
-      const list = references.map(goOwner).join(", ");
       errors.push(
         invalid(
           path,
-          { goSyntax: `[]v1.OwnerReference{${list}}` },
+          goPrintedList("OwnerReference", references),
           `Only one reference can have Controller set to true. Found "true" in references for ${controller.kind}/${controller.name} and ${each.kind}/${each.name}`,
         ),
       );
@@ -244,9 +242,7 @@ function validateFinalizers(finalizers: readonly string[], path: string): FieldE
     qualifiedNameErrors(each).map((text) => invalid(path, each, text)),
   );
   if (finalizers.includes("foregroundDeletion") && finalizers.includes("orphan"))
-    errors.push(
-      invalid(path, goStrings(finalizers), "finalizer orphan and foregroundDeletion cannot be both set"),
-    );
+    errors.push(invalid(path, finalizers, "finalizer orphan and foregroundDeletion cannot be both set"));
   return errors;
 }
 
@@ -255,12 +251,6 @@ export function standardFinalizerErrors(name: string, path: string): FieldError[
   return name.includes("/") || standardFinalizers.includes(name)
     ? []
     : [invalid(path, name, "name is neither a standard finalizer name nor is it fully qualified")];
-}
-
-function goOwner(owner: OwnerReference): string {
-  const flag = (value: boolean | undefined): string =>
-    `(*bool)(${value === undefined ? "nil" : "0xc000000000"})`;
-  return `v1.OwnerReference{APIVersion:${JSON.stringify(owner.apiVersion ?? "")}, Kind:${JSON.stringify(owner.kind ?? "")}, Name:${JSON.stringify(owner.name ?? "")}, UID:${JSON.stringify(owner.uid ?? "")}, Controller:${flag(owner.controller)}, BlockOwnerDeletion:${flag(owner.blockOwnerDeletion)}}`;
 }
 
 /** The metadata with these annotations, in the same place, or with none where that is empty. */

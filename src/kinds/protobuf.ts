@@ -1,10 +1,9 @@
 /**
- * The protobuf field numbers of the built-in definitions, derived by scripts/derive-protobuf.ts from
- * upstream's descriptors. Data only; the wire format is the API's.
+ * The protobuf field numbers of the built-in definitions, derived by scripts/derive-schemas.ts from
+ * upstream's Go types. Data only; the wire format is the API's.
  */
 import { omitsZero } from "./go/go-types.ts";
 import { findSchema, schemaNames } from "./schemas.ts";
-import { extensionMessages } from "./schema/protobuf-extensions.ts";
 import messages from "./schema/protobuf.json" with { type: "json" };
 
 export interface MessageField {
@@ -17,7 +16,7 @@ export interface MessageField {
   keepsZero: boolean;
 }
 
-const texts: Readonly<Record<string, string>> = { ...messages, ...extensionMessages };
+const texts: Readonly<Record<string, string>> = messages;
 const byKind = new Map<string, string>();
 const parsed = new Map<string, ReadonlyMap<number, MessageField>>();
 const magic = [0x6b, 0x38, 0x73, 0x00];

@@ -33,3 +33,10 @@ const namesByReference: ReadonlyMap<string, string> = new Map(
 export function referencedName({ $ref }: Schema): string | undefined {
   return $ref === undefined ? undefined : (namesByReference.get($ref) ?? $ref.slice(prefix.length));
 }
+
+const namesBySchema: ReadonlyMap<Schema, string> = new Map(schemaNames.map((name) => [schemaOf(name), name]));
+
+/** The name of a built-in definition; undefined for every other schema. */
+export function nameOfSchema(schema: Schema): string | undefined {
+  return namesBySchema.get(schema);
+}

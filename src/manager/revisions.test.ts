@@ -19,9 +19,9 @@ const spec = {
     spec: { containers: [{ name: "c", image: "i", args: ["a && b <c >ü\u2028"] }] },
   },
 };
-/** What kube-controller-manager 1.32.3 makes of it, for both kinds. */
+/** What kube-controller-manager makes of it, for both kinds. */
 const upstreams =
-  '{"spec":{"template":{"$patch":"replace","metadata":{"creationTimestamp":null,"labels":{"10":"y","9":"x","app":"a"}},' +
+  '{"spec":{"template":{"$patch":"replace","metadata":{"labels":{"10":"y","9":"x","app":"a"}},' +
   '"spec":{"containers":[{"args":["a \\u0026\\u0026 b \\u003cc \\u003eü\\u2028"],"image":"i","imagePullPolicy":"Always",' +
   '"name":"c","resources":{},"terminationMessagePath":"/dev/termination-log","terminationMessagePolicy":"File"}],' +
   '"dnsPolicy":"ClusterFirst","restartPolicy":"Always","schedulerName":"default-scheduler","securityContext":{},' +

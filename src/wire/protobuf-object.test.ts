@@ -2,13 +2,14 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import assert from "node:assert/strict";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import { decode, normalizeObject } from "#kinds/decode.ts";
 import { schemaNameOfKind } from "#kinds/protobuf.ts";
 import { decodeProtobufBody } from "./protobuf.ts";
 import { encodeProtobuf, encodeProtobufEvent, hasProtobufForm } from "./protobuf-object.ts";
 
-const golden = join(import.meta.dirname, "../../../shared/golden/api/corpus");
+const golden = join(recordings, "api/corpus");
 
 function roundTrip(object: Record<string, unknown>): Record<string, unknown> {
   return decodeProtobufBody(encodeProtobuf(object), schemaNameOfKind);

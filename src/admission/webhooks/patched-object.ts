@@ -12,14 +12,13 @@ import { decodeValue, expectedKind } from "#wire/body.ts";
 export function unborn(request: AdmissionRequest): KubeObject | undefined {
   const { object, operation, speaks, nameIsGenerated } = request;
   if (object === undefined || operation !== "CREATE" || speaks !== undefined) return object;
-  const { uid: _uid, name, ...metadata } = object.metadata;
+  const { uid: _uid, creationTimestamp: _created, name, ...metadata } = object.metadata;
   return {
     ...object,
     metadata: {
       ...(nameIsGenerated === true ? {} : { name }),
       ...metadata,
-      creationTimestamp: null,
-    } as unknown as KubeObject["metadata"],
+    } as KubeObject["metadata"],
   };
 }
 

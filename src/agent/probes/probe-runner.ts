@@ -3,6 +3,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { kubernetesLevel } from "#base/version.ts";
 import { errorText, isDeadlineExceeded } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { goDuration } from "../plan/backoff.ts";
@@ -33,7 +34,7 @@ async function probeOnce(run: ProbeRun): Promise<ProbeResult> {
   const timeoutMs = timeoutSeconds * 1000;
   if (probe.exec) return execProbe(run, probe.exec.command ?? [], timeoutSeconds);
   if (probe.httpGet)
-    return httpProbe(httpTarget(probe.httpGet, container, podIp, "kube-probe/1.32"), timeoutMs);
+    return httpProbe(httpTarget(probe.httpGet, container, podIp, `kube-probe/${kubernetesLevel}`), timeoutMs);
   if (probe.tcpSocket) {
     const host = probe.tcpSocket.host || podIp;
     return tcpProbe(host, portNumber(probe.tcpSocket.port, container), timeoutMs);

@@ -129,7 +129,7 @@ export function aggregated(groups: readonly ServedGroup[], apiVersion: string): 
     apiVersion,
     metadata: {},
     items: groups.map((served) => ({
-      metadata: { ...(served.group === "" ? {} : { name: served.group }), creationTimestamp: null },
+      metadata: served.group === "" ? {} : { name: served.group },
       versions: served.versions.map(
         (each) =>
           each.remote ?? {

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { exposition } from "#base/exposition.ts";
 import type { HttpResponse } from "#base/http.ts";
-import { kubernetesVersion } from "#base/version.ts";
+import { kubernetesLevel, kubernetesVersion } from "#base/version.ts";
 import type { ApiRequest } from "../api-core.ts";
 import { withRemoteGroups } from "../aggregation/remote-documents.ts";
 import type { RemoteVersion } from "../aggregation/remote-documents.ts";
@@ -204,7 +204,7 @@ const publicKeys = { "cache-control": "public, max-age=3600" };
 /** The answer of /version. */
 export const versionInfo = {
   major: "1",
-  minor: "32",
+  minor: kubernetesLevel.slice("1.".length),
   gitVersion: kubernetesVersion,
   gitCommit: "",
   gitTreeState: "clean",

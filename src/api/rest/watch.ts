@@ -345,7 +345,6 @@ class WatchSession {
     const zero = findSchema(kind.schemaName) === undefined ? {} : zeroOf(kind.schemaName);
     const metadata = {
       resourceVersion: String(revision),
-      creationTimestamp: null,
       ...(endsInitialEvents ? { annotations: this.#endAnnotations() } : {}),
     };
     const object = { kind: kind.kind, apiVersion: groupVersion, ...zero, metadata };

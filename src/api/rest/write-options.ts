@@ -77,12 +77,12 @@ export function readFenceTerm(http: HttpRequest): number | undefined {
 function checkDryRun(values: readonly string[]): FieldError[] {
   const wrong = values.filter((each) => each !== "All");
   if (wrong.length === 0) return [];
-  const list = values.map((each) => JSON.stringify(each)).join(", ");
+  const list = values.map((each) => JSON.stringify(each)).join(",");
   return [
     {
       reason: "FieldValueNotSupported",
       field: "dryRun",
-      message: `Unsupported value: []string{${list}}: supported values: "All"`,
+      message: `Unsupported value: [${list}]: supported values: "All"`,
     },
   ];
 }

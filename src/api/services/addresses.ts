@@ -7,7 +7,6 @@ import type { Compare, Operation } from "#base/backend.ts";
 import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
 import { familyErrors } from "#kinds/core/service-families.ts";
-import { goStrings } from "#kinds/go/go-syntax.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
 import type { Cidr, Ip } from "#kinds/ip.ts";
@@ -140,7 +139,7 @@ export class ServiceAddresses {
       {
         reason: "FieldValueInvalid",
         field: "spec.clusterIPs",
-        message: `Invalid value: []string{${shown.slice(1, -1)}}: ${problem}`,
+        message: `Invalid value: ${shown}: ${problem}`,
       },
     ]);
   }
@@ -274,9 +273,7 @@ function checkFamilies(object: KubeObject, spec: ServiceSpec, isSelectorless: bo
         );
   for (const [index, ip] of clusterIPs.entries())
     if (index >= ipFamilies.length && isIPv6(ip))
-      errors.push(
-        invalid(`spec.clusterIPs[${index}]`, goStrings(clusterIPs), "IPv6 is not configured on this cluster"),
-      );
+      errors.push(invalid(`spec.clusterIPs[${index}]`, clusterIPs, "IPv6 is not configured on this cluster"));
   if (errors.length === 0 && !isSelectorless) {
     if (policy === "RequireDualStack")
       errors.push(invalid(at, policy, "this cluster is not configured for dual-stack services"));

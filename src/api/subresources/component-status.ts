@@ -34,7 +34,7 @@ function componentsOf(core: ApiCore): KubeObject[] {
 function component(name: string, problem: string | undefined): KubeObject {
   const status = problem === undefined ? "True" : "False";
   return {
-    metadata: { name, creationTimestamp: null },
+    metadata: { name },
     conditions: [{ type: "Healthy", status, message: problem ?? "ok" }],
   };
 }

@@ -3,7 +3,7 @@
  * do, whose token is this.
  */
 import type { HttpUser } from "#base/http.ts";
-import { invalid, invalidError } from "#kinds/field-error.ts";
+import { invalid, invalidError, quoteValue } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import { goPrinted } from "#kinds/go/go-print.ts";
 import type { KubeObject, ObjectMeta } from "#kinds/object.ts";
@@ -72,7 +72,7 @@ function readReview(request: ResourceRequest): KubeObject {
   );
   ensureNamespace(request, object);
   wipeSystemFields(object);
-  object.metadata.creationTimestamp = null;
+  delete object.metadata.creationTimestamp;
   updateManagedFields({
     live: undefined,
     updated: object,
@@ -162,7 +162,7 @@ function checkReview(form: "self" | "subject" | "local", spec: ReviewSpec, objec
       reason: "FieldValueInvalid",
       field: "spec.resourceAttributes",
       message:
-        'Invalid value: "null": exactly one of nonResourceAttributes or resourceAttributes must be specified',
+        "Invalid value: null: exactly one of nonResourceAttributes or resourceAttributes must be specified",
     });
   }
   errors.push(...reviewSelectorErrors(resourceAttributes ?? {}));
@@ -190,7 +190,7 @@ function checkReview(form: "self" | "subject" | "local", spec: ReviewSpec, objec
 }
 
 function goNonResource(attributes: { path?: string; verb?: string }): string {
-  return `authorization.NonResourceAttributes{Path:${JSON.stringify(attributes.path ?? "")}, Verb:${JSON.stringify(attributes.verb ?? "")}}`;
+  return quoteValue(goPrinted("NonResourceAttributes", attributes));
 }
 
 function rulesReview(rbac: RbacAuthorizer): SpecialHandler {
@@ -204,7 +204,7 @@ function rulesReview(rbac: RbacAuthorizer): SpecialHandler {
     return answer({
       kind: "SelfSubjectRulesReview",
       apiVersion: "authorization.k8s.io/v1",
-      metadata: { creationTimestamp: null },
+      metadata: {},
       spec: {},
       status: {
         resourceRules: rules

@@ -58,14 +58,7 @@ export function validateOperationRule(rule: OperationRule, path: string): FieldE
     errors.push(...pathSegmentErrors(name).map((each) => invalid(at, name, each)));
     if (names.indexOf(name) < index) errors.push(duplicate(at, name));
   }
-  errors.push(
-    ...wildcardErrors(
-      rule.operations,
-      `${path}.operations`,
-      "operations",
-      "admissionregistration.OperationType",
-    ),
-  );
+  errors.push(...wildcardErrors(rule.operations, `${path}.operations`, "operations"));
   for (const [index, each] of (rule.operations ?? []).entries())
     if (!operations.includes(each))
       errors.push(notSupported(`${path}.operations[${index}]`, each, operations));
@@ -108,14 +101,10 @@ function resourceErrors(resources: readonly string[], path: string): FieldError[
     if (resource === "*") anyResource.add(subresource);
   }
   if (resources.length > 1 && resources.includes("*/*"))
-    errors.push(invalid(path, goList(resources), "if '*/*' is present, must not specify other resources"));
+    errors.push(invalid(path, resources, "if '*/*' is present, must not specify other resources"));
   if (resources.includes("*") && hasPlain)
     errors.push(
-      invalid(
-        path,
-        goList(resources),
-        "if '*' is present, must not specify other resources without subresources",
-      ),
+      invalid(path, resources, "if '*' is present, must not specify other resources without subresources"),
     );
   return errors;
 }
@@ -124,14 +113,9 @@ function wildcardErrors(
   list: readonly string[] | null | undefined,
   path: string,
   what: string,
-  goType = "string",
 ): FieldError[] {
   const given = list ?? [];
   if (given.length === 0) return [required(path)];
   if (given.length === 1 || !given.includes("*")) return [];
-  return [invalid(path, goList(given, goType), `if '*' is present, must not specify other ${what}`)];
-}
-
-function goList(list: readonly string[], goType = "string"): { goSyntax: string } {
-  return { goSyntax: `[]${goType}{${list.map((each) => JSON.stringify(each)).join(", ")}}` };
+  return [invalid(path, given, `if '*' is present, must not specify other ${what}`)];
 }

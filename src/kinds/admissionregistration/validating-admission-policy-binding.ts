@@ -87,9 +87,7 @@ function validateBinding({ spec }: PolicyBindingObject): FieldError[] {
     errors.push(
       invalid(
         at,
-        {
-          goSyntax: `[]admissionregistration.ValidationAction{${given.map((each) => JSON.stringify(each)).join(", ")}}`,
-        },
+        given,
         "must not contain both Deny and Warn (repeating the same validation failure information in the API response and headers serves no purpose)",
       ),
     );

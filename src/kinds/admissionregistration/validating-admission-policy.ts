@@ -1,6 +1,7 @@
 /** ValidatingAdmissionPolicy (admissionregistration.k8s.io/v1). */
 import { type Condition, conditionErrors } from "../conditions.ts";
-import { type FieldError, type GoValue, duplicate, invalid, notSupported, required } from "../field-error.ts";
+import { type FieldError, duplicate, invalid, notSupported, required } from "../field-error.ts";
+import { goPrintedList } from "../go/go-print.ts";
 import { byteLength } from "../metadata.ts";
 import { dns1035LabelErrors, dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
 import { type MatchResources, defaultMatchResources, validateMatchResources } from "./policy-rules.ts";
@@ -120,7 +121,7 @@ function validatePolicy({ metadata, spec }: PolicyObject): FieldError[] {
     errors.push(
       invalid(
         "spec.auditAnnotations",
-        goAnnotations(annotations),
+        goPrintedList("AuditAnnotation", annotations),
         "must not have more than 20 auditAnnotations",
       ),
     );
@@ -205,14 +206,6 @@ function validationErrors(validations: readonly Validation[]): FieldError[] {
 }
 
 type Annotations = readonly { key?: string; valueExpression?: string }[];
-
-function goAnnotations(annotations: Annotations): GoValue {
-  const each = annotations.map(
-    ({ key = "", valueExpression = "" }) =>
-      `admissionregistration.AuditAnnotation{Key:${JSON.stringify(key)}, ValueExpression:${JSON.stringify(valueExpression)}}`,
-  );
-  return { goSyntax: `[]admissionregistration.AuditAnnotation{${each.join(", ")}}` };
-}
 
 function annotationErrors(annotations: Annotations, policy: string): FieldError[] {
   const errors: FieldError[] = [];

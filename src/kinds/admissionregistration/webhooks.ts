@@ -118,13 +118,7 @@ export function reviewVersionErrors(
       errors.push(...dns1035LabelErrors(version).map((each) => invalid(`${path}[${index}]`, version, each)));
   }
   if (!versions.some((version) => version === "v1" || version === "v1beta1"))
-    errors.push(
-      invalid(
-        path,
-        { goSyntax: `[]string{${versions.map((version) => JSON.stringify(version)).join(", ")}}` },
-        "must include at least one of v1, v1beta1",
-      ),
-    );
+    errors.push(invalid(path, versions, "must include at least one of v1, v1beta1"));
   return errors;
 }
 

@@ -1,6 +1,7 @@
 /** CustomResourceDefinition (apiextensions.k8s.io/v1). The structural rules of its schemas are checked by the API. */
 import { createdAtColumn, nameColumn } from "../columns.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
+import { goPrintedList } from "../go/go-print.ts";
 import { defineKind } from "../kind.ts";
 import { dns1035LabelErrors, dnsSubdomainErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
@@ -98,7 +99,7 @@ function validateDefinition({ metadata, spec }: DefinitionObject): FieldError[] 
     errors.push(
       invalid(
         "spec.versions",
-        { goSyntax: goVersions(spec.versions) },
+        goPrintedList("CustomResourceDefinitionVersion", spec.versions),
         "must have exactly one version marked as storage version",
       ),
     );
@@ -122,10 +123,4 @@ function validateDefinition({ metadata, spec }: DefinitionObject): FieldError[] 
         ...dns1035LabelErrors(each).map((text) => invalid(`spec.names.${field}[${index}]`, each, text)),
       );
   return errors;
-}
-
-function goVersions(versions: readonly unknown[] | null): string {
-  return versions === null
-    ? "[]apiextensions.CustomResourceDefinitionVersion(nil)"
-    : "[]apiextensions.CustomResourceDefinitionVersion{}";
 }

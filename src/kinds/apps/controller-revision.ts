@@ -25,9 +25,7 @@ export const controllerRevision = defineKind<ControllerRevisionObject>({
   validate: (object) => [...dataErrors(object), ...nonNegativeErrors(object.revision, "revision")],
   validateUpdate: (object, old) => [
     ...nonNegativeErrors(object.revision, "revision"),
-    ...(deepEqual(object.data, old.data)
-      ? []
-      : [invalid("data", { goSyntax: goRawExtension(object.data) }, "field is immutable")]),
+    ...(deepEqual(object.data, old.data) ? [] : [invalid("data", object.data, "field is immutable")]),
   ],
   columns: [
     nameColumn,
@@ -53,12 +51,4 @@ function dataErrors({ data }: ControllerRevisionObject): FieldError[] {
   return typeof data === "object" && !Array.isArray(data)
     ? []
     : [required("data", "data must be a valid JSON object")];
-}
-
-function goRawExtension(data: unknown): string {
-  if (data === undefined || data === null)
-    return "runtime.RawExtension{Raw:[]uint8(nil), Object:runtime.Object(nil)}";
-  const bytes = new TextEncoder().encode(JSON.stringify(data));
-  const hex = [...bytes].map((each) => `0x${each.toString(16)}`).join(", ");
-  return `runtime.RawExtension{Raw:[]uint8{${hex}}, Object:runtime.Object(nil)}`;
 }

@@ -3,7 +3,7 @@ import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { DaemonSetSpec, DaemonSetStatus } from "kubernetes-types/apps/v1.d.ts";
 import { ageColumn, fieldOf, formatLabels, integer, nameColumn, text } from "../columns.ts";
 import { type FieldError, invalid, notSupported, required, toldTwice } from "../field-error.ts";
-import { goIntOrString, goLabelSelector, goPointer, goStringMapOf } from "../go/go-syntax.ts";
+import { givenMap, goPrinted } from "../go/go-print.ts";
 import {
   atMostHundredPercentErrors,
   countOrPercentErrors,
@@ -154,13 +154,17 @@ function validateDaemonSetSpec(spec: DaemonSetSpec): FieldError[] {
     errors.push(
       invalid(
         "spec.template.metadata.labels",
-        goStringMapOf(template.metadata, "labels"),
+        givenMap(template.metadata, "labels"),
         "`selector` does not match template `labels`",
       ),
     );
   if (selector !== undefined && isEmptySelector(selector))
     errors.push(
-      invalid("spec.selector", goLabelSelector(selector), "empty selector is invalid for daemonset"),
+      invalid(
+        "spec.selector",
+        goPrinted("LabelSelector", selector),
+        "empty selector is invalid for daemonset",
+      ),
     );
   return [
     ...errors,
@@ -179,13 +183,10 @@ function validateUpdateStrategy({ updateStrategy = {} }: DaemonSetSpec): FieldEr
   if (type === "OnDelete") return [];
   if (type !== "RollingUpdate")
     return [
-      notSupported(
-        path,
-        {
-          goSyntax: `apps.DaemonSetUpdateStrategy{Type:${JSON.stringify(type)}, RollingUpdate:${goPointer("apps.RollingUpdateDaemonSet", rollingUpdate)}}`,
-        },
-        ["RollingUpdate", "OnDelete"],
-      ),
+      notSupported(path, goPrinted("DaemonSetUpdateStrategy", { type, rollingUpdate }), [
+        "RollingUpdate",
+        "OnDelete",
+      ]),
     ];
   if (rollingUpdate === undefined) return [required(`${path}.rollingUpdate`)];
   const { maxUnavailable, maxSurge } = rollingUpdate;
@@ -201,7 +202,7 @@ function validateUpdateStrategy({ updateStrategy = {} }: DaemonSetSpec): FieldEr
     errors.push(
       invalid(
         `${path}.rollingUpdate.maxSurge`,
-        goIntOrString(maxSurge ?? 0),
+        maxSurge ?? 0,
         "may not be set when maxUnavailable is non-zero",
       ),
     );

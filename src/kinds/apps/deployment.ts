@@ -3,7 +3,7 @@ import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { DeploymentSpec, DeploymentStatus } from "kubernetes-types/apps/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { type FieldError, forbidden, invalid, notSupported } from "../field-error.ts";
-import { goIntOrString, goPointer } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import {
   atMostHundredPercentErrors,
   countOrPercentErrors,
@@ -158,15 +158,7 @@ function validateStrategy({ strategy = {} }: DeploymentSpec): FieldError[] {
       ? []
       : [forbidden(`${path}.rollingUpdate`, "may not be specified when strategy `type` is 'Recreate'")];
   if (strategy.type !== "RollingUpdate")
-    return [
-      notSupported(
-        path,
-        {
-          goSyntax: `apps.DeploymentStrategy{Type:${JSON.stringify(strategy.type ?? "")}, RollingUpdate:${goPointer("apps.RollingUpdateDeployment", rolling)}}`,
-        },
-        ["Recreate", "RollingUpdate"],
-      ),
-    ];
+    return [notSupported(path, goPrinted("DeploymentStrategy", strategy), ["Recreate", "RollingUpdate"])];
   const { maxUnavailable, maxSurge } = rolling ?? {};
   const errors = [
     ...countOrPercentErrors(maxUnavailable, `${path}.rollingUpdate.maxUnavailable`),
@@ -176,7 +168,7 @@ function validateStrategy({ strategy = {} }: DeploymentSpec): FieldError[] {
     errors.push(
       invalid(
         `${path}.rollingUpdate.maxUnavailable`,
-        goIntOrString(maxUnavailable ?? 0),
+        maxUnavailable ?? 0,
         "may not be 0 when `maxSurge` is 0",
       ),
     );

@@ -5,7 +5,7 @@ import { ageColumn, nameColumn, text } from "../columns.ts";
 import { copyOf, deepEqual } from "../equality.ts";
 import { claimSpecWarnings } from "../deprecations.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { goIntOrString, goLabelSelector, goPointer } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import {
   type IntOrString,
   atMostHundredPercentErrors,
@@ -167,12 +167,16 @@ function validateStatefulSetSpec(spec: StatefulSetSpec): FieldError[] {
     errors.push(...validateLabelSelector(selector, "spec.selector"));
     if (isEmptySelector(selector))
       errors.push(
-        invalid("spec.selector", goLabelSelector(selector), "empty selector is invalid for statefulset"),
+        invalid(
+          "spec.selector",
+          goPrinted("LabelSelector", selector),
+          "empty selector is invalid for statefulset",
+        ),
       );
   }
   const template = spec.template ?? {};
   if (selector !== undefined && validateLabelSelector(selector, "").length > 0)
-    errors.push(invalid("spec.selector", goLabelSelector(selector), ""));
+    errors.push(invalid("spec.selector", goPrinted("LabelSelector", selector), ""));
   else
     // Upstream has never validated the pods' spec itself here.
     errors.push(
@@ -195,9 +199,6 @@ function validateStatefulSetSpec(spec: StatefulSetSpec): FieldError[] {
 function validateUpdateStrategy({ updateStrategy = {} }: StatefulSetSpec): FieldError[] {
   const path = "spec.updateStrategy";
   const { type = "", rollingUpdate } = updateStrategy;
-  const goStrategy = {
-    goSyntax: `apps.StatefulSetUpdateStrategy{Type:${JSON.stringify(type)}, RollingUpdate:${goPointer("apps.RollingUpdateStatefulSetStrategy", rollingUpdate)}}`,
-  };
   if (type === "") return [required(path)];
   if (type === "OnDelete")
     return rollingUpdate === undefined
@@ -205,13 +206,18 @@ function validateUpdateStrategy({ updateStrategy = {} }: StatefulSetSpec): Field
       : [
           invalid(
             `${path}.rollingUpdate`,
-            {
-              goSyntax: `apps.RollingUpdateStatefulSetStrategy{Partition:${rollingUpdate.partition ?? 0}, MaxUnavailable:(*intstr.IntOrString)(nil)}`,
-            },
+            goPrinted("RollingUpdateStatefulSetStrategy", rollingUpdate),
             "only allowed for updateStrategy 'RollingUpdate'",
           ),
         ];
-  if (type !== "RollingUpdate") return [invalid(path, goStrategy, "must be 'RollingUpdate' or 'OnDelete'")];
+  if (type !== "RollingUpdate")
+    return [
+      invalid(
+        path,
+        goPrinted("StatefulSetUpdateStrategy", updateStrategy),
+        "must be 'RollingUpdate' or 'OnDelete'",
+      ),
+    ];
   if (rollingUpdate === undefined) return [];
   return [
     ...nonNegativeErrors(rollingUpdate.partition, `${path}.rollingUpdate.partition`),
@@ -223,7 +229,7 @@ function unavailableErrors(value: IntOrString | undefined, path: string): FieldE
   if (value === undefined) return [];
   return [
     ...countOrPercentErrors(value, path),
-    ...(numberOf(value) === 0 ? [invalid(path, goIntOrString(value), "cannot be 0")] : []),
+    ...(numberOf(value) === 0 ? [invalid(path, value, "cannot be 0")] : []),
     ...atMostHundredPercentErrors(value, path),
   ];
 }

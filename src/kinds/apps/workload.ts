@@ -3,7 +3,7 @@ import type { PodTemplateSpec } from "kubernetes-types/core/v1.d.ts";
 import { formatLabels, orNone, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, forbidden, invalid } from "../field-error.ts";
-import { goLabelSelector } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import type { Column, ScaleDescription } from "../kind.ts";
 import { type LabelSelector, formatLabelSelector } from "../label-selector.ts";
@@ -69,9 +69,7 @@ export function immutableSelectorErrors(
   path = "spec.selector",
 ): FieldError[] {
   if (deepEqual(selector, old)) return [];
-  return [
-    invalid(path, selector === undefined ? undefined : goLabelSelector(selector), "field is immutable"),
-  ];
+  return [invalid(path, goPrinted("LabelSelector", selector), "field is immutable")];
 }
 
 export function noDeadlineErrors(template: PodTemplateSpec, kind: string): FieldError[] {

@@ -9,7 +9,7 @@ import { isGivenEmpty } from "../decode.ts";
 import { targetReferenceErrors } from "./autoscaling.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { dnsLabelErrors, pathSegmentErrors } from "../names.ts";
-import { containerResourceNameErrors, goQuantity } from "../core/resource-list.ts";
+import { containerResourceNameErrors } from "../core/resource-list.ts";
 import { compareQuantities } from "../quantity.ts";
 
 const types = ["ContainerResource", "External", "Object", "Pods", "Resource"];
@@ -109,7 +109,7 @@ function validateMetric(metric: MetricSpec, path: string): FieldError[] {
     add("containerResource", [
       ...(name
         ? // The syntax of the name is checked as text, its meaning as a resource.
-          containerResourceNameErrors(name, `${at}.name`, name)
+          containerResourceNameErrors(name, `${at}.name`)
         : [required(`${at}.name`, "must specify a resource name")]),
       ...(container
         ? dnsLabelErrors(container).map((each) => invalid(`${at}.container`, container, each))
@@ -143,7 +143,7 @@ function targetErrors(target: MetricTarget, path: string): FieldError[] {
   for (const field of ["value", "averageValue"] as const) {
     const value = target[field] as string | undefined;
     if (value !== undefined && compareQuantities(value, "0") <= 0)
-      errors.push(invalid(`${path}.${field}`, goQuantity(value), "must be positive"));
+      errors.push(invalid(`${path}.${field}`, value, "must be positive"));
   }
   if (target.averageUtilization !== undefined && target.averageUtilization < 1)
     errors.push(invalid(`${path}.averageUtilization`, target.averageUtilization, "must be greater than 0"));

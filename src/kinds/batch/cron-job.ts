@@ -2,11 +2,11 @@
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { CronJobSpec, CronJobStatus } from "kubernetes-types/batch/v1.d.ts";
 import { ageColumn, fieldOf, integer, nameColumn, text } from "../columns.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { cronErrors } from "./cron.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import { type FullJobSpec, defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
-import { goLabelSelector } from "../go/go-syntax.ts";
 import { defineKind } from "../kind.ts";
 import type { KubeObject } from "../object.ts";
 import { hostnameWarnings } from "../core/pod-warnings.ts";
@@ -147,7 +147,11 @@ function validateSpec(spec: CronJobSpec, old?: CronJobSpec): FieldError[] {
   errors.push(...validateJobSpec(jobSpec, at));
   if (jobSpec.selector !== undefined)
     errors.push(
-      invalid(`${at}.selector`, goLabelSelector(jobSpec.selector), "`selector` will be auto-generated"),
+      invalid(
+        `${at}.selector`,
+        goPrinted("LabelSelector", jobSpec.selector),
+        "`selector` will be auto-generated",
+      ),
     );
   if (jobSpec.manualSelector === true)
     errors.push(notSupported(`${at}.manualSelector`, true, ["nil", "false"]));

@@ -185,16 +185,7 @@ function failureRuleErrors(
         ),
       );
     if (values.length === 0)
-      errors.push(
-        invalid(
-          `${at}.values`,
-          {
-            goSyntax:
-              onExitCodes.values === null || onExitCodes.values === undefined ? "[]int32(nil)" : "[]int32{}",
-          },
-          "at least one value is required",
-        ),
-      );
+      errors.push(invalid(`${at}.values`, onExitCodes.values, "at least one value is required"));
     else if (values.length > 255) errors.push(tooMany(`${at}.values`, values.length, 255));
     const seen = new Set<number>();
     let ordered = true;
@@ -205,8 +196,7 @@ function failureRuleErrors(
       seen.add(value);
       if (index > 0 && (values[index - 1] ?? 0) > value) ordered = false;
     }
-    if (!ordered)
-      errors.push(invalid(`${at}.values`, { goSyntax: `[]int32{${values.join(", ")}}` }, "must be ordered"));
+    if (!ordered) errors.push(invalid(`${at}.values`, values, "must be ordered"));
   }
   const patterns = rule.onPodConditions ?? [];
   if (patterns.length > 20) errors.push(tooMany(`${path}.onPodConditions`, patterns.length, 20));

@@ -6,7 +6,7 @@
 import type { JobStatus } from "kubernetes-types/batch/v1.d.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, invalid, omittedValue, required } from "../field-error.ts";
-import { goStrings, goTime } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { countIndexes, overlapOf } from "./job-indexes.ts";
 import type { FullJobSpec } from "./job-spec.ts";
 import { parseTimeMs } from "../time.ts";
@@ -78,7 +78,7 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
       errors.push(
         invalid(
           "status.completionTime",
-          goTime(completionTime),
+          completionTime,
           "cannot set completionTime when there is no Complete=True condition",
         ),
       );
@@ -93,11 +93,7 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
     endMs < beginMs
   )
     errors.push(
-      invalid(
-        "status.completionTime",
-        goTime(completionTime ?? ""),
-        "completionTime cannot be set before startTime",
-      ),
+      invalid("status.completionTime", completionTime, "completionTime cannot be set before startTime"),
     );
   if (
     (turned("Failed") || changed("failedIndexes")) &&
@@ -119,9 +115,7 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
     errors.push(
       invalid(
         "status.uncountedTerminatedPods",
-        {
-          goSyntax: `batch.UncountedTerminatedPods{Succeeded:${goUids(pods?.succeeded)}, Failed:${goUids(pods?.failed)}}`,
-        },
+        goPrinted("UncountedTerminatedPods", pods),
         "uncountedTerminatedPods needs to be empty for finished job",
       ),
     );
@@ -130,10 +124,6 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
   if (changed("ready", "active") && status.ready !== undefined && status.ready > active)
     errors.push(invalid("status.ready", status.ready, "cannot set more ready pods than active"));
   return errors;
-}
-
-function goUids(list: readonly string[] | undefined): string {
-  return goStrings(list).goSyntax.replace("[]string", "[]types.UID");
 }
 
 function indexErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldError[] {
@@ -196,7 +186,7 @@ function changeErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): Fie
     old.completionTime !== undefined &&
     completionTime !== old.completionTime
   )
-    errors.push(invalid("status.completionTime", goTime(completionTime), "completionTime cannot be mutated"));
+    errors.push(invalid("status.completionTime", completionTime, "completionTime cannot be mutated"));
   const resumes = has(old, "Suspended") && !has(status, "Suspended");
   if (old.startTime !== undefined && startTime !== old.startTime && spec.suspend !== true && !resumes)
     errors.push(required("status.startTime", "startTime cannot be removed for unsuspended job"));

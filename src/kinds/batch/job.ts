@@ -1,12 +1,11 @@
 /** Job (batch/v1). */
-import { goPrinted } from "../go/go-print.ts";
+import { givenMap, goPrinted } from "../go/go-print.ts";
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { JobStatus } from "kubernetes-types/batch/v1.d.ts";
 import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { copyOf, deepEqual } from "../equality.ts";
 import { type FieldError, invalid, required } from "../field-error.ts";
-import { goLabelSelector, goStringMap, goStringMapOf } from "../go/go-syntax.ts";
 import { jobStatusErrors } from "./job-status.ts";
 import { type FullJobSpec, defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
 import { changeErrors } from "../metadata.ts";
@@ -145,10 +144,12 @@ function validateJob(object: JobObject, labelsNeeded: readonly string[]): FieldE
     for (const [key, value] of Object.entries(expected)) {
       const at = `spec.template.metadata.labels[${key}]`;
       if (labels?.[key] === undefined) errors.push(required(at, `must be '${value}'`));
-      else if (labels[key] !== value) errors.push(invalid(at, goStringMap(labels), `must be '${value}'`));
+      else if (labels[key] !== value) errors.push(invalid(at, labels, `must be '${value}'`));
     }
     if (isUsable(spec.selector) && !matchesLabelSelector(spec.selector, expected))
-      errors.push(invalid("spec.selector", goLabelSelector(spec.selector), "`selector` not auto-generated"));
+      errors.push(
+        invalid("spec.selector", goPrinted("LabelSelector", spec.selector), "`selector` not auto-generated"),
+      );
   }
   errors.push(...specErrors(spec));
   if (spec.completionMode === "Indexed" && (spec.completions ?? 0) > 0) {
@@ -181,7 +182,7 @@ function specErrors(spec: FullJobSpec): FieldError[] {
     errors.push(
       invalid(
         "spec.template.metadata.labels",
-        goStringMapOf(metadata, "labels"),
+        givenMap(metadata, "labels"),
         "`selector` does not match template `labels`",
       ),
     );
@@ -197,7 +198,7 @@ function immutableErrors(spec: FullJobSpec, old: JobObject): FieldError[] {
         invalid(
           `spec.${field}`,
           field === "selector" && spec.selector !== undefined
-            ? goLabelSelector(spec.selector)
+            ? goPrinted("LabelSelector", spec.selector)
             : field === "podFailurePolicy"
               ? goPrinted("PodFailurePolicy", spec.podFailurePolicy)
               : field === "successPolicy"

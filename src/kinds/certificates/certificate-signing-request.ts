@@ -242,18 +242,8 @@ function validateRequest(object: RequestObject, old: RequestObject = object): Fi
 function specErrors(spec: RequestObject["spec"]): FieldError[] {
   const errors: FieldError[] = [];
   const bytes = decodeBase64(spec.request ?? "");
-  const hexadecimal = Array.from(
-    atob(spec.request ?? ""),
-    (each) => `0x${each.charCodeAt(0).toString(16)}`,
-  ).join(", ");
   if (!bytes.includes("-----BEGIN CERTIFICATE REQUEST-----"))
-    errors.push(
-      invalid(
-        "spec.request",
-        { goSyntax: spec.request === null ? "[]byte(nil)" : `[]byte{${hexadecimal}}` },
-        "PEM block type must be CERTIFICATE REQUEST",
-      ),
-    );
+    errors.push(invalid("spec.request", spec.request, "PEM block type must be CERTIFICATE REQUEST"));
   const given = spec.usages ?? [];
   if (given.length === 0) errors.push(required("spec.usages"));
   for (const [index, usage] of given.entries())

@@ -93,7 +93,7 @@ function unknownResource(path: string, name: string): FieldError {
   const rule = name.startsWith("claim:")
     ? "must match one of the container's resource claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
     : "must match one of the container's resource requests";
-  return invalid(path, { goSyntax: name }, rule);
+  return invalid(path, name, rule);
 }
 
 function deviceErrors(devices: NonNullable<AllocatedResource["resources"]>, path: string): FieldError[] {

@@ -3,12 +3,7 @@ import type { LimitRangeItem } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, forbidden, invalid, required } from "../field-error.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { compareQuantities, parseQuantity } from "../quantity.ts";
-import {
-  containerResourceNameErrors,
-  goQuantity,
-  isOvercommitAllowed,
-  resourceNameErrors,
-} from "./resource-list.ts";
+import { containerResourceNameErrors, isOvercommitAllowed, resourceNameErrors } from "./resource-list.ts";
 
 type Amounts = Readonly<Record<string, string>>;
 const standardTypes = ["Pod", "Container", "PersistentVolumeClaim"];
@@ -84,7 +79,7 @@ type Bounds = Record<"least" | "most" | "usual" | "asked" | "times", string | un
 function orderErrors(key: string, { least, most, usual, asked, times }: Bounds, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const wrong = (field: string, value: string | undefined, text: string): void => {
-    errors.push(invalid(`${path}.${field}[${key}]`, goQuantity(value ?? "0"), text));
+    errors.push(invalid(`${path}.${field}[${key}]`, value ?? "0", text));
   };
   const above = (a: string | undefined, b: string | undefined): boolean =>
     a !== undefined && b !== undefined && compareQuantities(a, b) > 0;

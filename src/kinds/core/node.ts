@@ -3,7 +3,7 @@ import type { NodeSpec, NodeStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orNone, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, forbidden, internal, invalid } from "../field-error.ts";
-import { goDate, goStrings } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { parseCidr } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { sortedEntries } from "../metadata.ts";
@@ -167,9 +167,7 @@ function validateNode(object: NodeObject): FieldError[] {
     const families = parsed.map((each) => each?.family);
     const dual = cidrs.length === 2 && families.includes(4) && families.includes(6);
     if (!dual)
-      errors.push(
-        invalid("spec.podCIDRs", goStrings(cidrs), "may specify no more than one CIDR for each IP family"),
-      );
+      errors.push(invalid("spec.podCIDRs", cidrs, "may specify no more than one CIDR for each IP family"));
     for (const [index, each] of cidrs.entries())
       if (cidrs.indexOf(each) < index) errors.push(duplicate(`spec.podCIDRs[${index}]`, each));
   }
@@ -193,9 +191,7 @@ function validateTaints(spec: NodeSpec, path: string): FieldError[] {
       errors.push(
         duplicate(
           at,
-          {
-            goSyntax: `core.Taint{Key:${JSON.stringify(key)}, Value:${JSON.stringify(value)}, Effect:${JSON.stringify(effect)}, TimeAdded:${timeAdded === undefined ? "<nil>" : goDate(timeAdded)}}`,
-          },
+          goPrinted("Taint", { key, value, effect, timeAdded }),
           "taints must be unique by key and effect pair",
         ),
       );
@@ -211,11 +207,7 @@ function validateStatus(object: NodeObject): FieldError[] {
   for (const [index, { address, type }] of (status?.addresses ?? []).entries()) {
     const key = `${type}/${address}`;
     if (seen.has(key))
-      errors.push(
-        duplicate(`status.addresses[${index}]`, {
-          goSyntax: `core.NodeAddress{Type:${JSON.stringify(type)}, Address:${JSON.stringify(address)}}`,
-        }),
-      );
+      errors.push(duplicate(`status.addresses[${index}]`, goPrinted("NodeAddress", { type, address })));
     seen.add(key);
   }
   return errors;

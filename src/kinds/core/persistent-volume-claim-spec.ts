@@ -1,7 +1,6 @@
 /** The spec of a claim, which also stands in ephemeral volumes and StatefulSets. */
 import type { PersistentVolumeClaimSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { goPointer } from "../go/go-syntax.ts";
 import { validateLabelSelector } from "../label-selector.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { compareQuantities } from "../quantity.ts";
@@ -67,11 +66,11 @@ export function validateClaimSpec(
     const isElsewhere = Boolean(namespace);
     const fields = ["apiGroup", "kind", "name"] as const;
     if (isElsewhere || fields.some((each) => dataSource[each] !== dataSourceRef[each]))
-      // Upstream shows the path where the value should be.
+      // Upstream shows the path where the value should be, and a path has no field that JSON shows.
       errors.push(
         invalid(
           path,
-          { goSyntax: `field.Path{name:"dataSource", index:"", parent:${goPointer("field.Path", path)}}` },
+          {},
           isElsewhere
             ? "may not be specified when dataSourceRef.namespace is specified"
             : "must match dataSourceRef",

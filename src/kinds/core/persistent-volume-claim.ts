@@ -178,7 +178,7 @@ function validateStatus({ status }: ClaimObject): FieldError[] {
   for (const [name, state] of sortedEntries(states)) {
     errors.push(...amountNameErrors(name, "status.allocatedResourceStatus"));
     if (!resizeStates.includes(state))
-      errors.push(notSupported("status.allocatedResourceStatus", { goSyntax: name }, resizeStates));
+      errors.push(notSupported("status.allocatedResourceStatus", name, resizeStates));
   }
   for (const [name, value] of sortedEntries(status?.allocatedResources as Amounts)) {
     const wrong = amountNameErrors(name, "status.allocatedResources");

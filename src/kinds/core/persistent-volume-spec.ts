@@ -1,13 +1,12 @@
 /** What a PersistentVolume says of itself, also where a VolumeAttachment has it inline. */
 import type { PersistentVolumeSpec, SecretReference } from "kubernetes-types/core/v1.d.ts";
-import { sortedEntries } from "../metadata.ts";
+import { givenMap } from "../go/go-print.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
-import { isGivenEmpty } from "../decode.ts";
 import { noBackstepsErrors } from "../paths.ts";
 import { accessModes, mixesOncePod } from "./persistent-volume-claim-spec.ts";
 import { compareQuantities } from "../quantity.ts";
-import { basicQuantityErrors, goQuantity } from "./resource-list.ts";
+import { basicQuantityErrors } from "./resource-list.ts";
 import { validateNodeSelector } from "./scheduling.ts";
 import { requiredFields, textOf } from "./volume-fields.ts";
 import {
@@ -94,14 +93,7 @@ function capacityErrors(spec: PersistentVolumeSpec, path: string): FieldError[] 
   const capacity = spec.capacity as Record<string, string> | undefined;
   if (Object.keys(capacity ?? {}).length === 0) errors.push(required(at));
   if (capacity?.["storage"] === undefined || Object.keys(capacity).length > 1) {
-    const entries = sortedEntries(capacity).map(
-      ([name, value]) => `${JSON.stringify(name)}:${goQuantity(value).goSyntax}`,
-    );
-    const goSyntax =
-      capacity === undefined && !isGivenEmpty(spec, "capacity")
-        ? "core.ResourceList(nil)"
-        : `core.ResourceList{${entries.join(", ")}}`;
-    errors.push(notSupported(at, { goSyntax }, ["storage"]));
+    errors.push(notSupported(at, givenMap(spec, "capacity"), ["storage"]));
   }
   for (const [name, value] of Object.entries(capacity ?? {})) {
     errors.push(...basicQuantityErrors(value, `${at}[${name}]`));

@@ -16,7 +16,6 @@ import {
 } from "./container.ts";
 import { forget } from "../decode.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { goStrings } from "../go/go-syntax.ts";
 import { ipErrors } from "../ip.ts";
 import { validateLabels } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, nameRule, qualifiedNameErrors } from "../names.ts";
@@ -273,17 +272,17 @@ function validateDnsConfig(config: PodDNSConfig | undefined, policy: string, pat
   if (config === undefined) return [];
   const servers = config.nameservers ?? [];
   if (servers.length > 3)
-    errors.push(invalid(`${path}.nameservers`, goStrings(servers), "must not have more than 3 nameservers"));
+    errors.push(invalid(`${path}.nameservers`, servers, "must not have more than 3 nameservers"));
   for (const [index, server] of servers.entries())
     errors.push(...ipErrors(server).map((each) => invalid(`${path}.nameservers[${index}]`, server, each)));
   const searches = config.searches ?? [];
   if (searches.length > 32)
-    errors.push(invalid(`${path}.searches`, goStrings(searches), "must not have more than 32 search paths"));
+    errors.push(invalid(`${path}.searches`, searches, "must not have more than 32 search paths"));
   if (searches.join(" ").length > 2048)
     errors.push(
       invalid(
         `${path}.searches`,
-        goStrings(searches),
+        searches,
         "must not have more than 2048 characters (including spaces) in the search list",
       ),
     );

@@ -1,7 +1,7 @@
 /** Pod templates: what every workload shares. */
 import type { PodTemplateSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { goLabelSelector, goStringMapOf } from "../go/go-syntax.ts";
+import { givenMap, goPrinted } from "../go/go-print.ts";
 import {
   type LabelSelector,
   isEmptySelector,
@@ -42,7 +42,7 @@ export function selectorErrors(
   if (selector === undefined) return [required(path)];
   const errors = validateLabelSelector(selector, path);
   if (isEmptySelector(selector))
-    errors.push(invalid(path, goLabelSelector(selector), `empty selector is invalid for ${kind}`));
+    errors.push(invalid(path, goPrinted("LabelSelector", selector), `empty selector is invalid for ${kind}`));
   return errors;
 }
 
@@ -55,13 +55,13 @@ export function selectorMismatch(
 ): FieldError[] {
   const labels = template.metadata?.labels;
   if (selector !== undefined && validateLabelSelector(selector, "").length > 0)
-    return [invalid(selectorPath, goLabelSelector(selector), "invalid label selector")];
+    return [invalid(selectorPath, goPrinted("LabelSelector", selector), "invalid label selector")];
   if (selector !== undefined && isEmptySelector(selector)) return [];
   if (matchesLabelSelector(selector, labels)) return [];
   return [
     invalid(
       `${path}.metadata.labels`,
-      goStringMapOf(template.metadata, "labels"),
+      givenMap(template.metadata, "labels"),
       "`selector` does not match template `labels`",
     ),
   ];

@@ -1,12 +1,11 @@
 /** What may change on a pod: by ordinary updates, by its status, and by adding ephemeral containers. */
-import { goPrinted, goPrintedList } from "../go/go-print.ts";
+import { givenMap, goPrinted, goPrintedList } from "../go/go-print.ts";
 import type { EphemeralContainer, PodSpec, Toleration } from "kubernetes-types/core/v1.d.ts";
 import { type ReportedResources, reportedResourceErrors } from "./container-status.ts";
 import { forget } from "../decode.ts";
 import { copyOf, deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, forbidden, internal, invalid, required } from "../field-error.ts";
 import { goDiff } from "../go/go-diff.ts";
-import { goStringMapOf } from "../go/go-syntax.ts";
 import { ipErrors, isIPv4 } from "../ip.ts";
 import { dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
 import type { PodObject } from "./pod-columns.ts";
@@ -146,7 +145,7 @@ function gatedNodeSelectorErrors(spec: PodSpec, before: PodSpec): FieldError[] {
     ? [
         invalid(
           "spec.nodeSelector",
-          goStringMapOf(spec, "nodeSelector"),
+          givenMap(spec, "nodeSelector"),
           "only additions to spec.nodeSelector are allowed (no mutations or deletions)",
         ),
       ]
@@ -289,21 +288,12 @@ function addressErrors(what: "podIP" | "hostIP", list: readonly { ip?: string }[
         `failed to check for dual stack with error:invalid IP[${wrong}]: ${addresses[wrong] ?? ""}`,
       ),
     );
-  const type = what === "podIP" ? "PodIP" : "HostIP";
-  const shown = addresses.map((ip) => `core.${type}{IP:${JSON.stringify(ip)}}`);
+  const shown = addresses.map((ip) => goPrinted("PodIP", { ip }));
   const isDual =
     wrong < 0 && addresses.length === 2 && isIPv4(addresses[0] ?? "") !== isIPv4(addresses[1] ?? "");
-  const families = isDual
-    ? []
-    : [
-        invalid(
-          path,
-          { goSyntax: `[]core.${type}{${shown.join(", ")}}` },
-          "may specify no more than one IP for each IP family",
-        ),
-      ];
+  const families = isDual ? [] : [invalid(path, shown, "may specify no more than one IP for each IP family")];
   const repeated = addresses.flatMap((ip, index) =>
-    addresses.indexOf(ip) < index ? [duplicate(`${path}[${index}]`, { goSyntax: shown[index] ?? "" })] : [],
+    addresses.indexOf(ip) < index ? [duplicate(`${path}[${index}]`, shown[index])] : [],
   );
   return what === "podIP" ? [...errors, ...families, ...repeated] : [...errors, ...repeated, ...families];
 }

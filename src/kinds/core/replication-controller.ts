@@ -1,9 +1,9 @@
 /** ReplicationController (v1). */
+import { givenMap } from "../go/go-print.ts";
 import { dropDisabledPodFields } from "./pod-spec.ts";
 import type { ReplicationControllerSpec, ReplicationControllerStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, integer, nameColumn } from "../columns.ts";
 import { type FieldError, invalid, required, toldTwice } from "../field-error.ts";
-import { goStringMapOf } from "../go/go-syntax.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import { defineKind } from "../kind.ts";
 import { matchesSelectorMap } from "../label-selector.ts";
@@ -96,7 +96,7 @@ function validateSpec(spec: ReplicationControllerSpec): FieldError[] {
     errors.push(
       invalid(
         "spec.template.metadata.labels",
-        goStringMapOf(template.metadata, "labels"),
+        givenMap(template.metadata, "labels"),
         "`selector` does not match template `labels`",
       ),
     );

@@ -1,16 +1,6 @@
 /** Resource lists and requirements: which names are allowed where, and validation of their quantities. */
-import { quantityParts } from "../go/go-quantity.ts";
-import { goPointer } from "../go/go-syntax.ts";
 import type { ResourceRequirements } from "kubernetes-types/core/v1.d.ts";
-import {
-  type FieldError,
-  type GoValue,
-  duplicate,
-  forbidden,
-  invalid,
-  notFound,
-  required,
-} from "../field-error.ts";
+import { type FieldError, duplicate, forbidden, invalid, notFound, required } from "../field-error.ts";
 import { sortedEntries } from "../metadata.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import {
@@ -81,12 +71,8 @@ export function isOvercommitAllowed(name: string): boolean {
 }
 
 /** Name of a resource in quotas, capacities and the like. */
-export function resourceNameErrors(
-  name: string,
-  path: string,
-  shownInSyntaxErrors: unknown = { goSyntax: name },
-): FieldError[] {
-  const errors = qualifiedNameErrors(name).map((each) => invalid(path, shownInSyntaxErrors, each));
+export function resourceNameErrors(name: string, path: string): FieldError[] {
+  const errors = qualifiedNameErrors(name).map((each) => invalid(path, name, each));
   if (errors.length > 0) return errors;
   if (
     !name.includes("/") &&
@@ -94,7 +80,7 @@ export function resourceNameErrors(
     !isHugePages(name) &&
     !isQuotaHugePages(name)
   )
-    return [invalid(path, { goSyntax: name }, "must be a standard resource type or fully qualified")];
+    return [invalid(path, name, "must be a standard resource type or fully qualified")];
   return [];
 }
 
@@ -110,17 +96,13 @@ function isQuotaHugePages(name: string): boolean {
 }
 
 /** Name of a resource in a container's requirements. */
-export function containerResourceNameErrors(
-  name: string,
-  path: string,
-  shownInSyntaxErrors: unknown = { goSyntax: name },
-): FieldError[] {
-  const errors = resourceNameErrors(name, path, shownInSyntaxErrors);
+export function containerResourceNameErrors(name: string, path: string): FieldError[] {
+  const errors = resourceNameErrors(name, path);
   if (!name.includes("/")) {
     if (!containerResources.includes(name) && !isHugePages(name))
-      errors.push(invalid(path, { goSyntax: name }, "must be a standard resource for containers"));
+      errors.push(invalid(path, name, "must be a standard resource for containers"));
   } else if (!isNative(name) && !isExtendedResource(name))
-    errors.push(invalid(path, { goSyntax: name }, "doesn't follow extended resource name standard"));
+    errors.push(invalid(path, name, "doesn't follow extended resource name standard"));
   return errors;
 }
 
@@ -128,7 +110,7 @@ export function containerResourceNameErrors(
 export function resourceQuantityErrors(name: string, value: string, path: string): FieldError[] {
   const errors = nonNegativeQuantityErrors(value, path);
   if ((integerResources.includes(name) || isExtendedResource(name)) && !isWholeQuantity(parseQuantity(value)))
-    errors.push(invalid(path, goQuantity(value), "must be an integer"));
+    errors.push(invalid(path, value, "must be an integer"));
   return errors;
 }
 
@@ -143,15 +125,6 @@ export function nonNegativeQuantityErrors(value: string, path: string): FieldErr
   return compareQuantities(value, "0") < 0
     ? [invalid(path, value, "must be greater than or equal to 0")]
     : [];
-}
-
-/** %#v of a quantity that was read from text. */
-export function goQuantity(given: string): GoValue {
-  const { value, scale, decimal, text, format } = quantityParts(given);
-  const number = decimal === undefined ? `{value:${value}, scale:${scale}}` : "{value:0, scale:0}";
-  return {
-    goSyntax: `resource.Quantity{i:resource.int64Amount${number}, d:resource.infDecAmount{Dec:${goPointer("inf.Dec", decimal)}}, s:${JSON.stringify(text)}, Format:${JSON.stringify(format)}}`,
-  };
 }
 
 /** Validates a container's requests and limits. `claimNames` are the pod's resource claims. */

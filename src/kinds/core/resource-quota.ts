@@ -4,7 +4,6 @@ import { goPrinted } from "../go/go-print.ts";
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid, required } from "../field-error.ts";
-import { goStrings } from "../go/go-syntax.ts";
 import { sortedEntries } from "../metadata.ts";
 import { isQuotaResource, resourceNameErrors, resourceQuantityErrors } from "./resource-list.ts";
 import type { KubeObject } from "../object.ts";
@@ -56,11 +55,10 @@ export const resourceQuota = defineKind<QuotaObject>({
     ...quotaErrors(object),
     ...(deepEqual(scopesOf(object), scopesOf(old))
       ? []
-      : [invalid("spec.scopes", goScopes(givenScopes(object)), "field is immutable")]),
+      : [invalid("spec.scopes", givenScopes(object), "field is immutable")]),
   ],
   columns: [
     nameColumn,
-    ageColumn,
     text(
       "Request",
       "Request represents a minimum amount of cpu/memory that a container may consume.",
@@ -71,6 +69,7 @@ export const resourceQuota = defineKind<QuotaObject>({
       "Limits control the maximum amount of cpu/memory that a container may use independent of contention on the node.",
       (object) => quotaText(object, true),
     ),
+    ageColumn,
   ],
 });
 
@@ -103,7 +102,7 @@ function amountErrors(amounts: Record<string, string> | undefined, path: string)
     const known = name.includes("/") || isQuotaResource(name);
     return [
       ...resourceNameErrors(name, at),
-      ...(known ? [] : [invalid(at, { goSyntax: name }, "must be a standard resource for quota")]),
+      ...(known ? [] : [invalid(at, name, "must be a standard resource for quota")]),
       ...resourceQuantityErrors(name, value, at),
     ];
   });
@@ -125,13 +124,9 @@ function givenScopes({ spec }: QuotaObject): readonly string[] | undefined {
   return isGivenEmpty(spec, "scopes") ? [] : spec.scopes;
 }
 
-function goScopes(list: readonly string[] | undefined): { goSyntax: string } {
-  return { goSyntax: goStrings(list).goSyntax.replace("[]string", "[]core.ResourceQuotaScope") };
-}
-
 function scopeErrors(spec: QuotaObject["spec"], resources: readonly string[]): FieldError[] {
   const given = spec.scopes ?? [];
-  const wrong = (detail: string): FieldError => invalid("spec.scopes", goScopes(given), detail);
+  const wrong = (detail: string): FieldError => invalid("spec.scopes", given, detail);
   return [
     ...given.flatMap((scope) => [
       ...(scopes.includes(scope) ? [] : [wrong("unsupported scope")]),
@@ -181,7 +176,7 @@ function selectorErrors(spec: QuotaObject["spec"], resources: readonly string[])
         errors.push(
           invalid(
             `${at}.values`,
-            goStrings(values),
+            values,
             "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector",
           ),
         );
@@ -189,7 +184,6 @@ function selectorErrors(spec: QuotaObject["spec"], resources: readonly string[])
   }
   const selected = new Set(expressions.map((each) => each.scopeName));
   for (const pair of conflicts)
-    if (pair.every((each) => selected.has(each)))
-      errors.push(invalid(at, goScopes(spec.scopes), "conflicting scopes"));
+    if (pair.every((each) => selected.has(each))) errors.push(invalid(at, spec.scopes, "conflicting scopes"));
   return errors;
 }

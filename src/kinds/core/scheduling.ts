@@ -242,12 +242,6 @@ export function taintEffectErrors(effect: string, path: string, supported: reado
   return effect === "" ? [required(path)] : [notSupported(path, effect, supported)];
 }
 
-export function goToleration(each: Toleration): { goSyntax: string } {
-  return {
-    goSyntax: `core.Toleration{Key:${JSON.stringify(each.key ?? "")}, Operator:${JSON.stringify(each.operator ?? "")}, Value:${JSON.stringify(each.value ?? "")}, Effect:${JSON.stringify(each.effect ?? "")}, TolerationSeconds:(*int64)(${each.tolerationSeconds === undefined ? "nil" : "0xc000000000"})}`,
-  };
-}
-
 export function validateTopologySpread(
   constraints: readonly TopologySpreadConstraint[] | undefined,
   path: string,

@@ -17,7 +17,7 @@ import {
   required,
   tooLong,
 } from "../field-error.ts";
-import { goPointer } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { byteLength } from "../metadata.ts";
 import { dnsSubdomainErrors, sysctlErrors } from "../names.ts";
 import { localPathErrors } from "../paths.ts";
@@ -106,7 +106,7 @@ export function validateSecurityContext(
       errors.push(
         invalid(
           path,
-          goContext(context),
+          goPrinted("SecurityContext", context),
           "cannot set `allowPrivilegeEscalation` to false and `privileged` to true",
         ),
       );
@@ -114,7 +114,7 @@ export function validateSecurityContext(
       errors.push(
         invalid(
           path,
-          goContext(context),
+          goPrinted("SecurityContext", context),
           "cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN",
         ),
       );
@@ -141,9 +141,7 @@ export function validateSeccompProfile(profile: SeccompProfile | undefined, path
     errors.push(
       invalid(
         `${path}.localhostProfile`,
-        {
-          goSyntax: `core.SeccompProfile{Type:${JSON.stringify(profile.type ?? "")}, LocalhostProfile:${goPointer("string", localhostProfile)}}`,
-        },
+        goPrinted("SeccompProfile", profile),
         "can only be set when seccomp type is Localhost",
       ),
     );
@@ -295,24 +293,4 @@ export function validateOsFields(spec: PodSpec, path: string): FieldError[] {
         errors.push(forbidden(`${container}.securityContext.${field}`, detail));
   }
   return errors;
-}
-
-function goContext(context: SecurityContext): { goSyntax: string } {
-  const fields: [string, string, unknown][] = [
-    ["Capabilities", "core.Capabilities", context.capabilities],
-    ["Privileged", "bool", context.privileged],
-    ["SELinuxOptions", "core.SELinuxOptions", context.seLinuxOptions],
-    ["WindowsOptions", "core.WindowsSecurityContextOptions", context.windowsOptions],
-    ["RunAsUser", "int64", context.runAsUser],
-    ["RunAsGroup", "int64", context.runAsGroup],
-    ["RunAsNonRoot", "bool", context.runAsNonRoot],
-    ["ReadOnlyRootFilesystem", "bool", context.readOnlyRootFilesystem],
-    ["AllowPrivilegeEscalation", "bool", context.allowPrivilegeEscalation],
-    ["ProcMount", "core.ProcMountType", context.procMount],
-    ["SeccompProfile", "core.SeccompProfile", context.seccompProfile],
-    ["AppArmorProfile", "core.AppArmorProfile", appArmorOf(context)],
-  ];
-  return {
-    goSyntax: `core.SecurityContext{${fields.map(([name, type, value]) => `${name}:${goPointer(type, value)}`).join(", ")}}`,
-  };
 }

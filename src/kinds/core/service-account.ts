@@ -1,5 +1,5 @@
 /** ServiceAccount (v1). */
-import { ageColumn, fieldOf, nameColumn } from "../columns.ts";
+import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
 import type { KubeObject } from "../object.ts";
 import { allVerbs, createOnly } from "../strategy.ts";
@@ -41,15 +41,5 @@ export const serviceAccount = defineKind<ServiceAccountObject>({
       verbs: createOnly,
     },
   },
-  columns: [
-    nameColumn,
-    {
-      name: "Secrets",
-      type: "string",
-      description: fieldOf("core.v1.ServiceAccount", "secrets"),
-      priority: 0,
-      cell: ({ secrets }) => (secrets ?? []).length,
-    },
-    ageColumn,
-  ],
+  columns: [nameColumn, ageColumn],
 });

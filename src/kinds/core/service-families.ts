@@ -1,7 +1,6 @@
 /** The addresses of a Service inside of the cluster, their families, and how both may change. */
 import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, invalid, notSupported, required } from "../field-error.ts";
-import { goStrings } from "../go/go-syntax.ts";
 import { ipErrors, parseIp } from "../ip.ts";
 
 const families = ["IPv4", "IPv6"];
@@ -11,7 +10,7 @@ export function familyErrors(spec: ServiceSpec): FieldError[] {
   if (spec.type === "ExternalName") return [];
   const errors: FieldError[] = [];
   const { clusterIP = "", clusterIPs: addresses = [], ipFamilies: given = [], ipFamilyPolicy: policy } = spec;
-  const all = goStrings(addresses);
+  const all = addresses;
   if (clusterIP === "") {
     if (addresses.length > 0)
       errors.push(invalid("spec.clusterIPs", all, "must be empty when `clusterIP` is not specified"));
@@ -72,11 +71,8 @@ function listErrors(field: "clusterIPs" | "ipFamilies", spec: ServiceSpec, old: 
   const path = `spec.${field}`;
   const name = field === "clusterIPs" ? "clusterIP" : "ipFamily";
   const once = "may not change once set";
-  const addresses = goStrings(spec.clusterIPs);
-  const given =
-    field === "clusterIPs"
-      ? addresses
-      : { goSyntax: goStrings(spec.ipFamilies).goSyntax.replace("[]string", "[]core.IPFamily") };
+  const addresses = spec.clusterIPs;
+  const given = field === "clusterIPs" ? addresses : spec.ipFamilies;
   if (is.length === was.length)
     return was.flatMap((each, index) =>
       each === is[index] ? [] : [invalid(`${path}[${field === "clusterIPs" ? index : 0}]`, given, once)],

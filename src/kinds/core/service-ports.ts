@@ -1,6 +1,7 @@
 /** Ports of a Service that get into each other's way. */
 import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, forbidden, invalid } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
 
 /** Two ports of a new Service that ask for one node port. The protocols of one port may share it. */
 export function clashingPortErrors({ type, ports = [] }: ServiceSpec): FieldError[] {
@@ -35,13 +36,7 @@ export function sharedPortErrors({ type, ports = [] }: ServiceSpec): FieldError[
     nodePort && isRepeated(index, "nodePort") ? [duplicate(`${path(index)}.nodePort`, nodePort)] : [],
   );
   const numbers = ports.flatMap(({ protocol = "", port }, index) =>
-    isRepeated(index, "port")
-      ? [
-          duplicate(path(index), {
-            goSyntax: `core.ServicePort{Name:"", Protocol:${JSON.stringify(protocol)}, AppProtocol:(*string)(nil), Port:${port}, TargetPort:intstr.IntOrString{Type:0, IntVal:0, StrVal:""}, NodePort:0}`,
-          }),
-        ]
-      : [],
+    isRepeated(index, "port") ? [duplicate(path(index), goPrinted("ServicePort", { protocol, port }))] : [],
   );
   return [...misplaced, ...nodePorts, ...numbers];
 }

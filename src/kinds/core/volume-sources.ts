@@ -3,7 +3,6 @@
  * them; objects that name them are checked as upstream does, since clients keep such objects.
  */
 import { type FieldError, forbidden, invalid, notSupported, required, tooLong } from "../field-error.ts";
-import { goStrings } from "../go/go-syntax.ts";
 import { sortedEntries } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { noBackstepsErrors } from "../paths.ts";
@@ -220,7 +219,7 @@ function fibreChannelErrors(source: Source, path: string): FieldError[] {
     errors.push(required(at, "must specify either targetWWNs or wwids, but not both"));
   if (targets.length === 0) return errors;
   if (ids.length > 0)
-    errors.push(invalid(at, goStrings(targets), "targetWWNs and wwids can not be specified simultaneously"));
+    errors.push(invalid(at, targets, "targetWWNs and wwids can not be specified simultaneously"));
   const lun = source["lun"] as number | undefined;
   if (lun === undefined) errors.push(required(`${path}.lun`, "lun is required if targetWWNs is specified"));
   else if (lun < 0 || lun > 255) errors.push(invalid(`${path}.lun`, lun, lunRange));

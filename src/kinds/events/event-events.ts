@@ -3,7 +3,6 @@ import { type FieldError, invalid, required } from "../field-error.ts";
 import { type EventObject, eventColumns, eventFieldSelectors, legacyErrors } from "../core/event-fields.ts";
 import { deepEqual } from "../equality.ts";
 import { goPrinted } from "../go/go-print.ts";
-import { goTime } from "../go/go-syntax.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs } from "../strategy.ts";
 
@@ -56,7 +55,7 @@ function seriesErrors({ series }: EventObject): FieldError[] {
 /** Only the series goes on. Upstream looks at the reason twice. */
 function immutableErrors(object: EventObject, old: EventObject): FieldError[] {
   const text = (value: unknown): unknown => value ?? "";
-  const time = (value: unknown): unknown => goTime(typeof value === "string" ? value : "");
+  const time = (value: unknown): unknown => value ?? null;
   const reference = (value: unknown): unknown => goPrinted("ObjectReference", value ?? {});
   const checks = [
     ["regarding", reference, "involvedObject"],

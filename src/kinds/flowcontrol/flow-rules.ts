@@ -165,14 +165,10 @@ function urlProblem(url: string): string | undefined {
 function verbErrors(given: readonly string[], path: string): FieldError[] {
   if (given.length === 0) return [required(path, "verbs must contain at least one value")];
   if (given.includes("*")) return wildcardErrors(given, path, "verbs");
-  return given.every((each) => verbs.includes(each)) ? [] : [notSupported(path, goList(given), verbs)];
+  return given.every((each) => verbs.includes(each)) ? [] : [notSupported(path, given, verbs)];
 }
 
 function wildcardErrors(list: readonly string[], path: string, what: string): FieldError[] {
   if (!list.includes("*") || list.length === 1) return [];
-  return [invalid(path, goList(list), `if '*' is present, must not specify other ${what}`)];
-}
-
-function goList(list: readonly string[]): { goSyntax: string } {
-  return { goSyntax: `[]string{${list.map((each) => JSON.stringify(each)).join(", ")}}` };
+  return [invalid(path, list, `if '*' is present, must not specify other ${what}`)];
 }

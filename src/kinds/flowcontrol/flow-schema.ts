@@ -86,13 +86,7 @@ function validateSchema({ metadata, spec }: FlowSchemaObject): FieldError[] {
     errors.push(invalid(at, precedence, "only the schema named 'exempt' may have matchingPrecedence 1"));
   const type = method?.type ?? "";
   if (method !== undefined && type !== "ByUser" && type !== "ByNamespace")
-    errors.push(
-      notSupported(
-        "spec.distinguisherMethod.type",
-        { goSyntax: `flowcontrol.FlowDistinguisherMethod{Type:${JSON.stringify(type)}}` },
-        ["ByNamespace", "ByUser"],
-      ),
-    );
+    errors.push(notSupported("spec.distinguisherMethod.type", { Type: type }, ["ByNamespace", "ByUser"]));
   const level = spec.priorityLevelConfiguration?.name ?? "";
   const name = "spec.priorityLevelConfiguration.name";
   if (level === "") errors.push(required(name, "must reference a priority level"));

@@ -1,85 +1,55 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import fc from "fast-check";
+import { quoteValue } from "../field-error.ts";
 import { goDiff } from "./go-diff.ts";
+import { goPrinted } from "./go-print.ts";
+import { changesBetween } from "./line-changes.ts";
 
-/** Without the margin that the template literals here have. */
-function report(text: string): string {
-  return text.replace(/^\n/, "").replaceAll(/^ {4}/gm, "");
-}
-
-test("what is equal is shortened, what differs stands on lines of its own", () => {
+test("a difference stands between three lines on each side", () => {
   const old = { hostPath: { path: "/a", type: "" } };
-  assert.equal(goDiff("PersistentVolumeSource", old, { hostPath: { path: "/a", type: "" } }), "");
+  assert.equal(goDiff("PersistentVolumeSource", old, old), "");
   assert.equal(
     goDiff("PersistentVolumeSource", old, { hostPath: { path: "/b", type: "" } }),
-    report(`
-      core.PersistentVolumeSource{
-      \tGCEPersistentDisk:    nil,
-      \tAWSElasticBlockStore: nil,
-      \tHostPath: &core.HostPathVolumeSource{
-    - \t\tPath: "/a",
-    + \t\tPath: "/b",
-      \t\tType: &"",
-      \t},
-      \tGlusterfs: nil,
-      \tNFS:       nil,
-      \t... // 17 identical fields
-      }
-`),
+    `@@ -2,7 +2,7 @@
+  "GCEPersistentDisk": null,
+  "AWSElasticBlockStore": null,
+  "HostPath": {
+-  "Path": "/a",
++  "Path": "/b",
+   "Type": ""
+  },
+  "Glusterfs": null,
+`,
   );
 });
 
-test("quantities are shown as they are inside", () => {
-  const claim = (storage: string): object => ({
-    accessModes: ["ReadWriteOnce"],
-    resources: { requests: { storage } },
-  });
-  assert.match(
-    goDiff("PersistentVolumeClaimSpec", claim("1Gi"), claim("64Mi")),
-    /- \t\t\ts"storage": \{i: resource\.int64Amount\{value: 1073741824\}, s: "1Gi", Format: "BinarySI"\},\n.*\n.*\{value: 67108864\}, Format: "BinarySI"\}\},/,
-  );
-  assert.match(
-    goDiff("PersistentVolumeClaimSpec", claim("1500m"), claim("200Ti")),
-    /value: 1500, scale: -3\}, s: "1500m", Format: "DecimalSI"\}[^]*\{d: s"219902325555200", Format: "BinarySI"\}/,
+test("differences that are far apart get a hunk each", () => {
+  const heads = (changed: object) => goDiff("Container", {}, changed).match(/^@@.*/gm);
+  assert.deepEqual(heads({ name: "a", workingDir: "/" }), ["@@ -1,9 +1,9 @@"]);
+  assert.deepEqual(heads({ name: "a", tty: true }), ["@@ -1,5 +1,5 @@", "@@ -27,5 +27,5 @@"]);
+});
+
+test("the changes make the new text of the old", () => {
+  const lines = fc.array(fc.nat(40).map(String), { maxLength: 300, size: "max" });
+  fc.assert(
+    fc.property(lines, lines, (before, after) => {
+      const text = [...before];
+      for (const { oldStart, oldEnd, newStart, newEnd } of changesBetween(before, after).toReversed())
+        text.splice(oldStart, oldEnd - oldStart, ...after.slice(newStart, newEnd));
+      assert.deepEqual(text, after);
+    }),
+    { numRuns: 30 },
   );
 });
 
-test("elements of lists are matched, not compared by their place", () => {
-  const gates = (...names: string[]): object => ({
-    readinessGates: names.map((conditionType) => ({ conditionType })),
-  });
-  assert.match(
-    goDiff("PodSpec", gates("a", "b", "c"), gates("b", "c")),
-    /ReadinessGates: \[\]core\.PodReadinessGate\{\n- \t\t\{ConditionType: "a"\},\n {2}\t\t\{ConditionType: "b"\},\n {2}\t\t\{ConditionType: "c"\},\n/,
+test("maps are quoted sorted, structs in their order, strings as Go quotes them", () => {
+  assert.equal(quoteValue({ b: "<", 9: 1, 10: [] }), '{"10":[],"9":1,"b":"\\u003c"}');
+  assert.equal(quoteValue("<\0"), '"<\\x00"');
+  const selector = { matchExpressions: [{ operator: "Exists" }], matchLabels: { a: "b" } };
+  assert.equal(
+    quoteValue(goPrinted("LabelSelector", selector)),
+    '{"matchLabels":{"a":"b"},"matchExpressions":[{"key":"","operator":"Exists"}]}',
   );
-});
-
-test("of long texts and lists of numbers the pieces that differ are shown", () => {
-  const path = `/${"data/".repeat(40)}`;
-  const volume = (server: string, end: string): object => ({ nfs: { server, path: `${path}${end}` } });
-  assert.match(
-    goDiff("PersistentVolumeSource", volume("s", "x"), volume("s", "y")),
-    /Path: strings\.Join\(\{\n {2}\t\t\t\.\.\. \/\/ 73 identical bytes\n[^]*\n- \t\t\t"x",\n\+ \t\t\t"y",\n {2}\t\t\}, ""\),/,
-  );
-  const groups = (...supplementalGroups: number[]): object => ({ securityContext: { supplementalGroups } });
-  assert.match(
-    goDiff("PodSpec", groups(1, 2), groups(1, 3, 4)),
-    /SupplementalGroups: \[\]int64\{\n {2}\t\t\t1,\n- \t\t\t2,\n\+ \t\t\t3, 4,\n {2}\t\t\},/,
-  );
-});
-
-test("a selector that goes is shown in its own words", () => {
-  const affinity = {
-    podAffinity: {
-      requiredDuringSchedulingIgnoredDuringExecution: [
-        { topologyKey: "zone", labelSelector: { matchLabels: { a: "b" } } },
-      ],
-    },
-  };
-  const constraint = { maxSkew: 1, labelSelector: { matchLabels: { a: "b" } } };
-  assert.match(goDiff("PodSpec", { affinity }, {}), /^- \tAffinity: /m);
-  assert.match(
-    goDiff("PodSpec", { topologySpreadConstraints: [constraint] }, { topologySpreadConstraints: [] }),
-    /s"&LabelSelector\{MatchLabels:map\[string\]string\{a: b,\},MatchExpressions:\[\]LabelSelectorRequirement\{\},\}"/,
-  );
+  assert.equal(quoteValue(goPrinted("LabelSelector", undefined)), "null");
 });

@@ -1,42 +1,43 @@
 /**
- * The Go structs behind the specifications of pods, claims and volumes, as far as differences between them are shown
- * to clients: upstream's internal types (package core), whose fields are named and ordered otherwise than in JSON.
+ * Upstream's internal Go structs, as far as refusals quote them: their fields are named and ordered otherwise than in JSON.
  *
- * "*T" is a pointer, "[]T" a list, "{}T" a map of names to T; a type's own name for a list or map stands before
- * "=". A field is called as in JSON, with a capital; "Name:path" says where it lies in JSON if not there, and
- * ":." that its own fields lie beside it.
+ * "*T" is a pointer, "[]T" a list, "{}T" a map of names to T. A field is called as in JSON, with a capital; "Name:path"
+ * says where it lies in JSON if not there, and ":." that its own fields lie beside it. A struct without a field's
+ * name is embedded. A field with "?" is left out when it is empty.
  */
 
 export type GoType =
-  | { kind: "struct"; name: string; fields: readonly GoField[] }
-  | { kind: "list"; name: string; element: GoType }
-  | { kind: "map"; name: string; element: GoType; hasNamedKeys: boolean }
-  | { kind: "pointer"; element: GoType }
-  /** "stringer" is a value that prints itself. `alias` is what Go calls the type where that is not the kind. */
-  | { kind: "string" | "int" | "bool" | "quantity" | "intOrString" | "stringer"; alias?: string };
+  /** `from` gives a value the form that the fields' paths speak of. */
+  | { kind: "struct"; fields: readonly GoField[]; from: (value: unknown) => unknown }
+  | { kind: "list" | "map" | "pointer"; element: GoType }
+  | { kind: "scalar"; zero: unknown };
 
 export interface GoField {
   name: string;
   /** Path in the JSON object; empty for fields that lie beside this one. */
   path: readonly string[];
   type: GoType;
+  isEmbedded: boolean;
+  omitsEmpty: boolean;
 }
 
 const table = `
 PodSpec: Volumes []Volume, InitContainers []Container, Containers []Container, EphemeralContainers []EphemeralContainer,
- RestartPolicy string, TerminationGracePeriodSeconds *int64, ActiveDeadlineSeconds *int64, DNSPolicy:dnsPolicy string,
+ RestartPolicy string, TerminationGracePeriodSeconds *int, ActiveDeadlineSeconds *int, DNSPolicy:dnsPolicy string,
  NodeSelector {}string, ServiceAccountName string, AutomountServiceAccountToken *bool, NodeName string,
  SecurityContext:. *PodSecurityContext, ImagePullSecrets []LocalObjectReference, Hostname string, Subdomain string,
  SetHostnameAsFQDN *bool, Affinity *Affinity, SchedulerName string, Tolerations []Toleration, HostAliases []HostAlias,
- PriorityClassName string, Priority *int32, PreemptionPolicy *PreemptionPolicy, DNSConfig:dnsConfig *PodDNSConfig,
- ReadinessGates []PodReadinessGate, RuntimeClassName *string, Overhead ResourceList, EnableServiceLinks *bool,
+ PriorityClassName string, Priority *int, PreemptionPolicy *string, DNSConfig:dnsConfig *PodDNSConfig,
+ ReadinessGates []PodReadinessGate, RuntimeClassName *string, Overhead {}quantity, EnableServiceLinks *bool,
  TopologySpreadConstraints []TopologySpreadConstraint, OS:os *PodOS, SchedulingGates []PodSchedulingGate,
- ResourceClaims []PodResourceClaim, Resources *ResourceRequirements
+ ResourceClaims []PodResourceClaim, Resources *ResourceRequirements, HostnameOverride *string,
+ SchedulingGroup *PodSchedulingGroup
+PodSchedulingGroup: PodGroupName *string
 PodSecurityContext: HostNetwork bool, HostPID bool, HostIPC bool, ShareProcessNamespace *bool, HostUsers *bool,
  SELinuxOptions:securityContext.seLinuxOptions *SELinuxOptions,
  WindowsOptions:securityContext.windowsOptions *WindowsSecurityContextOptions,
  RunAsUser:securityContext.runAsUser *int, RunAsGroup:securityContext.runAsGroup *int,
- RunAsNonRoot:securityContext.runAsNonRoot *bool, SupplementalGroups:securityContext.supplementalGroups []int64,
+ RunAsNonRoot:securityContext.runAsNonRoot *bool, SupplementalGroups:securityContext.supplementalGroups []int,
  SupplementalGroupsPolicy:securityContext.supplementalGroupsPolicy *string, FSGroup:securityContext.fsGroup *int,
  FSGroupChangePolicy:securityContext.fsGroupChangePolicy *string, Sysctls:securityContext.sysctls []Sysctl,
  SeccompProfile:securityContext.seccompProfile *SeccompProfile,
@@ -53,7 +54,7 @@ SecretReference: Name string, Namespace string
 EventSource: Component string, Host string
 ObjectReference: Kind string, Namespace string, Name string, UID:uid string, APIVersion:apiVersion string,
  ResourceVersion string, FieldPath string
-Toleration: Key string, Operator string, Value string, Effect string, TolerationSeconds *int64
+Toleration: Key string, Operator string, Value string, Effect string, TolerationSeconds *int
 HostAlias: IP:ip string, Hostnames []string
 PodDNSConfig: Nameservers []string, Searches []string, Options []PodDNSConfigOption
 PodDNSConfigOption: Name string, Value *string
@@ -62,7 +63,7 @@ PodOS: Name string
 PodSchedulingGate: Name string
 PodResourceClaim: Name string, ResourceClaimName *string, ResourceClaimTemplateName *string
 TopologySpreadConstraint: MaxSkew int, TopologyKey string, WhenUnsatisfiable string, LabelSelector *LabelSelector,
- MinDomains *int32, NodeAffinityPolicy *NodeInclusionPolicy, NodeTaintsPolicy *NodeInclusionPolicy, MatchLabelKeys []string
+ MinDomains *int, NodeAffinityPolicy *string, NodeTaintsPolicy *string, MatchLabelKeys []string
 Affinity: NodeAffinity *NodeAffinity, PodAffinity *PodAffinity, PodAntiAffinity *PodAntiAffinity
 NodeAffinity: RequiredDuringSchedulingIgnoredDuringExecution *NodeSelector,
  PreferredDuringSchedulingIgnoredDuringExecution []PreferredSchedulingTerm
@@ -77,54 +78,58 @@ PodAntiAffinity: RequiredDuringSchedulingIgnoredDuringExecution []PodAffinityTer
 WeightedPodAffinityTerm: Weight int, PodAffinityTerm PodAffinityTerm
 PodAffinityTerm: LabelSelector *LabelSelector, Namespaces []string, TopologyKey string,
  NamespaceSelector *LabelSelector, MatchLabelKeys []string, MismatchLabelKeys []string
-v1.LabelSelector: MatchLabels {}string, MatchExpressions []LabelSelectorRequirement
-v1.LabelSelectorRequirement: Key string, Operator string, Values []string
-ResourceRequirements: Limits ResourceList, Requests ResourceList, Claims []ResourceClaim
-VolumeResourceRequirements: Limits ResourceList, Requests ResourceList
+LabelSelector: matchLabels? {}string, matchExpressions? []LabelSelectorRequirement
+LabelSelectorRequirement: key string, operator string, values? []string
+ResourceRequirements: Limits {}quantity, Requests {}quantity, Claims []ResourceClaim
+VolumeResourceRequirements: Limits {}quantity, Requests {}quantity
 ResourceClaim: Name string, Request string
 
 Container: Name string, Image string, Command []string, Args []string, WorkingDir string, Ports []ContainerPort,
  EnvFrom []EnvFromSource, Env []EnvVar, Resources ResourceRequirements, ResizePolicy []ContainerResizePolicy,
- RestartPolicy *ContainerRestartPolicy, VolumeMounts []VolumeMount, VolumeDevices []VolumeDevice, LivenessProbe *Probe,
+ RestartPolicy *string, RestartPolicyRules []ContainerRestartRule,
+ VolumeMounts []VolumeMount, VolumeDevices []VolumeDevice, LivenessProbe *Probe,
  ReadinessProbe *Probe, StartupProbe *Probe, Lifecycle *Lifecycle, TerminationMessagePath string,
  TerminationMessagePolicy string, ImagePullPolicy string, SecurityContext *SecurityContext, Stdin bool, StdinOnce bool,
  TTY:tty bool
-EphemeralContainer: EphemeralContainerCommon:. EphemeralContainerCommon, TargetContainerName string
+ContainerRestartRule: Action string, ExitCodes *ContainerRestartRuleOnExitCodes
+ContainerRestartRuleOnExitCodes: Operator string, Values []int
+EphemeralContainer: :. Container, TargetContainerName string
 ContainerPort: Name string, HostPort int, ContainerPort int, Protocol string, HostIP string
 EnvFromSource: Prefix string, ConfigMapRef *ConfigMapEnvSource, SecretRef *SecretEnvSource
-ConfigMapEnvSource: LocalObjectReference:. LocalObjectReference, Optional *bool
-SecretEnvSource: LocalObjectReference:. LocalObjectReference, Optional *bool
+ConfigMapEnvSource: :. LocalObjectReference, Optional *bool
+SecretEnvSource: :. LocalObjectReference, Optional *bool
 EnvVar: Name string, Value string, ValueFrom *EnvVarSource
 EnvVarSource: FieldRef *ObjectFieldSelector, ResourceFieldRef *ResourceFieldSelector,
- ConfigMapKeyRef *ConfigMapKeySelector, SecretKeyRef *SecretKeySelector
+ ConfigMapKeyRef *ConfigMapKeySelector, SecretKeyRef *SecretKeySelector, FileKeyRef *FileKeySelector
+FileKeySelector: VolumeName string, Path string, Key string, Optional *bool
 ObjectFieldSelector: APIVersion:apiVersion string, FieldPath string
 ResourceFieldSelector: ContainerName string, Resource string, Divisor quantity
-ConfigMapKeySelector: LocalObjectReference:. LocalObjectReference, Key string, Optional *bool
-SecretKeySelector: LocalObjectReference:. LocalObjectReference, Key string, Optional *bool
+ConfigMapKeySelector: :. LocalObjectReference, Key string, Optional *bool
+SecretKeySelector: :. LocalObjectReference, Key string, Optional *bool
 ContainerResizePolicy: ResourceName string, RestartPolicy string
-VolumeMount: Name string, ReadOnly bool, RecursiveReadOnly *RecursiveReadOnlyMode, MountPath string, SubPath string,
- MountPropagation *MountPropagationMode, SubPathExpr string
+VolumeMount: Name string, ReadOnly bool, RecursiveReadOnly *string, MountPath string, SubPath string,
+ MountPropagation *string, SubPathExpr string
 VolumeDevice: Name string, DevicePath string
-Probe: ProbeHandler:. ProbeHandler, InitialDelaySeconds int, TimeoutSeconds int, PeriodSeconds int,
+Probe: :. ProbeHandler, InitialDelaySeconds int, TimeoutSeconds int, PeriodSeconds int,
  SuccessThreshold int, FailureThreshold int, TerminationGracePeriodSeconds *int
 ProbeHandler: Exec *ExecAction, HTTPGet:httpGet *HTTPGetAction, TCPSocket:tcpSocket *TCPSocketAction,
  GRPC:grpc *GRPCAction
-Lifecycle: PostStart *LifecycleHandler, PreStop *LifecycleHandler
+Lifecycle: PostStart *LifecycleHandler, PreStop *LifecycleHandler, StopSignal *string
 LifecycleHandler: Exec *ExecAction, HTTPGet:httpGet *HTTPGetAction, TCPSocket:tcpSocket *TCPSocketAction,
  Sleep *SleepAction
 ExecAction: Command []string
-HTTPGetAction: Path string, Port intOrString, Host string, Scheme string, HTTPHeaders:httpHeaders []HTTPHeader
+HTTPGetAction: Path string, Port int, Host string, Scheme string, HTTPHeaders:httpHeaders []HTTPHeader
 HTTPHeader: Name string, Value string
-TCPSocketAction: Port intOrString, Host string
+TCPSocketAction: Port int, Host string
 GRPCAction: Port int, Service *string
 SleepAction: Seconds int
 SecurityContext: Capabilities *Capabilities, Privileged *bool, SELinuxOptions:seLinuxOptions *SELinuxOptions,
  WindowsOptions *WindowsSecurityContextOptions, RunAsUser *int, RunAsGroup *int, RunAsNonRoot *bool,
  ReadOnlyRootFilesystem *bool, AllowPrivilegeEscalation *bool, ProcMount *string, SeccompProfile *SeccompProfile,
  AppArmorProfile *AppArmorProfile
-Capabilities: Add Capability, Drop Capability
+Capabilities: Add []string, Drop []string
 
-Volume: Name string, VolumeSource:. VolumeSource
+Volume: Name string, :. VolumeSource
 VolumeSource: HostPath *HostPathVolumeSource, EmptyDir *EmptyDirVolumeSource,
  GCEPersistentDisk:gcePersistentDisk *GCEPersistentDiskVolumeSource,
  AWSElasticBlockStore:awsElasticBlockStore *AWSElasticBlockStoreVolumeSource, GitRepo *GitRepoVolumeSource,
@@ -174,7 +179,7 @@ DownwardAPIVolumeFile: Path string, FieldRef *ObjectFieldSelector, ResourceField
 FCVolumeSource: TargetWWNs []string, Lun *int, FSType:fsType string, ReadOnly bool, WWIDs:wwids []string
 AzureFileVolumeSource: SecretName string, ShareName string, ReadOnly bool
 AzureFilePersistentVolumeSource: SecretName string, ShareName string, ReadOnly bool, SecretNamespace *string
-ConfigMapVolumeSource: LocalObjectReference:. LocalObjectReference, Items []KeyToPath, DefaultMode *int, Optional *bool
+ConfigMapVolumeSource: :. LocalObjectReference, Items []KeyToPath, DefaultMode *int, Optional *bool
 VsphereVirtualDiskVolumeSource: VolumePath string, FSType:fsType string, StoragePolicyName string,
  StoragePolicyID string
 QuobyteVolumeSource: Registry string, Volume string, ReadOnly bool, User string, Group string, Tenant string
@@ -183,9 +188,10 @@ AzureDiskVolumeSource: DiskName string, DataDiskURI:diskURI string, CachingMode 
 PhotonPersistentDiskVolumeSource: PdID string, FSType:fsType string
 ProjectedVolumeSource: Sources []VolumeProjection, DefaultMode *int
 VolumeProjection: Secret *SecretProjection, DownwardAPI *DownwardAPIProjection, ConfigMap *ConfigMapProjection,
- ServiceAccountToken *ServiceAccountTokenProjection, ClusterTrustBundle *ClusterTrustBundleProjection
-SecretProjection: LocalObjectReference:. LocalObjectReference, Items []KeyToPath, Optional *bool
-ConfigMapProjection: LocalObjectReference:. LocalObjectReference, Items []KeyToPath, Optional *bool
+ ServiceAccountToken *ServiceAccountTokenProjection, ClusterTrustBundle *ClusterTrustBundleProjection,
+ PodCertificate *any
+SecretProjection: :. LocalObjectReference, Items []KeyToPath, Optional *bool
+ConfigMapProjection: :. LocalObjectReference, Items []KeyToPath, Optional *bool
 DownwardAPIProjection: Items []DownwardAPIVolumeFile
 ServiceAccountTokenProjection: Audience string, ExpirationSeconds int, Path string
 ClusterTrustBundleProjection: Name *string, SignerName *string, LabelSelector *LabelSelector, Optional *bool, Path string
@@ -205,16 +211,14 @@ CSIPersistentVolumeSource: Driver string, VolumeHandle string, ReadOnly bool, FS
  VolumeAttributes {}string, ControllerPublishSecretRef *SecretReference, NodeStageSecretRef *SecretReference,
  NodePublishSecretRef *SecretReference, ControllerExpandSecretRef *SecretReference, NodeExpandSecretRef *SecretReference
 EphemeralVolumeSource: VolumeClaimTemplate *PersistentVolumeClaimTemplate
-PersistentVolumeClaimTemplate: ObjectMeta:metadata ObjectMeta, Spec PersistentVolumeClaimSpec
-v1.ObjectMeta: Name string, GenerateName string, Namespace string, SelfLink string, UID:uid string,
- ResourceVersion string, Generation int, CreationTimestamp time, DeletionTimestamp time,
- DeletionGracePeriodSeconds *int64, Labels {}string, Annotations {}string, OwnerReferences []OwnerReference, Finalizers []string,
- ManagedFields []ManagedFieldsEntry
-v1.OwnerReference: APIVersion:apiVersion string, Kind string, Name string, UID:uid string, Controller *bool,
- BlockOwnerDeletion *bool
-v1.ManagedFieldsEntry: Manager string, Operation string, APIVersion:apiVersion string, Time time, FieldsType string,
- FieldsV1 *FieldsV1, Subresource string
-v1.FieldsV1: Raw string
+PersistentVolumeClaimTemplate: :metadata ObjectMeta, Spec PersistentVolumeClaimSpec
+ObjectMeta: name? string, generateName? string, namespace? string, selfLink? string, uid? string,
+ resourceVersion? string, generation? int, creationTimestamp? any, deletionTimestamp? any,
+ deletionGracePeriodSeconds? int, labels? {}string, annotations? {}string, ownerReferences? []OwnerReference,
+ finalizers? []string, managedFields? []ManagedFieldsEntry
+OwnerReference: apiVersion string, kind string, name string, uid string, controller? bool, blockOwnerDeletion? bool
+ManagedFieldsEntry: manager? string, operation? string, apiVersion? string, time? any, fieldsType? string,
+ fieldsV1? any, subresource? string
 ImageVolumeSource: Reference string, PullPolicy string
 LocalVolumeSource: Path string, FSType:fsType *string
 ISCSIPersistentVolumeSource: TargetPortal string, IQN:iqn string, Lun int, ISCSIInterface:iscsiInterface string,
@@ -228,120 +232,123 @@ CephFSPersistentVolumeSource: Monitors []string, Path string, User string, Secre
 FlexPersistentVolumeSource: Driver string, FSType:fsType string, SecretRef *SecretReference, ReadOnly bool,
  Options {}string
 
-PersistentVolumeClaimSpec: AccessModes PersistentVolumeAccessMode, Selector *LabelSelector,
+PersistentVolumeClaimSpec: AccessModes []string, Selector *LabelSelector,
  Resources VolumeResourceRequirements, VolumeName string, StorageClassName *string, VolumeMode *string,
  DataSource *TypedLocalObjectReference, DataSourceRef *TypedObjectReference, VolumeAttributesClassName *string
-PodTemplateSpec: ObjectMeta:metadata ObjectMeta, Spec PodSpec
+PodTemplateSpec: :metadata ObjectMeta, Spec PodSpec
 VolumeNodeAffinity: Required *NodeSelector
 ScopeSelector: MatchExpressions []ScopedResourceSelectorRequirement
 ScopedResourceSelectorRequirement: ScopeName string, Operator string, Values []string
-batch.PodFailurePolicy: Rules []PodFailurePolicyRule
-batch.PodFailurePolicyRule: Action string, OnExitCodes *PodFailurePolicyOnExitCodesRequirement,
+PodFailurePolicy: Rules []PodFailurePolicyRule
+PodFailurePolicyRule: Action string, OnExitCodes *PodFailurePolicyOnExitCodesRequirement,
  OnPodConditions []PodFailurePolicyOnPodConditionsPattern
-batch.PodFailurePolicyOnExitCodesRequirement: ContainerName *string, Operator string, Values []int32
-batch.PodFailurePolicyOnPodConditionsPattern: Type string, Status string
-batch.SuccessPolicy: Rules []SuccessPolicyRule
-batch.SuccessPolicyRule: SucceededIndexes *string, SucceededCount *int32
-storage.VolumeAttachmentSpec: Attacher string, Source VolumeAttachmentSource, NodeName string
-storage.VolumeAttachmentSource: PersistentVolumeName *string, InlineVolumeSpec *PersistentVolumeSpec
-PersistentVolumeSpec: Capacity ResourceList, PersistentVolumeSource:. PersistentVolumeSource
+PodFailurePolicyOnExitCodesRequirement: ContainerName *string, Operator string, Values []int
+PodFailurePolicyOnPodConditionsPattern: Type string, Status string
+SuccessPolicy: Rules []SuccessPolicyRule
+SuccessPolicyRule: SucceededIndexes *string, SucceededCount *int
+VolumeAttachmentSpec: Attacher string, Source VolumeAttachmentSource, NodeName string
+VolumeAttachmentSource: PersistentVolumeName *string, InlineVolumeSpec *PersistentVolumeSpec
+PersistentVolumeSpec: Capacity {}quantity, :. PersistentVolumeSource, AccessModes []string,
+ ClaimRef *ObjectReference, PersistentVolumeReclaimPolicy string, StorageClassName string, MountOptions []string,
+ VolumeMode *string, NodeAffinity *VolumeNodeAffinity, VolumeAttributesClassName *string
 TypedLocalObjectReference: APIGroup:apiGroup *string, Kind string, Name string
 TypedObjectReference: APIGroup:apiGroup *string, Kind string, Name string, Namespace *string
+
+Taint: Key string, Value string, Effect string, TimeAdded any
+NodeAddress: Type string, Address string
+PodIP: IP:ip string
+ServicePort: Name string, Protocol string, AppProtocol *string, Port int, TargetPort int, NodePort int
+DeploymentStrategy: Type string, RollingUpdate *RollingUpdate
+DaemonSetUpdateStrategy: Type string, RollingUpdate *RollingUpdate
+RollingUpdate: MaxUnavailable int, MaxSurge int
+StatefulSetUpdateStrategy: Type string, RollingUpdate *RollingUpdateStatefulSetStrategy
+RollingUpdateStatefulSetStrategy: Partition int, MaxUnavailable *int
+UncountedTerminatedPods: Succeeded []string, Failed []string
+PodDisruptionBudgetSpec: MinAvailable *int, Selector *LabelSelector, MaxUnavailable *int,
+ UnhealthyPodEvictionPolicy *string
+RoleRef: APIGroup:apiGroup string, Kind string, Name string
+NonResourceAttributes: Path string, Verb string
+CSINodeDriver: Name string, NodeID string, TopologyKeys []string, Allocatable *VolumeNodeResources
+VolumeNodeResources: Count *int
+AuditAnnotation: Key string, ValueExpression string
+
+CustomResourceDefinitionVersion: Name string, Served bool, Storage bool, Deprecated bool, DeprecationWarning *string,
+ Schema *CustomResourceValidation, Subresources *CustomResourceSubresources,
+ AdditionalPrinterColumns []CustomResourceColumnDefinition, SelectableFields []SelectableField
+CustomResourceValidation: OpenAPIV3Schema *JSONSchemaProps
+CustomResourceSubresources: Status any, Scale *CustomResourceSubresourceScale
+CustomResourceSubresourceScale: SpecReplicasPath string, StatusReplicasPath string, LabelSelectorPath *string
+CustomResourceColumnDefinition: Name string, Type string, Format string, Description string, Priority int,
+ JSONPath:jsonPath string
+SelectableField: JSONPath:jsonPath string
+JSONSchemaProps:
+ ID:id string, Schema:$schema string, Ref:$ref *string, Description string, Type string, Nullable bool, Format string,
+ Title string, Default *any, Maximum *int, ExclusiveMaximum bool, Minimum *int, ExclusiveMinimum bool,
+ MaxLength *int, MinLength *int, Pattern string, MaxItems *int, MinItems *int, UniqueItems bool,
+ MultipleOf *int, Enum []any, MaxProperties *int, MinProperties *int, Required []string,
+ Items *JSONSchemaPropsOrArray, AllOf []JSONSchemaProps, OneOf []JSONSchemaProps, AnyOf []JSONSchemaProps,
+ Not *JSONSchemaProps, Properties {}JSONSchemaProps, AdditionalProperties *JSONSchemaPropsOrBool,
+ PatternProperties {}JSONSchemaProps, Dependencies {}JSONSchemaPropsOrStringArray,
+ AdditionalItems *JSONSchemaPropsOrBool, Definitions {}JSONSchemaProps, ExternalDocs *ExternalDocumentation,
+ Example *any, XPreserveUnknownFields:x-kubernetes-preserve-unknown-fields *bool,
+ XEmbeddedResource:x-kubernetes-embedded-resource bool, XIntOrString:x-kubernetes-int-or-string bool,
+ XListMapKeys:x-kubernetes-list-map-keys []string, XListType:x-kubernetes-list-type *string,
+ XMapType:x-kubernetes-map-type *string, XValidations:x-kubernetes-validations []ValidationRule
+JSONSchemaPropsOrArray: Schema *JSONSchemaProps, JSONSchemas:list []JSONSchemaProps
+JSONSchemaPropsOrBool: Allows bool, Schema *JSONSchemaProps
+JSONSchemaPropsOrStringArray: Schema *JSONSchemaProps, Property:list []string
+ExternalDocumentation: Description string, URL:url string
+ValidationRule: Rule string, Message string, MessageExpression string, Reason *string, FieldPath string,
+ OptionalOldSelf *bool
 `;
 
-const text: GoType = { kind: "string" };
-
-/** Lists of named texts and maps with a name of their own. */
-const named: Readonly<Record<string, GoType>> = {
-  string: text,
-  int: { kind: "int" },
-  int64: { kind: "int" },
-  int32: { kind: "int", alias: "int32" },
-  /** Times stand in the metadata of templates only, where they are never set. */
-  time: { kind: "stringer" },
-  bool: { kind: "bool" },
-  quantity: { kind: "quantity" },
-  intOrString: { kind: "intOrString" },
-  stringer: { kind: "stringer" },
-  Capability: { kind: "list", name: "[]core.Capability", element: text },
-  PersistentVolumeAccessMode: { kind: "list", name: "[]core.PersistentVolumeAccessMode", element: text },
-  ResourceList: {
-    kind: "map",
-    name: "core.ResourceList",
-    element: { kind: "quantity" },
-    hasNamedKeys: true,
-  },
+/** What is quoted as it was given, and as this where it was not. Ports and percentages count as "int". */
+const zeroes: Readonly<Record<string, unknown>> = {
+  string: "",
+  int: 0,
+  bool: false,
+  quantity: "0",
+  any: null,
 };
 
-/** What a quantity and a port are inside. `d` is used instead of `i` where a number is too long for 64 bits. */
-const inner = `
-resource.Quantity: i int64Amount, d stringer, s string, Format string
-resource.int64Amount: value int, scale int
-intstr.IntOrString: Type int, IntVal int, StrVal string
-`;
+const known = new Map<string, GoType & { kind: "struct" }>();
 
-let structs: ReadonlyMap<string, GoType> | undefined;
-
-/** The struct of this name ("PodSpec"). The table is read when a difference is first shown. */
-export function goStruct(name: string): GoType {
-  structs ??= readTable();
-  const found = structs.get(name);
-  if (found === undefined) throw new Error(`no Go struct ${name} is known`);
-  return found;
-}
-
-function readTable(): ReadonlyMap<string, GoType> {
-  const made = new Map<string, GoType>();
-  for (const line of `${table}${inner}`.replaceAll(/,\n /g, ", ").split("\n")) {
-    const [fullName = "", fields = ""] = line.split(/: (.*)/);
-    if (fullName === "") continue;
-    const name = fullName.includes(".") ? fullName : `core.${fullName}`;
-    const description = lazyStruct(name, fields);
-    made.set(name.slice(name.indexOf(".") + 1), description);
+/** The struct of this name ("PodSpec"). Its row is read when it is first quoted. */
+export function goStruct(name: string): GoType & { kind: "struct" } {
+  let struct = known.get(name);
+  if (struct === undefined) {
+    const row = new RegExp(`^${name}:(.*(?:\\n .*)*)`, "m").exec(table)?.[1];
+    if (row === undefined) throw new RangeError(`no Go struct ${name} is known`);
+    const fields: GoField[] = [];
+    const from = name.startsWith("JSONSchemaPropsOr") ? alternativesOf : (value: unknown) => value;
+    // Known before its fields are read: they may refer to it.
+    known.set(name, (struct = { kind: "struct", fields, from }));
+    fields.push(...row.split(",").map(readField));
   }
-  const container = made.get("Container");
-  if (container?.kind === "struct")
-    made.set("EphemeralContainerCommon", {
-      kind: "struct",
-      name: "core.EphemeralContainerCommon",
-      get fields() {
-        return container.fields;
-      },
-    });
-  return made;
+  return struct;
 }
 
-/** Structs refer to one another, so fields are resolved when they are asked for. */
-function lazyStruct(name: string, text: string): GoType {
-  let fields: readonly GoField[] | undefined;
-  return {
-    kind: "struct",
-    name,
-    get fields() {
-      return (fields ??= text.split(", ").map(readField));
-    },
-  };
+/** What is a schema, a list or a boolean in JSON has a field for each in Go. */
+function alternativesOf(value: unknown): object {
+  if (Array.isArray(value)) return { list: value };
+  return typeof value === "boolean" ? { allows: value } : { allows: true, schema: value };
 }
 
 function readField(text: string): GoField {
-  const [called = "", type = ""] = text.split(" ");
-  const [name = "", path = `${name.charAt(0).toLowerCase()}${name.slice(1)}`] = called.split(":");
-  return { name, path: path === "." ? [] : path.split("."), type: readType(type) };
+  const [called = "", type = ""] = text.trim().split(" ");
+  const [name = "", path = name.charAt(0).toLowerCase() + name.slice(1)] = called.replace("?", "").split(":");
+  return {
+    name,
+    path: path === "." ? [] : path.split("."),
+    type: readType(type),
+    isEmbedded: name === "",
+    omitsEmpty: called.endsWith("?"),
+  };
 }
 
 function readType(text: string): GoType {
   if (text.startsWith("*")) return { kind: "pointer", element: readType(text.slice(1)) };
-  if (text.startsWith("{}"))
-    return { kind: "map", name: "map[string]string", element: readType(text.slice(2)), hasNamedKeys: false };
-  if (text.startsWith("[]")) {
-    const element = readType(text.slice(2));
-    return {
-      kind: "list",
-      name: `[]${element.kind === "struct" ? element.name : text.slice(2)}`,
-      element,
-    };
-  }
-  const known = named[text] ?? structs?.get(text);
-  // What is no struct is a name for strings.
-  return known ?? { kind: "string", alias: `core.${text}` };
+  if (text.startsWith("{}")) return { kind: "map", element: readType(text.slice(2)) };
+  if (text.startsWith("[]")) return { kind: "list", element: readType(text.slice(2)) };
+  return Object.hasOwn(zeroes, text) ? { kind: "scalar", zero: zeroes[text] } : goStruct(text);
 }

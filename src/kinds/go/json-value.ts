@@ -1,5 +1,4 @@
-/** JSON values in Go's own notation (%#v), as upstream's validation prints objects and lists. */
-import type { GoValue } from "../field-error.ts";
+/** JSON values in Go's own notation (%#v), as upstream's errors of YAML and of field ownership print them. */
 import { isObject } from "#base/json.ts";
 
 export function goSyntax(value: unknown): string {
@@ -12,13 +11,6 @@ export function goSyntax(value: unknown): string {
     return `map[string]interface {}{${members.join(", ")}}`;
   }
   return JSON.stringify(value);
-}
-
-/** The value for a field error: scalars as they are, objects and lists in Go's notation. */
-export function goValue(value: unknown): unknown {
-  return typeof value === "object" && value !== null
-    ? ({ goSyntax: goSyntax(value) } satisfies GoValue)
-    : value;
 }
 
 /** As %v prints it. */

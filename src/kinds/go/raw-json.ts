@@ -2,6 +2,7 @@
  * The bytes of a RawExtension, which clients compare: `kubectl rollout undo` and upstream's controllers serialize a
  * workload's template and look for the ControllerRevision that has the very same `data`.
  */
+import { escapeHtml } from "./go-json.ts";
 
 /**
  * As Go writes JSON. A patch that replaces a pod template is made from maps, whose keys Go sorts; what other programs
@@ -9,10 +10,7 @@
  */
 export function rawJson(value: unknown): string {
   const { spec } = (value ?? {}) as { spec?: { template?: { $patch?: unknown } } };
-  return written(value, spec?.template?.$patch === "replace").replace(
-    /[<>&\u2028\u2029]/g,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  return escapeHtml(written(value, spec?.template?.$patch === "replace"));
 }
 
 function written(value: unknown, sorts: boolean): string {

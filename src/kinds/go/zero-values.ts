@@ -2,7 +2,7 @@
  * What upstream's types write for what is absent: zero values of required scalars and embedded structs,
  * null for lists, times and a few strings. Found once for each definition, for decoding fills every struct.
  */
-import { isNullString, isNullTime, writesNull } from "./go-types.ts";
+import { omitsZero, writesNull } from "./go-types.ts";
 import type { Schema } from "../schema.ts";
 import { findSchema, referencedName } from "../schemas.ts";
 import { anyJson, intOrStringName, opaque, quantityName, timeNames } from "../special-definitions.ts";
@@ -40,28 +40,32 @@ export function zeroItem(items: Schema): unknown {
   if (reference === quantityName) return "0";
   if (reference === anyJson) return null;
   if (reference !== undefined) return zeroOf(reference);
-  return items.default ?? (items.type === "array" || items.type === "object" ? null : "");
+  if (items.type === "string") return "";
+  return items.type === "integer" ? 0 : items.type === "boolean" ? false : null;
 }
 
-export function isRequired(owner: Schema, key: string): boolean {
+function isRequired(owner: Schema, key: string): boolean {
   return owner.required?.includes(key) ?? false;
 }
 
 function zeroOfProperty(property: Schema, owner: Schema, definition: string, key: string): Zero | undefined {
   const reference = referencedName(property);
   if (reference !== undefined) {
-    if (Object.hasOwn(timeNames, reference)) return isNullTime(definition, key) ? () => null : undefined;
+    if (Object.hasOwn(timeNames, reference)) return writesNull(definition, key) ? () => null : undefined;
     if (reference === intOrStringName && isRequired(owner, key)) return () => 0;
+    if (reference === quantityName && isRequired(owner, key)) return () => "0";
     if (property.default === undefined) return undefined;
-    if (reference === quantityName) return () => "0";
     if (reference === intOrStringName) return () => 0;
     if (opaque.has(reference)) return () => null;
     return () => zeroOf(reference);
   }
   if (property.type === "array" || property.type === "object" || property.format === "byte")
-    return isRequired(owner, key) || writesNull(definition, key) ? () => null : undefined;
-  if (isNullString(definition, key)) return () => null;
+    return writesNull(definition, key) ? () => null : undefined;
   const { default: value } = property;
+  // Other pointers that Go would write as null are defaulted or refused before anything is written.
+  if (property.type === "string" && value === undefined && !isRequired(owner, key))
+    return writesNull(definition, key) ? () => null : undefined;
+  if (value === 0 && omitsZero(definition, key, "integer")) return undefined;
   return value === undefined || isOptionalName(property, owner, definition, key) ? undefined : () => value;
 }
 

@@ -100,7 +100,7 @@ function validateSpec(spec: IngressSpec): FieldError[] {
     errors.push(
       invalid(
         "spec",
-        { goSyntax: `[]networking.IngressRule${isGivenEmpty(spec, "rules") ? "{}" : "(nil)"}` },
+        isGivenEmpty(spec, "rules") ? [] : null,
         "either `defaultBackend` or `rules` must be specified",
       ),
     );

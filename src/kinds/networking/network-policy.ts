@@ -6,7 +6,6 @@ import type {
 } from "kubernetes-types/networking/v1.d.ts";
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { type FieldError, forbidden, invalid, notSupported, required, toldTwice } from "../field-error.ts";
-import { goNamed } from "../go/go-syntax.ts";
 import { portErrors } from "../core/handlers.ts";
 import { cidrContains, parseCidr } from "../ip.ts";
 import { defineKind } from "../kind.ts";
@@ -58,13 +57,7 @@ function validateSpec(spec: NetworkPolicySpec): FieldError[] {
     errors.push(...ruleErrors(rule.ports, rule.to, "to", `spec.egress[${index}]`));
   const types = spec.policyTypes ?? [];
   if (types.length > 2)
-    errors.push(
-      invalid(
-        "spec.policyTypes",
-        goNamed("networking.PolicyType", types),
-        "may not specify more than two policyTypes",
-      ),
-    );
+    errors.push(invalid("spec.policyTypes", types, "may not specify more than two policyTypes"));
   else
     for (const [index, type] of types.entries())
       if (type !== "Ingress" && type !== "Egress")

@@ -2,9 +2,10 @@
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { nodeLabelWarnings } from "../deprecations.ts";
 import { type FieldError, duplicate, invalid } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { dnsLabelErrors } from "../names.ts";
 import { validateResourceRequirements } from "../core/resource-list.ts";
-import { goToleration, validateTolerations } from "../core/scheduling.ts";
+import { validateTolerations } from "../core/scheduling.ts";
 import type { Toleration } from "kubernetes-types/core/v1.d.ts";
 import { validateLabels } from "../metadata.ts";
 import type { KubeObject } from "../object.ts";
@@ -59,7 +60,7 @@ function repeatedTolerations(tolerations: readonly Toleration[]): FieldError[] {
     [key, operator, value, effect].join("\0");
   return tolerations.flatMap((each, index) =>
     tolerations.slice(0, index).some((other) => keyOf(each) === keyOf(other))
-      ? [duplicate(`scheduling.tolerations[${index}]`, goToleration(each))]
+      ? [duplicate(`scheduling.tolerations[${index}]`, goPrinted("Toleration", each))]
       : [],
   );
 }

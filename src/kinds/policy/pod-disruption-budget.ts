@@ -3,6 +3,7 @@ import type { PodDisruptionBudgetSpec, PodDisruptionBudgetStatus } from "kuberne
 import { ageColumn, integer, nameColumn, text } from "../columns.ts";
 import { type Condition, conditionErrors } from "../conditions.ts";
 import { type FieldError, invalid, notSupported } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { atMostHundredPercentErrors, countOrPercentErrors } from "../int-or-string.ts";
 import { defineKind } from "../kind.ts";
 import { validateLabelSelector } from "../label-selector.ts";
@@ -72,7 +73,11 @@ function validateSpec(spec: PodDisruptionBudgetSpec): FieldError[] {
   const { minAvailable, maxUnavailable, unhealthyPodEvictionPolicy: policy } = spec;
   if (minAvailable !== undefined && maxUnavailable !== undefined)
     errors.push(
-      invalid("spec", { goSyntax: goSpec(spec) }, "minAvailable and maxUnavailable cannot be both set"),
+      invalid(
+        "spec",
+        goPrinted("PodDisruptionBudgetSpec", spec),
+        "minAvailable and maxUnavailable cannot be both set",
+      ),
     );
   for (const [field, value] of Object.entries({ minAvailable, maxUnavailable }))
     errors.push(
@@ -83,10 +88,4 @@ function validateSpec(spec: PodDisruptionBudgetSpec): FieldError[] {
   if (policy !== undefined && !policies.includes(policy))
     errors.push(notSupported("spec.unhealthyPodEvictionPolicy", policy, policies));
   return errors;
-}
-
-function goSpec(spec: PodDisruptionBudgetSpec): string {
-  const pointer = (type: string, value: unknown): string =>
-    `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;
-  return `policy.PodDisruptionBudgetSpec{MinAvailable:${pointer("intstr.IntOrString", spec.minAvailable)}, Selector:${pointer("v1.LabelSelector", spec.selector)}, MaxUnavailable:${pointer("intstr.IntOrString", spec.maxUnavailable)}, UnhealthyPodEvictionPolicy:${pointer("policy.UnhealthyPodEvictionPolicyType", spec.unhealthyPodEvictionPolicy)}}`;
 }

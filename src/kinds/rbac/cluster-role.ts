@@ -48,6 +48,6 @@ function aggregationErrors(aggregation: AggregationRule | undefined): FieldError
   return selectors.flatMap((selector, index) => {
     const at = `aggregationRule.clusterRoleSelectors[${index}]`;
     const errors = validateLabelSelector(selector, at);
-    return errors.length === 0 ? [] : [...errors, invalid(at, "null", "invalid label selector.")];
+    return errors.length === 0 ? [] : [...errors, invalid(at, null, "invalid label selector.")];
   });
 }

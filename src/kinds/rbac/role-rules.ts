@@ -3,7 +3,7 @@ import type { PolicyRule, RoleRef, Subject } from "kubernetes-types/rbac/v1.d.ts
 import { ageColumn, nameColumn, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
-import { goStrings } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import type { Column } from "../kind.ts";
 import { dnsSubdomainErrors, pathSegmentErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
@@ -21,7 +21,7 @@ export function validateRules(
     if (((verbs as string[] | null) ?? []).length === 0)
       errors.push(required(`${at}.verbs`, "verbs must contain at least one value"));
     if (nonResourceURLs.length > 0) {
-      const shown = goStrings(nonResourceURLs);
+      const shown = nonResourceURLs;
       if (namespaced)
         errors.push(
           invalid(`${at}.nonResourceURLs`, shown, "namespaced rules cannot apply to non-resource URLs"),
@@ -97,15 +97,7 @@ function subjectErrors(subject: Subject, namespaced: boolean, path: string): Fie
 export function roleRefUpdateErrors(object: BindingObject, old: BindingObject): FieldError[] {
   if (deepEqual(object.roleRef, old.roleRef)) return [];
   const { apiGroup, kind, name } = object.roleRef;
-  return [
-    invalid(
-      "roleRef",
-      {
-        goSyntax: `rbac.RoleRef{APIGroup:${JSON.stringify(apiGroup)}, Kind:${JSON.stringify(kind)}, Name:${JSON.stringify(name)}}`,
-      },
-      "cannot change roleRef",
-    ),
-  ];
+  return [invalid("roleRef", goPrinted("RoleRef", { apiGroup, kind, name }), "cannot change roleRef")];
 }
 
 const roleDescriptions = {

@@ -2,7 +2,6 @@
 import { ageColumn, boolean, fieldOf, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, invalid, notSupported } from "../field-error.ts";
-import { goNamed } from "../go/go-syntax.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, countGeneration } from "../strategy.ts";
@@ -48,15 +47,13 @@ export const csiDriver = defineKind<CsiDriverObject>({
   validate: validateDriver,
   validateUpdate(object, old) {
     const errors: FieldError[] = [];
-    const shown = (value: unknown): unknown =>
-      Array.isArray(value) ? goNamed("storage.VolumeLifecycleMode", value as string[]) : value;
     // Upstream misspells the first of these fields.
     for (const [name, field] of [
       ["attachedRequired", "attachRequired"],
       ["volumeLifecycleModes", "volumeLifecycleModes"],
     ] as const)
       if (!deepEqual(object.spec[field], old.spec[field]))
-        errors.push(invalid(`spec.${name}`, shown(object.spec[field]), "field is immutable"));
+        errors.push(invalid(`spec.${name}`, object.spec[field], "field is immutable"));
     return [...validateDriver(object), ...errors];
   },
   columns: [

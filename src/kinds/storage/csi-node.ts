@@ -2,7 +2,7 @@
 import { ageColumn, integer, nameColumn } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, invalid, required, toldTwice } from "../field-error.ts";
-import { goPointer, goStrings } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { driverNameErrors } from "../core/volume-sources.ts";
 import type { KubeObject } from "../object.ts";
@@ -74,14 +74,6 @@ function changedDrivers({ spec }: CsiNodeObject, old: CsiNodeObject): FieldError
   return (old.spec.drivers ?? []).flatMap((before) =>
     (spec.drivers ?? [])
       .filter((each) => each.name === before.name && !deepEqual(each, before))
-      .map((each) =>
-        invalid(
-          "CSINodeDriver",
-          {
-            goSyntax: `storage.CSINodeDriver{Name:${JSON.stringify(each.name)}, NodeID:${JSON.stringify(each.nodeID)}, TopologyKeys:${goStrings(each.topologyKeys ?? undefined).goSyntax}, Allocatable:${goPointer("storage.VolumeNodeResources", each.allocatable)}}`,
-          },
-          "field is immutable",
-        ),
-      ),
+      .map((each) => invalid("CSINodeDriver", goPrinted("CSINodeDriver", each), "field is immutable")),
   );
 }

@@ -3,7 +3,7 @@ import { createdAtColumn, nameColumn } from "../columns.ts";
 import { nodeSelectorWarnings } from "../deprecations.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid } from "../field-error.ts";
-import { goLabelSelector } from "../go/go-syntax.ts";
+import { goPrinted } from "../go/go-print.ts";
 import { type LabelSelector, validateLabelSelector } from "../label-selector.ts";
 import { dnsSubdomainErrors } from "../names.ts";
 import { nonNegativeQuantityErrors } from "../core/resource-list.ts";
@@ -35,13 +35,7 @@ export const csiStorageCapacity = defineKind<CapacityObject>({
     ...validateCapacity(object),
     ...(deepEqual(object.nodeTopology, old.nodeTopology)
       ? []
-      : [
-          invalid(
-            "nodeTopology",
-            object.nodeTopology === undefined ? undefined : goLabelSelector(object.nodeTopology),
-            "field is immutable",
-          ),
-        ]),
+      : [invalid("nodeTopology", goPrinted("LabelSelector", object.nodeTopology), "field is immutable")]),
     ...(object.storageClassName === old.storageClassName
       ? []
       : [invalid("storageClassName", object.storageClassName, "field is immutable")]),

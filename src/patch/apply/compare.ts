@@ -2,7 +2,9 @@
  * Fields of values, by schema: the set of fields that an object has, and which were added, changed or
  * removed between two objects. Rules: sigs.k8s.io/structured-merge-diff, package typed.
  */
+import { omitsZero, writesNull } from "#kinds/go/go-types.ts";
 import type { Schema } from "#kinds/schema.ts";
+import { nameOfSchema } from "#kinds/schemas.ts";
 import { equalJson, isObject, own } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
 import { FieldSetBuilder } from "./field-set.ts";
@@ -169,8 +171,11 @@ function memberOf(object: JsonObject, key: string, schema: Schema | undefined): 
   if (Object.hasOwn(object, key)) return object[key];
   if (schema === undefined || isOpen(schema)) return undefined;
   const zero = own(schema.properties, key)?.default;
-  if (zero !== undefined) return zero;
-  return schema.required?.includes(key) === true ? null : undefined;
+  const definition = nameOfSchema(schema);
+  if (definition === undefined) return zero ?? (schema.required?.includes(key) === true ? null : undefined);
+  if (writesNull(definition, key)) return null;
+  // A number's default other than 0 is not its zero value but set later, and so owned.
+  return typeof zero === "number" && (zero !== 0 || omitsZero(definition, key, "integer")) ? undefined : zero;
 }
 
 function compareLists(

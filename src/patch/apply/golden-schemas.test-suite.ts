@@ -1,15 +1,16 @@
 /** Test support: schemas and scenarios of the recorded API server, where they are present beside the project. */
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
+import { schemaNameOfKind } from "#kinds/protobuf.ts";
+import { findSchema } from "#kinds/schemas.ts";
 import type { Schema } from "#kinds/schema.ts";
 import type { JsonObject } from "#base/json.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 
-const golden = new URL("../../../../shared/golden/", import.meta.url).pathname;
-
 /** A reason to skip, or false. */
-export const goldenAbsent: string | false = existsSync(golden) ? false : needs.golden;
+export const goldenAbsent: string | false = existsSync(recordings) ? false : needs.golden;
 
 export interface GoldenStep {
   name: string;
@@ -30,27 +31,14 @@ export interface GoldenScenario {
   steps: GoldenStep[];
 }
 
-let schemas: Map<string, Schema> | undefined;
+export const goldenLookup: SchemaLookup = findSchema;
 
-export const goldenLookup: SchemaLookup = (name) => {
-  schemas ??= readSchemas();
-  return schemas.get(name);
-};
-
-/** Schema of a kind by its group, version and kind. */
 export function goldenSchemaOf(apiVersion: string, kind: string): Schema | undefined {
-  schemas ??= readSchemas();
-  const [group, version] = apiVersion.includes("/") ? apiVersion.split("/") : ["", apiVersion];
-  for (const schema of schemas.values()) {
-    const kinds = schema["x-kubernetes-group-version-kind"];
-    if (kinds?.some((each) => each.group === group && each.version === version && each.kind === kind))
-      return schema;
-  }
-  return undefined;
+  return findSchema(schemaNameOfKind(apiVersion, kind) ?? "");
 }
 
 export function goldenScenarios(folder: string): { file: string; scenario: GoldenScenario }[] {
-  const root = join(golden, "api/corpus", folder);
+  const root = join(recordings, "api/corpus", folder);
   return readdirSync(root, { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".json"))
     .sort()
@@ -58,18 +46,6 @@ export function goldenScenarios(folder: string): { file: string; scenario: Golde
       file: `${folder}/${file}`,
       scenario: JSON.parse(readFileSync(join(root, file), "utf8")) as GoldenScenario,
     }));
-}
-
-function readSchemas(): Map<string, Schema> {
-  const result = new Map<string, Schema>();
-  const folder = join(golden, "facts/openapi-v3");
-  for (const file of readdirSync(folder)) {
-    const document = JSON.parse(readFileSync(join(folder, file), "utf8")) as {
-      components?: { schemas?: Record<string, Schema> };
-    };
-    for (const [name, schema] of Object.entries(document.components?.schemas ?? {})) result.set(name, schema);
-  }
-  return result;
 }
 
 /** The body of a step, with the scenario's base objects and changes filled in. */

@@ -23,9 +23,9 @@ const subresourceNames = new Set([
   "resize",
 ]);
 
-/** Steps in which the recorded object got fields after its writer was recorded (allocation, strategies, admission). */
+/** Steps in which the recorded object changed after its writer was recorded (allocation, strategies, admission, [] to null). */
 const changedLater =
-  /\b(services|ingresses|namespaces|pods|nodes|csinodes|persistentvolumes|persistentvolumeclaims|certificatesigningrequests|customresourcedefinitions|apiservices|validatingadmissionpolicies|flowschemas|prioritylevelconfigurations)\b/;
+  /\b(services|ingresses|namespaces|pods|nodes|csinodes|persistentvolumes|persistentvolumeclaims|clusterroles|volumeattributesclasses|certificatesigningrequests|customresourcedefinitions|apiservices|validatingadmissionpolicies|flowschemas|prioritylevelconfigurations)\b/;
 
 /** Kinds whose stored object has more, or other, than the merged one by decoding, strategy or admission. */
 const mergedChangesLater = /\b(pods|nodes|secrets|podtemplates|replicasets)\b/;

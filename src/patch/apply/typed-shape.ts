@@ -73,20 +73,15 @@ export function listElement(
     throw new PathElementError("associative list with keys may not have non-map elements");
   const items = elementSchema(schema, lookup);
   const names = schema["x-kubernetes-list-map-keys"] ?? [];
-  const [single] = names;
-  if (names.length === 1 && single !== undefined)
-    return `k:{${JSON.stringify(single)}:${JSON.stringify(keyValue(element, single, items))}}`;
-  const parts = [...names]
-    .sort()
-    .map((name) => `${JSON.stringify(name)}:${JSON.stringify(keyValue(element, name, items))}`);
-  return `k:{${parts.join(",")}}`;
-}
-
-function keyValue(element: Record<string, unknown>, name: string, items: Schema | undefined): unknown {
-  const value = own(element, name) ?? own(items?.properties, name)?.default;
-  if (value === undefined)
+  let key = "";
+  for (const name of names.length === 1 ? names : names.toSorted()) {
+    const value = own(element, name) ?? own(items?.properties, name)?.default;
+    if (value !== undefined)
+      key += `${key === "" ? "" : ","}${JSON.stringify(name)}:${JSON.stringify(value)}`;
+  }
+  if (key === "" && names.length > 0)
     throw new PathElementError(
-      `associative list with keys has an element that omits key field ${JSON.stringify(name)} (and doesn't have default value)`,
+      `associative list with keys has an element that omits all key fields [${names.map((name) => JSON.stringify(name)).join(" ")}] (and doesn't have default values for any key fields)`,
     );
-  return value;
+  return `k:{${key}}`;
 }
