@@ -151,7 +151,7 @@ export function dropInitContainerAnnotations(metadata: ObjectMeta): void {
   if (Object.keys(annotations).length === 0) delete metadata.annotations;
 }
 
-/** Keeps the old annotations and the field for AppArmor profiles in step, as upstream does on creation. */
+/** Copies the old annotations for AppArmor profiles into the field, as upstream does on creation. */
 export function syncAppArmor(
   pod: { metadata: ObjectMeta; spec: PodSpec },
   warn: (text: string) => void,
@@ -170,15 +170,6 @@ export function syncAppArmor(
       container.securityContext = Object.assign(container.securityContext ?? {}, {
         appArmorProfile: profile,
       });
-    } else if (annotation === undefined && (own ?? podProfile) !== undefined) {
-      const { type, localhostProfile } = own ?? podProfile ?? { type: "" };
-      const names: Readonly<Record<string, string | undefined>> = {
-        Localhost: localhostProfile === undefined ? undefined : localhost + localhostProfile,
-        RuntimeDefault: "runtime/default",
-        Unconfined: "unconfined",
-      };
-      const value = names[type];
-      if (value !== undefined) pod.metadata.annotations = { ...pod.metadata.annotations, [key]: value };
     }
   }
 }

@@ -47,7 +47,7 @@ export function defaultPodSpec(spec: PodSpec): void {
 /** Fields that this API level knows and leaves out, since upstream's feature gates for them are off by default. */
 export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   if (spec === undefined) return;
-  forget(spec, "resourceClaims");
+
   delete spec.hostUsers;
   delete (spec as { resources?: unknown }).resources;
   const context = spec.securityContext as Record<string, unknown> | undefined;
@@ -57,8 +57,6 @@ export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   for (const volume of spec.volumes ?? [])
     for (const source of volume.projected?.sources ?? []) delete source.clusterTrustBundle;
   for (const container of containersOf(spec)) {
-    forget(container.resources, "claims");
-    forget(container, "resizePolicy");
     if (container.securityContext?.procMount !== undefined) container.securityContext.procMount = "Default";
   }
 }

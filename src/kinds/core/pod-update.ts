@@ -13,7 +13,7 @@ import { qosClassOf } from "./pod-requests.ts";
 import { mirrorKey, podAnnotationErrors, podAnnotationUpdateErrors } from "./pod-annotations.ts";
 import { validatePod } from "./pod-validation.ts";
 import { validateTolerations } from "./scheduling.ts";
-import { keepField } from "../strategy.ts";
+import { countGeneration, keepField } from "../strategy.ts";
 
 const immutableText =
   "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
@@ -309,6 +309,7 @@ export function prepareEphemeralContainers(object: PodObject, old: PodObject): v
   if (added === undefined) delete object.spec.ephemeralContainers;
   else object.spec.ephemeralContainers = added;
   keepField(object, old, "status");
+  countGeneration(object, old);
 }
 
 export function validateEphemeralContainersUpdate(object: PodObject, old: PodObject): FieldError[] {

@@ -186,15 +186,12 @@ function volumeWarnings(volumes: readonly Volume[], at: string): string[] {
 function projectedWarnings(name: string, { sources }: ProjectedVolumeSource): string[] {
   const warnings: string[] = [];
   const groups: VirtualPath[][] = [];
-  let current: VirtualPath[] = [];
   for (const source of sources ?? []) {
     if (Object.keys(source).length === 0) {
       warnings.push(`volume ${JSON.stringify(name)} (Projected) has no sources provided`);
       continue;
     }
-    // Upstream keeps the paths of the source before where one lists none, and so warns of them twice.
-    current = projectedPaths(source) ?? current;
-    groups.push(current);
+    groups.push(projectedPaths(source) ?? []);
   }
   return [...overlaps(name, "Projected", groups), ...warnings];
 }

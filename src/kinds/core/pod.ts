@@ -16,7 +16,15 @@ import { validateNewPod } from "./pod-validation.ts";
 import { hostnameWarnings, podSpecWarnings } from "./pod-warnings.ts";
 import { defaultRequests } from "./resource-list.ts";
 import { applyLabelKeys } from "./scheduling.ts";
-import { allVerbs, createOnly, keepField, objectVerbs, proxyVerbs } from "../strategy.ts";
+import {
+  allVerbs,
+  countGeneration,
+  createOnly,
+  keepField,
+  objectVerbs,
+  proxyVerbs,
+  startGeneration,
+} from "../strategy.ts";
 
 export const pod = defineKind<PodObject>({
   group: "",
@@ -57,6 +65,7 @@ export const pod = defineKind<PodObject>({
     if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
   },
   prepareCreate(object, context) {
+    startGeneration(object);
     syncAppArmor(object, (text) => context.warn(text));
     applyLabelKeys(object.spec, object.metadata.labels);
     object.status = { phase: "Pending", qosClass: object.status?.qosClass || qosClassOf(object.spec) };
@@ -73,6 +82,7 @@ export const pod = defineKind<PodObject>({
   },
   prepareUpdate(object, old) {
     keepField(object, old, "status");
+    countGeneration(object, old);
   },
   validate: validateNewPod,
   validateUpdate: validatePodUpdate,
