@@ -88,7 +88,12 @@ export function autoscalerToV2(object: KubeObject): KubeObject {
 function behaviorToV1({ scaleUp, scaleDown }: Fields): Fields {
   const rules = (given: unknown): Fields | null => {
     if (given === undefined) return null;
-    const { stabilizationWindowSeconds = null, selectPolicy = null, policies } = given as Fields;
+    const {
+      stabilizationWindowSeconds = null,
+      selectPolicy = null,
+      policies,
+      tolerance = null,
+    } = given as Fields;
     const all = (policies as Fields[] | undefined)?.map(({ type, value, periodSeconds }) => ({
       Type: type,
       Value: value,
@@ -98,6 +103,7 @@ function behaviorToV1({ scaleUp, scaleDown }: Fields): Fields {
       StabilizationWindowSeconds: stabilizationWindowSeconds,
       SelectPolicy: selectPolicy,
       Policies: all ?? null,
+      Tolerance: tolerance,
     };
   };
   return { ScaleUp: rules(scaleUp), ScaleDown: rules(scaleDown) };

@@ -54,7 +54,7 @@ export const valid: Readonly<Record<string, { path: string; object: Record<strin
     endpoints: [{ addresses: ["10.1.1.1"] }],
   }),
   horizontalpodautoscalers: namespaced("/apis/autoscaling/v2", "autoscaling/v2", "HorizontalPodAutoscaler", {
-    spec: { maxReplicas: 2, scaleTargetRef: { kind: "Deployment", name: "d" } },
+    spec: { maxReplicas: 2, scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "d" } },
   }),
   nodes: cluster("/api/v1", "v1", "Node", {}),
   storageclasses: cluster("/apis/storage.k8s.io/v1", "storage.k8s.io/v1", "StorageClass", {

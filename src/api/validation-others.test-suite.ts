@@ -23,7 +23,7 @@ export const otherMistakes: readonly Mistake[] = rowsOf(
       "ingresses",
       { spec: { defaultBackend: { service: null, resource: { apiGroup: "a", kind: "K/s", name: "" } } } },
       "spec.defaultBackend.resource.kind: Invalid value: \"K/s\": may not contain '/'",
-      "spec.defaultBackend.resource.name: Required value: name is required",
+      "spec.defaultBackend.resource.name: Required value",
     ],
     [
       "volumeattachments",

@@ -232,7 +232,6 @@ export const podMistakes: readonly Mistake[] = [
     change: { status: { hostIP: "10.0.0.1", hostIPs: [{ ip: "10.0.0.2" }, { ip: "10.0.0.2" }] } },
     says: [
       'status.hostIPs[0].ip: Invalid value: "10.0.0.2": must be equal to `hostIP`',
-      'status.hostIPs[1]: Duplicate value: {"IP":"10.0.0.2"}',
       'status.hostIPs: Invalid value: [{"IP":"10.0.0.2"},{"IP":"10.0.0.2"}]: may specify no more than one IP for each IP family',
     ],
   },

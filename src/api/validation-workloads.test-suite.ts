@@ -54,7 +54,7 @@ const rows = rowsOf(
           completedIndexes: "1",
         },
       },
-      'status.completionTime: Invalid value: "2024-05-01T10:00:00Z": completionTime cannot be set before startTime',
+      'status.completionTime: Invalid value: "2024-05-01T10:00:00Z": must be equal to or after `startTime`',
       'status.completedIndexes: Invalid value: "1": error parsing completedIndexes: too large index: "1"',
       'status.completedIndexes: Invalid value: "1": cannot set non-empty completedIndexes when non-indexed completion mode',
     ],
@@ -87,7 +87,7 @@ export const workloadMistakes: readonly Mistake[] = [
     from: { spec: { suspend: true } },
     update: true,
     change: { spec: { template: { spec: { affinity: { podAffinity } } } } },
-    says: ["spec.template: field is immutable"],
+    says: ["spec.template.spec: field is immutable"],
   },
   {
     of: "jobs",

@@ -347,8 +347,8 @@ export const mistakes: readonly Mistake[] = [
     change: { provisioner: "-", parameters: { a: "b" } },
     says: [
       "provisioner: Invalid value: \"-\": name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')",
-      "parameters: Forbidden: updates to parameters are forbidden.",
-      "provisioner: Forbidden: updates to provisioner are forbidden.",
+      'parameters: Invalid value: {"a":"b"}: field is immutable',
+      'provisioner: Invalid value: "-": field is immutable',
     ],
   },
   {
@@ -415,7 +415,7 @@ export const mistakes: readonly Mistake[] = [
     update: true,
     change: pod({ drivers: [{ name: "d.example.com", nodeID: "other" }] }),
     says: [
-      'CSINodeDriver: Invalid value: {"Name":"d.example.com","NodeID":"other","TopologyKeys":null,"Allocatable":null}: field is immutable',
+      'spec.drivers: Invalid value: {"Name":"d.example.com","NodeID":"other","TopologyKeys":null,"Allocatable":null}: field is immutable',
     ],
   },
   {

@@ -55,7 +55,7 @@ describe("objects that are wrong", () => {
     assert.equal(answer.status, 422, JSON.stringify(answer.body));
     const causes = answer.body.details.causes as { field: string; message: string }[];
     return causes.map((each) =>
-      `${each.field}: ${each.message.replace(/^Invalid value: \{.*"Spec":\{"Volumes".*\}: /s, "")}`.replaceAll(
+      `${each.field}: ${each.message.replace(/^Invalid value: \{"Volumes".*\}: /s, "")}`.replaceAll(
         name,
         "$NAME",
       ),

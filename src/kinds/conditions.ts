@@ -26,8 +26,8 @@ export function conditionErrors(conditions: readonly Condition[] | undefined, pa
       errors.push(notSupported(`${at}.status`, condition.status, states));
     if (generation < 0)
       errors.push(invalid(`${at}.observedGeneration`, generation, "must be greater than or equal to zero"));
-    if (!condition.lastTransitionTime) errors.push(required(`${at}.lastTransitionTime`, "must be set"));
-    if (reason === "") errors.push(required(`${at}.reason`, "must be set"));
+    if (!condition.lastTransitionTime) errors.push(required(`${at}.lastTransitionTime`));
+    if (reason === "") errors.push(required(`${at}.reason`));
     else errors.push(...conditionReasonErrors(reason).map((each) => invalid(`${at}.reason`, reason, each)));
     if (byteLength(reason) > 1024) errors.push(tooLong(`${at}.reason`, 1024));
     if (byteLength(message) > 32768) errors.push(tooLong(`${at}.message`, 32768));

@@ -24,6 +24,8 @@ export interface FieldError {
   field: string;
   /** The text after "field: ". */
   message: string;
+  /** Of a rule that an earlier level did not have: stored objects may break it. */
+  isTightened?: true;
 }
 
 /** Stands for a value that upstream does not print. */
@@ -98,6 +100,20 @@ export function tooMany(field: string, actual: number, max: number): FieldError 
 
 export function notFound(field: string, value: unknown): FieldError {
   return { reason: "FieldValueNotFound", field, message: `Not found: ${quoteValue(value)}` };
+}
+
+/** Marks errors of a rule that is younger than what may be stored. */
+export function tightened(errors: readonly FieldError[]): FieldError[] {
+  return errors.map((each) => ({ ...each, isTightened: true }));
+}
+
+/** The errors of an update, without those of tightened rules that the stored object has too, in whichever element of a list. */
+export function ratcheted<T>(validate: (object: T) => FieldError[], object: T, old: T): FieldError[] {
+  const errors = validate(object);
+  if (!errors.some((each) => each.isTightened)) return errors;
+  const keyOf = ({ field, message }: FieldError): string => `${field.replaceAll(/\[\d+\]/g, "")} ${message}`;
+  const inherited = new Set(validate(old).map(keyOf));
+  return errors.filter((each) => !each.isTightened || !inherited.has(keyOf(each)));
 }
 
 /** For kinds of which upstream checks an update both as a new object and as a change. */

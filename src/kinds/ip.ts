@@ -1,11 +1,5 @@
 /** IP addresses and networks: syntax checks and comparison, without any library. Addresses are compared as bigints. */
 
-const badIp = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
-
-export function ipErrors(text: string): string[] {
-  return parseIp(text) === undefined ? [badIp] : [];
-}
-
 export function isIPv4(text: string): boolean {
   return parseIp(text)?.family === 4;
 }
@@ -69,7 +63,7 @@ export function formatIp(ip: Ip): string {
   return `${groups.slice(0, best.start).join(":")}::${groups.slice(best.start + best.length).join(":")}`;
 }
 
-function widthOf(ip: Ip): number {
+export function widthOf(ip: Ip): number {
   return ip.family === 4 ? 32 : 128;
 }
 

@@ -71,6 +71,7 @@ export interface Subresource<T extends KubeObject = KubeObject> {
   metadataChecks?: readonly MetadataCheck[];
   /** `warn` is told what is wrong and is let pass. */
   validateUpdate?(object: T, old: T, warn?: (text: string) => void): FieldError[];
+  warnings?(object: T): string[];
   /** As of the kind. Default: the spec, for `status`. */
   resetFields?: readonly string[];
   /** Whether upstream shows it as a table. Default: unless it can only be created. */

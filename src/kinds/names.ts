@@ -68,7 +68,7 @@ export function qualifiedNameErrors(value: string): string[] {
     const prefix = parts[0] ?? "";
     name = parts[1] ?? "";
     if (prefix === "") errors.push("prefix part must be non-empty");
-    else errors.push(...dnsSubdomainErrors(prefix).map((each) => `prefix part ${each}`));
+    else errors.push(...inBytes(dnsSubdomainErrors(prefix)).map((each) => `prefix part ${each}`));
   } else if (parts.length > 2) {
     const text = regexText(
       "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
@@ -76,11 +76,11 @@ export function qualifiedNameErrors(value: string): string[] {
       ["MyName", "my.name", "123-abc"],
     );
     return [
-      `a qualified name ${text} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')`,
+      `a valid label key ${text} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')`,
     ];
   }
   if (name === "") errors.push("name part must be non-empty");
-  else if (name.length > 63) errors.push("name part must be no more than 63 characters");
+  else if (name.length > 63) errors.push("name part must be no more than 63 bytes");
   if (!matches(qualifiedPart, name))
     errors.push(
       `name part ${regexText(
@@ -93,12 +93,14 @@ export function qualifiedNameErrors(value: string): string[] {
 }
 
 export function labelValueErrors(value: string): string[] {
-  return rule(
-    value,
-    63,
-    labelValue,
-    "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
-    ["MyValue", "my_value", "12345"],
+  return inBytes(
+    rule(
+      value,
+      63,
+      labelValue,
+      "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
+      ["MyValue", "my_value", "12345"],
+    ),
   );
 }
 
@@ -181,6 +183,11 @@ export function generateName(prefix: string, random: (below: number) => number):
   let suffix = "";
   for (let index = 0; index < 5; index += 1) suffix += nameAlphabet[random(nameAlphabet.length)] ?? "";
   return prefix.slice(0, 63 - 5) + suffix;
+}
+
+/** The same errors as upstream's newer validators word them: those of labels, and declarative validation's. */
+export function inBytes(errors: readonly string[]): string[] {
+  return errors.map((each) => each.replace(/(?<=^must be no more than \d+ )characters$/, "bytes"));
 }
 
 function rule(value: string, maxLength: number, pattern: string, text: string, examples: string[]): string[] {

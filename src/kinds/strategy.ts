@@ -108,6 +108,7 @@ export function statusSubresource<T extends KubeObject>(
     keepMetadata?: "written" | "all";
     metadataChecks?: readonly MetadataCheck[];
     validateUpdate?: (object: T, old: T) => FieldError[];
+    warnings?: (object: T) => string[];
   } = {},
 ): Subresource<T> {
   return {
@@ -134,6 +135,7 @@ export function statusSubresource<T extends KubeObject>(
     },
     ...(options.metadataChecks === undefined ? {} : { metadataChecks: options.metadataChecks }),
     ...(options.validateUpdate === undefined ? {} : { validateUpdate: options.validateUpdate }),
+    ...(options.warnings === undefined ? {} : { warnings: options.warnings }),
   };
 }
 

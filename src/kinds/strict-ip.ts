@@ -1,6 +1,96 @@
-/** Why Go's net/netip, which is stricter than the API, refuses an address or a prefix: in its words, which warnings quote. */
+/**
+ * Addresses and networks in the API's fields. Spellings that programs read differently (`010.0.0.1`, `::ffff:10.0.0.1`,
+ * `10.0.0.1/8`) are refused, unless they are stored already. What counts as strict is what Go's net/netip reads.
+ */
+import { type FieldError, invalid, tightened } from "./field-error.ts";
+import { type Cidr, formatIp, parseCidr, parseIp, widthOf } from "./ip.ts";
 
-/** Undefined: it is valid. */
+export function ipErrors(text: string, path: string): FieldError[] {
+  const ip = parseIp(text);
+  if (ip === undefined)
+    return [invalid(path, text, "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)")];
+  if (hasLeadingZeros(text)) return refusal(path, text, "must not have leading 0s");
+  return ip.family === 4 && text.includes(":")
+    ? refusal(path, text, "must not be an IPv4-mapped IPv6 address")
+    : [];
+}
+
+export function cidrErrors(text: string, path: string): FieldError[] {
+  const cidr = parseCidr(text);
+  if (cidr === undefined)
+    return [invalid(path, text, "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)")];
+  if (hasLeadingZeros(text)) return refusal(path, text, "must not have leading 0s in IP or prefix length");
+  if (isMapped(text, cidr)) return refusal(path, text, "must not have an IPv4-mapped IPv6 address");
+  return hostBitsOf(cidr) === 0n
+    ? []
+    : refusal(path, text, "must not have bits set beyond the prefix length");
+}
+
+/** For fields in which an address has one spelling only. */
+export function canonicalIpErrors(text: string, path: string): FieldError[] {
+  const [ip, errors] = [parseIp(text), ipErrors(text, path)];
+  return ip === undefined || errors.length > 0 ? errors : spellingErrors(path, text, formatIp(ip));
+}
+
+export function canonicalCidrErrors(text: string, path: string): FieldError[] {
+  const [cidr, errors] = [parseCidr(text), cidrErrors(text, path)];
+  return cidr === undefined || errors.length > 0 ? errors : spellingErrors(path, text, networkOf(cidr));
+}
+
+export function ipWarnings(text: string, path: string): string[] {
+  if (!text.includes(":") && !hasLeadingZeros(text)) return [];
+  const ip = parseIp(text);
+  if (ip === undefined || text === formatIp(ip)) return [];
+  return ip.family === 4 || hasLeadingZeros(text)
+    ? [`${path}: non-standard IP address "${text}" ${soonInvalid} "${formatIp(ip)}"`]
+    : [`${path}: IPv6 address "${text}" ${notCanonical} ("${formatIp(ip)}")`];
+}
+
+export function cidrWarnings(text: string, path: string): string[] {
+  const cidr = parseCidr(text);
+  if (cidr === undefined || text === networkOf(cidr)) return [];
+  const [network, single] = [networkOf(cidr), `${formatIp(cidr)}/${widthOf(cidr)}`];
+  const warnings: string[] = [];
+  if (hostBitsOf(cidr) !== 0n)
+    warnings.push(
+      `${path}: CIDR value "${text}" is ambiguous in this context (should be "${network}" or "${single}"?)`,
+    );
+  if (hasLeadingZeros(text) || isMapped(text, cidr))
+    warnings.push(`${path}: non-standard CIDR value "${text}" ${soonInvalid} "${network}"`);
+  return warnings.length > 0
+    ? warnings
+    : [`${path}: IPv6 CIDR value "${text}" ${notCanonical} ("${network}")`];
+}
+
+const soonInvalid = "will be considered invalid in a future Kubernetes release: use";
+const notCanonical = "should be in RFC 5952 canonical format";
+
+function refusal(path: string, text: string, detail: string): FieldError[] {
+  return tightened([invalid(path, text, detail)]);
+}
+
+function spellingErrors(path: string, text: string, wanted: string): FieldError[] {
+  return text === wanted ? [] : refusal(path, text, `must be in canonical form ("${wanted}")`);
+}
+
+/** In a decimal number, or beyond the four digits of a hexadecimal group. */
+function hasLeadingZeros(text: string): boolean {
+  return /[./]0\d|\b0\d+\.|\w{5}/.test(text);
+}
+
+function isMapped(text: string, { family, value }: Cidr): boolean {
+  return family === 4 ? text.includes(":") : value >> 32n === 0xffffn;
+}
+
+function hostBitsOf(cidr: Cidr): bigint {
+  return BigInt.asUintN(widthOf(cidr) - cidr.bits, cidr.value);
+}
+
+function networkOf(cidr: Cidr): string {
+  return `${formatIp({ ...cidr, value: cidr.value - hostBitsOf(cidr) })}/${cidr.bits}`;
+}
+
+/** Why net/netip refuses an address, in its words, which errors of expressions quote. Undefined: it is valid. */
 export function strictIpProblem(text: string): string | undefined {
   const problem = addressProblem(text);
   return problem === undefined ? undefined : `ParseAddr(${JSON.stringify(text)}): ${problem}`;

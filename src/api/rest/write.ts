@@ -5,7 +5,7 @@
 import { StatusError } from "#base/errors.ts";
 import { normalizeObject } from "#kinds/decode.ts";
 import type { FieldError } from "#kinds/field-error.ts";
-import { invalidError } from "#kinds/field-error.ts";
+import { invalidError, ratcheted } from "#kinds/field-error.ts";
 import type { StrategyContext, Subresource } from "#kinds/kind.ts";
 import { copyOf } from "#kinds/equality.ts";
 import { creationErrors, dedupeOwnerReferences, validateMetadataUpdate } from "#kinds/metadata.ts";
@@ -398,13 +398,12 @@ function prepareUpdate(
     ]);
   }
   const errors = validateMetadataUpdate(object, live, kind, subresource);
-  const found =
-    subresource === undefined
-      ? kind.validateUpdate?.(object, live, context.warn)
-      : subresource.validateUpdate?.(object, live, context.warn);
-  errors.push(...(found ?? []));
+  const validate = (each: KubeObject) =>
+    (subresource ?? kind).validateUpdate?.(each, live, context.warn) ?? [];
+  errors.push(...ratcheted(validate, object, live));
   throwIfInvalid(request.resource, object, live, errors, options);
   if (subresource === undefined) warnOf(request, object, live, options);
+  else request.warnings.push(...(subresource.warnings?.(object) ?? []));
   kind.canonicalize?.(object);
 }
 

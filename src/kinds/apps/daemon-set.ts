@@ -2,7 +2,7 @@
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { DaemonSetSpec, DaemonSetStatus } from "kubernetes-types/apps/v1.d.ts";
 import { ageColumn, fieldOf, formatLabels, integer, nameColumn, text } from "../columns.ts";
-import { type FieldError, invalid, notSupported, required, toldTwice } from "../field-error.ts";
+import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
 import { givenMap, goPrinted } from "../go/go-print.ts";
 import {
   atMostHundredPercentErrors,
@@ -81,10 +81,9 @@ export const daemonSet = defineKind<DaemonSetObject>({
     };
   },
   validate: ({ spec }) => validateDaemonSetSpec(spec),
-  // Upstream validates the spec on its own and once more against the old one.
   validateUpdate: (object, old) => [
-    ...toldTwice(validateDaemonSetSpec(object.spec)),
     ...immutableSelectorErrors(object.spec.selector, old.spec.selector),
+    ...validateDaemonSetSpec(object.spec),
   ],
   warnings: workloadWarnings(({ spec }) => spec.template, false),
   subresources: {

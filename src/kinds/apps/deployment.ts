@@ -94,6 +94,7 @@ export const deployment = defineKind<DeploymentObject>({
             "readyReplicas",
             "availableReplicas",
             "unavailableReplicas",
+            "terminatingReplicas",
             "collisionCount",
           ],
           ["updatedReplicas", "readyReplicas", "availableReplicas"],

@@ -1,5 +1,4 @@
 /** ReplicaSet (apps/v1). Its template rules are Deployment's too. */
-import { toldTwice } from "../field-error.ts";
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { ReplicaSetSpec, ReplicaSetStatus } from "kubernetes-types/apps/v1.d.ts";
 import type { PodTemplateSpec } from "kubernetes-types/core/v1.d.ts";
@@ -52,9 +51,8 @@ export const replicaSet = defineKind<ReplicaSetObject>({
     defaultPodTemplate(spec.template);
   },
   validate: ({ spec }) => validateReplicaSetSpec(spec),
-  // Upstream validates the spec on its own and once more against the old one.
   validateUpdate: (object, old) => [
-    ...toldTwice(validateReplicaSetSpec(object.spec)),
+    ...validateReplicaSetSpec(object.spec),
     ...immutableSelectorErrors(object.spec.selector, old.spec.selector),
   ],
   warnings: workloadWarnings(({ spec }) => spec.template),

@@ -4,31 +4,20 @@ import type { StatefulSetSpec, StatefulSetStatus } from "kubernetes-types/apps/v
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { copyOf, deepEqual } from "../equality.ts";
 import { claimSpecWarnings } from "../deprecations.ts";
-import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { goPrinted } from "../go/go-print.ts";
-import {
-  type IntOrString,
-  atMostHundredPercentErrors,
-  countOrPercentErrors,
-  nonNegativeErrors,
-  numberOf,
-} from "../int-or-string.ts";
+import { forbidden } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
-import { isEmptySelector, validateLabelSelector } from "../label-selector.ts";
-import { validateAnnotations, validateLabels } from "../metadata.ts";
 import { dnsLabelErrors, nameRule } from "../names.ts";
 import type { KubeObject } from "../object.ts";
-import { podAnnotationErrors } from "../core/pod-annotations.ts";
-import { defaultPodTemplate, restartAlwaysErrors, selectorMismatch } from "../core/pod-template-spec.ts";
+import { defaultPodTemplate } from "../core/pod-template-spec.ts";
 import { allVerbs, scaleSubresource, statusSubresource, withStatus } from "../strategy.ts";
 import {
   collisionErrors,
   containerColumns,
-  noDeadlineErrors,
   replicaScale,
   replicaStatusErrors,
   workloadWarnings,
 } from "./workload.ts";
+import { validateStatefulSetSpec } from "./stateful-set-spec.ts";
 
 const schemaName = "io.k8s.api.apps.v1.StatefulSet";
 
@@ -77,9 +66,12 @@ export const statefulSet = defineKind<StatefulSetObject>({
       Object.assign(claim, { status: { ...claim.status, phase: claim.status?.phase || "Pending" } });
     }
   },
-  validate: ({ spec }) => validateStatefulSetSpec(spec),
+  validate: ({ spec }) => validateStatefulSetSpec(spec, { fixedFields: true, pod: true }),
   validateUpdate(object, old) {
-    const errors = validateStatefulSetSpec(object.spec);
+    // What was stored before these parts were validated can still be scaled, mended and deleted.
+    const errorsOf = (spec: StatefulSetSpec, pod: boolean) =>
+      validateStatefulSetSpec(spec, { fixedFields: false, pod });
+    const errors = errorsOf(object.spec, errorsOf(old.spec, true).length === 0);
     const munged = copyOf(object.spec);
     for (const field of [
       "replicas",
@@ -87,6 +79,7 @@ export const statefulSet = defineKind<StatefulSetObject>({
       "updateStrategy",
       "minReadySeconds",
       "ordinals",
+      "revisionHistoryLimit",
       "persistentVolumeClaimRetentionPolicy",
     ] as const) {
       if (old.spec[field] === undefined) delete munged[field];
@@ -96,7 +89,7 @@ export const statefulSet = defineKind<StatefulSetObject>({
       errors.push(
         forbidden(
           "spec",
-          "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
+          "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
         ),
       );
     return errors;
@@ -107,6 +100,11 @@ export const statefulSet = defineKind<StatefulSetObject>({
       // Upstream finds another name for the same place where it updates.
       claimSpecWarnings(spec ?? {}, `spec.volumeClaimTemplates[${index}]${old === undefined ? "" : ".Spec"}`),
     ),
+    ...((object.spec.revisionHistoryLimit ?? 0) < 0
+      ? [
+          "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended",
+        ]
+      : []),
   ],
   subresources: {
     scale: scaleSubresource,
@@ -142,94 +140,3 @@ export const statefulSet = defineKind<StatefulSetObject>({
     ...containerColumns<StatefulSetObject>(({ spec }) => spec.template),
   ],
 });
-
-function validateStatefulSetSpec(spec: StatefulSetSpec): FieldError[] {
-  const errors: FieldError[] = [];
-  const policy = spec.podManagementPolicy ?? "";
-  if (policy !== "OrderedReady" && policy !== "Parallel")
-    errors.push(invalid("spec.podManagementPolicy", policy, "must be 'OrderedReady' or 'Parallel'"));
-  errors.push(...validateUpdateStrategy(spec));
-  for (const field of ["whenDeleted", "whenScaled"] as const) {
-    const value = spec.persistentVolumeClaimRetentionPolicy?.[field];
-    if (value !== "Retain" && value !== "Delete")
-      errors.push(
-        notSupported(`spec.persistentVolumeClaimRetentionPolicy.${field}`, value ?? "", ["Retain", "Delete"]),
-      );
-  }
-  errors.push(
-    ...nonNegativeErrors(spec.replicas, "spec.replicas"),
-    ...nonNegativeErrors(spec.minReadySeconds, "spec.minReadySeconds"),
-    ...nonNegativeErrors(spec.ordinals?.start, "spec.ordinals.start"),
-  );
-  const { selector } = spec;
-  if (selector === undefined) errors.push(required("spec.selector"));
-  else {
-    errors.push(...validateLabelSelector(selector, "spec.selector"));
-    if (isEmptySelector(selector))
-      errors.push(
-        invalid(
-          "spec.selector",
-          goPrinted("LabelSelector", selector),
-          "empty selector is invalid for statefulset",
-        ),
-      );
-  }
-  const template = spec.template ?? {};
-  if (selector !== undefined && validateLabelSelector(selector, "").length > 0)
-    errors.push(invalid("spec.selector", goPrinted("LabelSelector", selector), ""));
-  else
-    // Upstream has never validated the pods' spec itself here.
-    errors.push(
-      ...selectorMismatch(selector, template, "spec.template"),
-      ...validateLabels(template.metadata?.labels, "spec.template.labels"),
-      ...validateAnnotations(template.metadata?.annotations, "spec.template.annotations"),
-      ...podAnnotationErrors(
-        template.metadata?.annotations,
-        template.spec ?? { containers: [] },
-        "spec.template.annotations",
-      ),
-    );
-  return [
-    ...errors,
-    ...restartAlwaysErrors(template, "spec.template"),
-    ...noDeadlineErrors(template, "StatefulSet"),
-  ];
-}
-
-function validateUpdateStrategy({ updateStrategy = {} }: StatefulSetSpec): FieldError[] {
-  const path = "spec.updateStrategy";
-  const { type = "", rollingUpdate } = updateStrategy;
-  if (type === "") return [required(path)];
-  if (type === "OnDelete")
-    return rollingUpdate === undefined
-      ? []
-      : [
-          invalid(
-            `${path}.rollingUpdate`,
-            goPrinted("RollingUpdateStatefulSetStrategy", rollingUpdate),
-            "only allowed for updateStrategy 'RollingUpdate'",
-          ),
-        ];
-  if (type !== "RollingUpdate")
-    return [
-      invalid(
-        path,
-        goPrinted("StatefulSetUpdateStrategy", updateStrategy),
-        "must be 'RollingUpdate' or 'OnDelete'",
-      ),
-    ];
-  if (rollingUpdate === undefined) return [];
-  return [
-    ...nonNegativeErrors(rollingUpdate.partition, `${path}.rollingUpdate.partition`),
-    ...unavailableErrors(rollingUpdate.maxUnavailable, `${path}.rollingUpdate.maxUnavailable`),
-  ];
-}
-
-function unavailableErrors(value: IntOrString | undefined, path: string): FieldError[] {
-  if (value === undefined) return [];
-  return [
-    ...countOrPercentErrors(value, path),
-    ...(numberOf(value) === 0 ? [invalid(path, value, "cannot be 0")] : []),
-    ...atMostHundredPercentErrors(value, path),
-  ];
-}

@@ -107,7 +107,7 @@ export function replicaSetStatusErrors({ status }: { status?: object }): FieldEr
   const within = ["fullyLabeledReplicas", "readyReplicas", "availableReplicas"];
   return replicaStatusErrors(
     status as Record<string, unknown> | undefined,
-    ["replicas", ...within, "observedGeneration"],
+    ["replicas", ...within, "observedGeneration", "terminatingReplicas"],
     within,
   );
 }

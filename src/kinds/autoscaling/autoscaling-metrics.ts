@@ -108,8 +108,7 @@ function validateMetric(metric: MetricSpec, path: string): FieldError[] {
     const { name, container } = containerResource;
     add("containerResource", [
       ...(name
-        ? // The syntax of the name is checked as text, its meaning as a resource.
-          containerResourceNameErrors(name, `${at}.name`)
+        ? containerResourceNameErrors(name, `${at}.name`)
         : [required(`${at}.name`, "must specify a resource name")]),
       ...(container
         ? dnsLabelErrors(container).map((each) => invalid(`${at}.container`, container, each))
@@ -177,10 +176,13 @@ export function validateBehavior(
   ];
 }
 
-function validateRules(rules: HPAScalingRules | undefined, path: string): FieldError[] {
+function validateRules(
+  rules: (HPAScalingRules & { tolerance?: string }) | undefined,
+  path: string,
+): FieldError[] {
   if (rules === undefined) return [];
   const errors: FieldError[] = [];
-  const { stabilizationWindowSeconds: window, selectPolicy, policies = [] } = rules;
+  const { stabilizationWindowSeconds: window, selectPolicy, policies = [], tolerance = "0" } = rules;
   if (window !== undefined) {
     if (window < 0)
       errors.push(
@@ -204,5 +206,7 @@ function validateRules(rules: HPAScalingRules | undefined, path: string): FieldE
     if (policy.periodSeconds > 1800)
       errors.push(invalid(`${at}.periodSeconds`, policy.periodSeconds, "must be less than or equal to 1800"));
   }
+  if (compareQuantities(tolerance, "0") < 0)
+    errors.push(invalid(`${path}.tolerance`, tolerance, "must be greater than or equal to 0"));
   return errors;
 }

@@ -1,6 +1,6 @@
 /** What both versions of HorizontalPodAutoscaler share: rules and the table. */
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
-import { type FieldError, forbidden, invalid, required } from "../field-error.ts";
+import { forbidden, invalid, required, tightened, type FieldError } from "../field-error.ts";
 import type { Column } from "../kind.ts";
 import { pathSegmentErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
@@ -15,7 +15,8 @@ export function scaleBoundsErrors(spec: { minReplicas?: number; maxReplicas: num
   const { minReplicas: min, maxReplicas: max } = spec;
   if (min !== undefined && min < 1)
     errors.push(invalid("spec.minReplicas", min, "must be greater than or equal to 1"));
-  if (max < 1) errors.push(invalid("spec.maxReplicas", max, "must be greater than 0"));
+  if (max === 0) errors.push(required("spec.maxReplicas", "must be set and greater than 0"));
+  if (max < 0) errors.push(invalid("spec.maxReplicas", max, "must be greater than or equal to 1"));
   if (min !== undefined && max < min)
     errors.push(invalid("spec.maxReplicas", max, "must be greater than or equal to `minReplicas`"));
   return errors;
@@ -28,20 +29,32 @@ export function scaleToZeroErrors(minReplicas: number | undefined, scalesToZero:
   return [forbidden("spec.metrics", problem)];
 }
 
-export function targetReferenceErrors(
-  reference: { kind?: string; name?: string } | undefined,
-  path: string,
-): FieldError[] {
-  return (["kind", "name"] as const).flatMap((field) => {
+interface Reference {
+  apiVersion?: string;
+  kind?: string;
+  name?: string;
+}
+
+/** Of the core group, only ReplicationControllers can be scaled. */
+export function scaleTargetErrors(reference: Reference): FieldError[] {
+  const { apiVersion = "", kind } = reference;
+  const errors = targetReferenceErrors(reference, "spec.scaleTargetRef");
+  if (kind === "ReplicationController" || !/^\/?[^/]*$/.test(apiVersion)) return errors;
+  const error = invalid("spec.scaleTargetRef.apiVersion", apiVersion, "apiVersion must specify API group");
+  return [...errors, ...tightened([error])];
+}
+
+export function targetReferenceErrors(reference: Reference | undefined, path: string): FieldError[] {
+  const errors = (["kind", "name"] as const).flatMap((field) => {
     const value = reference?.[field] ?? "";
     if (value === "") return [required(`${path}.${field}`)];
     return pathSegmentErrors(value).map((each) => invalid(`${path}.${field}`, value, each));
   });
+  const apiVersion = reference?.apiVersion ?? "";
+  if (apiVersion.split("/").length <= 2) return errors;
+  const error = invalid(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`);
+  return [...errors, ...tightened([error])];
 }
-
-/** Upstream describes the column "Targets" by the documentation of an older version of the API. */
-const targetsDescription =
-  "metrics contains the specifications for which to use to calculate the desired replica count (the maximum replica count across all metrics will be used).  The desired replica count is calculated multiplying the ratio between the target value and the current value by the current number of pods.  Ergo, metrics used must decrease as the pod count is increased, and vice-versa.  See the individual metric source types for more information about how each type of metric must respond.";
 
 /** `targets`: the metrics and what they should be, as text. */
 export function autoscalerColumns<T extends Autoscaler>(targets: (object: T) => string): Column<T>[] {
@@ -52,7 +65,7 @@ export function autoscalerColumns<T extends Autoscaler>(targets: (object: T) => 
       fieldOf("autoscaling.v2.HorizontalPodAutoscalerSpec", "scaleTargetRef"),
       ({ spec }) => `${spec.scaleTargetRef.kind}/${spec.scaleTargetRef.name}`,
     ),
-    text("Targets", targetsDescription, targets),
+    text("Targets", fieldOf("autoscaling.v2.HorizontalPodAutoscalerSpec", "metrics"), targets),
     text("MinPods", fieldOf("autoscaling.v2.HorizontalPodAutoscalerSpec", "minReplicas"), ({ spec }) =>
       String(spec.minReplicas ?? "<unset>"),
     ),

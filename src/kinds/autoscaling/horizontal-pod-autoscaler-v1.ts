@@ -4,12 +4,7 @@ import type {
   HorizontalPodAutoscalerStatus,
 } from "kubernetes-types/autoscaling/v1.d.ts";
 import { type FieldError, invalid } from "../field-error.ts";
-import {
-  autoscalerColumns,
-  scaleBoundsErrors,
-  scaleToZeroErrors,
-  targetReferenceErrors,
-} from "./autoscaling.ts";
+import { autoscalerColumns, scaleBoundsErrors, scaleToZeroErrors, scaleTargetErrors } from "./autoscaling.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
@@ -52,10 +47,7 @@ export const horizontalPodAutoscalerV1 = defineKind<AutoscalerObject>({
 });
 
 function validateSpec(spec: HorizontalPodAutoscalerSpec): FieldError[] {
-  const errors = [
-    ...scaleBoundsErrors(spec),
-    ...targetReferenceErrors(spec.scaleTargetRef, "spec.scaleTargetRef"),
-  ];
+  const errors = [...scaleBoundsErrors(spec), ...scaleTargetErrors(spec.scaleTargetRef)];
   const target = spec.targetCPUUtilizationPercentage;
   if (target !== undefined && target < 1)
     errors.push(

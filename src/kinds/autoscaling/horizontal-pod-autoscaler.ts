@@ -4,12 +4,7 @@ import type {
   HorizontalPodAutoscalerStatus,
   MetricSpec,
 } from "kubernetes-types/autoscaling/v2.d.ts";
-import {
-  autoscalerColumns,
-  scaleBoundsErrors,
-  scaleToZeroErrors,
-  targetReferenceErrors,
-} from "./autoscaling.ts";
+import { autoscalerColumns, scaleBoundsErrors, scaleToZeroErrors, scaleTargetErrors } from "./autoscaling.ts";
 import { defaultBehavior, validateBehavior, validateMetrics } from "./autoscaling-metrics.ts";
 import type { FieldError } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
@@ -66,7 +61,7 @@ function validateSpec(spec: HorizontalPodAutoscalerSpec): FieldError[] {
   const toZero = metrics.some(({ type }) => type === "Object" || type === "External");
   return [
     ...scaleBoundsErrors(spec),
-    ...targetReferenceErrors(spec.scaleTargetRef, "spec.scaleTargetRef"),
+    ...scaleTargetErrors(spec.scaleTargetRef),
     ...validateMetrics(metrics, "spec.metrics"),
     ...scaleToZeroErrors(spec.minReplicas, toZero),
     ...validateBehavior(spec.behavior, "spec.behavior"),

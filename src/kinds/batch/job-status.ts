@@ -92,9 +92,7 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
     endMs !== undefined &&
     endMs < beginMs
   )
-    errors.push(
-      invalid("status.completionTime", completionTime, "completionTime cannot be set before startTime"),
-    );
+    errors.push(invalid("status.completionTime", completionTime, "must be equal to or after `startTime`"));
   if (
     (turned("Failed") || changed("failedIndexes")) &&
     has(status, "Failed") &&
@@ -116,7 +114,7 @@ function endErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): FieldE
       invalid(
         "status.uncountedTerminatedPods",
         goPrinted("UncountedTerminatedPods", pods),
-        "uncountedTerminatedPods needs to be empty for finished job",
+        "must be empty for finished job",
       ),
     );
   if ((ended || changed("terminating")) && over && terminating > 0)
@@ -186,7 +184,7 @@ function changeErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): Fie
     old.completionTime !== undefined &&
     completionTime !== old.completionTime
   )
-    errors.push(invalid("status.completionTime", completionTime, "completionTime cannot be mutated"));
+    errors.push(invalid("status.completionTime", completionTime, "field is immutable"));
   const resumes = has(old, "Suspended") && !has(status, "Suspended");
   if (old.startTime !== undefined && startTime !== old.startTime && spec.suspend !== true && !resumes)
     errors.push(required("status.startTime", "startTime cannot be removed for unsuspended job"));

@@ -2,9 +2,8 @@
 import { givenMap, goPrinted } from "../go/go-print.ts";
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { JobStatus } from "kubernetes-types/batch/v1.d.ts";
-import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
-import { copyOf, deepEqual } from "../equality.ts";
+import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid, required } from "../field-error.ts";
 import { jobStatusErrors } from "./job-status.ts";
 import { type FullJobSpec, defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
@@ -17,6 +16,7 @@ import { hostnameWarnings } from "../core/pod-warnings.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
 import { formatDuration, parseTimeMs } from "../time.ts";
 import { containerColumns, selectorColumn } from "../apps/workload.ts";
+import { templateChangeErrors } from "./job-template.ts";
 
 const schemaName = "io.k8s.api.batch.v1.Job";
 const status = withStatus<JobObject>(schemaName);
@@ -108,7 +108,7 @@ function statusText({ metadata, status: state }: JobObject): string {
   if (metadata.deletionTimestamp !== undefined) return "Terminating";
   if (has("Suspended")) return "Suspended";
   if (has("FailureTarget")) return "FailureTarget";
-  return "Running";
+  return has("SuccessCriteriaMet") ? "SuccessCriteriaMet" : "Running";
 }
 
 function completionsText({ spec, status: state }: JobObject): string {
@@ -219,31 +219,7 @@ function immutableErrors(spec: FullJobSpec, old: JobObject): FieldError[] {
       invalid("spec.completions", spec.completions, "can only be modified in tandem with spec.parallelism"),
     );
   immutable("selector");
-  const template = copyOf(spec.template);
-  const suspended = before.suspend === true && old.status?.startTime === undefined;
-  if (suspended && template?.spec !== undefined && before.template?.spec !== undefined) {
-    // Of the affinity only the nodes' part may change.
-    const pods = ({ affinity }: PodSpec): unknown => [affinity?.podAffinity, affinity?.podAntiAffinity];
-    const keepsPods = deepEqual(pods(template.spec), pods(before.template.spec));
-    for (const field of [
-      "nodeSelector",
-      "tolerations",
-      "schedulingGates",
-      ...(keepsPods ? (["affinity"] as const) : []),
-    ] as const) {
-      const value = before.template.spec[field];
-      if (value === undefined) delete template.spec[field];
-      else (template.spec as unknown as Record<string, unknown>)[field] = value;
-    }
-    const was = before.template.metadata;
-    template.metadata = { ...template.metadata };
-    if (was?.labels === undefined) delete template.metadata.labels;
-    else template.metadata.labels = was.labels;
-    if (was?.annotations === undefined) delete template.metadata.annotations;
-    else template.metadata.annotations = was.annotations;
-  }
-  if (!deepEqual(template, before.template))
-    errors.push(invalid("spec.template", goPrinted("PodTemplateSpec", spec.template), "field is immutable"));
+  errors.push(...templateChangeErrors(spec.template, old));
   for (const field of [
     "completionMode",
     "podFailurePolicy",

@@ -2,9 +2,9 @@
 import type { EndpointAddress, EndpointSubset } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
-import { ipErrors } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, portNumberErrors, qualifiedNameErrors } from "../names.ts";
+import { ipErrors, ipWarnings } from "../strict-ip.ts";
 import { nonSpecialIpErrors } from "./special-ip.ts";
 import type { KubeObject } from "../object.ts";
 import { allVerbs } from "../strategy.ts";
@@ -29,6 +29,15 @@ export const endpoints = defineKind<EndpointsObject>({
   },
   validate: ({ subsets }) => (subsets ?? []).flatMap(validateSubset),
   validateUpdate: ({ subsets }) => (subsets ?? []).flatMap(validateSubset),
+  deprecations: ["v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"],
+  warnings: ({ subsets = [] }) =>
+    subsets.flatMap((subset, index) =>
+      (["addresses", "notReadyAddresses"] as const).flatMap((field) =>
+        (subset[field] ?? []).flatMap(({ ip }, position) =>
+          ipWarnings(ip, `subsets[${index}].${field}[${position}].ip`),
+        ),
+      ),
+    ),
   columns: [
     nameColumn,
     text("Endpoints", fieldOf("core.v1.Endpoints", "subsets"), ({ subsets }) =>
@@ -90,7 +99,7 @@ function validateSubset(subset: EndpointSubset, index: number): FieldError[] {
 
 function validateAddress(address: EndpointAddress, path: string): FieldError[] {
   const { ip, hostname, nodeName } = address;
-  const errors = ipErrors(ip).map((each) => invalid(`${path}.ip`, ip, each));
+  const errors = ipErrors(ip, `${path}.ip`);
   if (hostname)
     errors.push(...dnsLabelErrors(hostname).map((each) => invalid(`${path}.hostname`, hostname, each)));
   if (nodeName !== undefined)

@@ -1,27 +1,32 @@
 /** Node (v1). */
-import type { NodeSpec, NodeStatus } from "kubernetes-types/core/v1.d.ts";
+import type { NodeSpec } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orNone, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, forbidden, internal, invalid } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { parseCidr } from "../ip.ts";
 import { defineKind } from "../kind.ts";
-import { sortedEntries } from "../metadata.ts";
 import { labelValueErrors, qualifiedNameErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
-import { resourceQuantityErrors } from "./resource-list.ts";
+import { cidrErrors, cidrWarnings } from "../strict-ip.ts";
 import { taintEffectErrors } from "./scheduling.ts";
 import { allVerbs, clearStatus, keepField, proxyVerbs, statusSubresource } from "../strategy.ts";
+import {
+  type ReportedStatus,
+  amountErrors,
+  featureErrors,
+  nodeStatusErrors,
+  swapErrors,
+} from "./node-status.ts";
 
 const schemaName = "io.k8s.api.core.v1.Node";
-export const badCidr = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
 
 interface NodeObject extends KubeObject {
   spec: NodeSpec;
-  status?: NodeStatus;
+  status?: ReportedStatus;
 }
 
-const status = statusSubresource<NodeObject>({ validateUpdate: validateStatus });
+const status = statusSubresource<NodeObject>({ validateUpdate: nodeStatusErrors });
 
 export const node = defineKind<NodeObject>({
   group: "",
@@ -77,6 +82,7 @@ export const node = defineKind<NodeObject>({
   warnings: ({ spec }) => [
     ...(spec.configSource === undefined ? [] : ["spec.configSource: the feature is removed"]),
     ...(spec.externalID ? ["spec.externalID: this field is deprecated, and is unused by Kubernetes"] : []),
+    ...(spec.podCIDRs ?? []).flatMap((each, index) => cidrWarnings(each, `spec.podCIDRs[${index}]`)),
   ],
   columns: [
     nameColumn,
@@ -99,11 +105,7 @@ export const node = defineKind<NodeObject>({
       fieldOf("core.v1.NodeSystemInfo", "osImage"),
       ({ status }) => status?.nodeInfo?.osImage || "<unknown>",
     ),
-    wide(
-      "Kernel-Version",
-      fieldOf("core.v1.NodeSystemInfo", "kernelVersion"),
-      ({ status }) => status?.nodeInfo?.kernelVersion || "<unknown>",
-    ),
+    wide("Kernel-Version", fieldOf("core.v1.NodeSystemInfo", "kernelVersion"), kernelText),
     wide(
       "Container-Runtime",
       fieldOf("core.v1.NodeSystemInfo", "containerRuntimeVersion"),
@@ -114,7 +116,7 @@ export const node = defineKind<NodeObject>({
     // Nothing reads it since kubelets' configuration is no longer in the API.
     delete object.spec.configSource;
     if (object.status === undefined) clearStatus(object, schemaName);
-    for (const field of ["config", "features"]) delete (object.status as Record<string, unknown>)[field];
+    delete object.status?.config;
   },
   resetFields: ["status"],
 });
@@ -124,6 +126,11 @@ function statusText({ spec, status }: NodeObject): string {
   const words = ready === undefined ? ["Unknown"] : [ready.status === "True" ? "Ready" : "NotReady"];
   if (spec.unschedulable === true) words.push("SchedulingDisabled");
   return words.join(",");
+}
+
+function kernelText({ status }: NodeObject): string {
+  const { kernelVersion, architecture } = status?.nodeInfo ?? {};
+  return `${kernelVersion || "<unknown>"}${architecture ? ` (${architecture})` : ""}`;
 }
 
 function rolesText(labels: Record<string, string> | undefined): string {
@@ -140,21 +147,17 @@ function addressOf({ status }: NodeObject, type: string): string {
   return found === undefined ? "<none>" : (found.address ?? "");
 }
 
-function amountErrors({ status }: NodeObject): FieldError[] {
-  return (["capacity", "allocatable"] as const).flatMap((field) =>
-    sortedEntries(status?.[field] as Record<string, string> | undefined).flatMap(([name, value]) =>
-      resourceQuantityErrors(name, value, `status.${field}.${name}`),
-    ),
-  );
-}
-
 function validateNode(object: NodeObject): FieldError[] {
   const { spec } = object;
-  const errors = [...validateTaints(spec, "metadata.taints"), ...amountErrors(object)];
+  const errors = [
+    ...validateTaints(spec, "metadata.taints"),
+    ...amountErrors(object),
+    ...swapErrors(object),
+    ...featureErrors(object),
+  ];
   const cidrs = spec.podCIDRs ?? [];
   const parsed = cidrs.map((each) => parseCidr(each));
-  for (const [index, each] of cidrs.entries())
-    if (parsed[index] === undefined) errors.push(invalid(`spec.podCIDRs[${index}]`, each, badCidr));
+  for (const [index, each] of cidrs.entries()) errors.push(...cidrErrors(each, `spec.podCIDRs[${index}]`));
   if (cidrs.length > 1) {
     const wrong = parsed.indexOf(undefined);
     if (wrong >= 0)
@@ -168,8 +171,6 @@ function validateNode(object: NodeObject): FieldError[] {
     const dual = cidrs.length === 2 && families.includes(4) && families.includes(6);
     if (!dual)
       errors.push(invalid("spec.podCIDRs", cidrs, "may specify no more than one CIDR for each IP family"));
-    for (const [index, each] of cidrs.entries())
-      if (cidrs.indexOf(each) < index) errors.push(duplicate(`spec.podCIDRs[${index}]`, each));
   }
   return errors;
 }
@@ -196,19 +197,6 @@ function validateTaints(spec: NodeSpec, path: string): FieldError[] {
         ),
       );
     seen.add(pair);
-  }
-  return errors;
-}
-
-function validateStatus(object: NodeObject): FieldError[] {
-  const { status } = object;
-  const errors = amountErrors(object);
-  const seen = new Set<string>();
-  for (const [index, { address, type }] of (status?.addresses ?? []).entries()) {
-    const key = `${type}/${address}`;
-    if (seen.has(key))
-      errors.push(duplicate(`status.addresses[${index}]`, goPrinted("NodeAddress", { type, address })));
-    seen.add(key);
   }
   return errors;
 }

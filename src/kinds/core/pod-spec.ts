@@ -7,6 +7,7 @@ import type {
   ResourceRequirements,
   Volume,
 } from "kubernetes-types/core/v1.d.ts";
+import { ipErrors } from "../strict-ip.ts";
 import {
   type ContainerScope,
   defaultContainer,
@@ -16,7 +17,6 @@ import {
 } from "./container.ts";
 import { forget } from "../decode.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { ipErrors } from "../ip.ts";
 import { validateLabels } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, nameRule, qualifiedNameErrors } from "../names.ts";
 import { validateResourceRequirements } from "./resource-list.ts";
@@ -272,7 +272,7 @@ function validateDnsConfig(config: PodDNSConfig | undefined, policy: string, pat
   if (servers.length > 3)
     errors.push(invalid(`${path}.nameservers`, servers, "must not have more than 3 nameservers"));
   for (const [index, server] of servers.entries())
-    errors.push(...ipErrors(server).map((each) => invalid(`${path}.nameservers[${index}]`, server, each)));
+    errors.push(...ipErrors(server, `${path}.nameservers[${index}]`));
   const searches = config.searches ?? [];
   if (searches.length > 32)
     errors.push(invalid(`${path}.searches`, searches, "must not have more than 32 search paths"));
@@ -295,7 +295,7 @@ function validateDnsConfig(config: PodDNSConfig | undefined, policy: string, pat
 
 function validateHostAliases(aliases: readonly HostAlias[] | undefined, path: string): FieldError[] {
   return (aliases ?? []).flatMap((alias, index) => [
-    ...ipErrors(alias.ip ?? "").map((each) => invalid(`${path}[${index}].ip`, alias.ip ?? "", each)),
+    ...ipErrors(alias.ip ?? "", `${path}[${index}].ip`),
     ...(alias.hostnames ?? []).flatMap((name, position) =>
       dnsSubdomainErrors(name).map((each) => invalid(`${path}[${index}].hostnames[${position}]`, name, each)),
     ),

@@ -1,12 +1,13 @@
 /** What may change on a pod: by ordinary updates, by its status, and by adding ephemeral containers. */
 import { givenMap, goPrinted, goPrintedList } from "../go/go-print.ts";
 import type { EphemeralContainer, PodSpec, Toleration } from "kubernetes-types/core/v1.d.ts";
+import { ipErrors } from "../strict-ip.ts";
 import { type ReportedResources, reportedResourceErrors } from "./container-status.ts";
 import { forget } from "../decode.ts";
 import { copyOf, deepEqual } from "../equality.ts";
-import { type FieldError, duplicate, forbidden, internal, invalid, required } from "../field-error.ts";
+import { type FieldError, forbidden, internal, invalid, required } from "../field-error.ts";
 import { goDiff } from "../go/go-diff.ts";
-import { ipErrors, isIPv4 } from "../ip.ts";
+import { isIPv4, parseIp } from "../ip.ts";
 import { dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
 import type { PodObject } from "./pod-columns.ts";
 import { qosClassOf } from "./pod-requests.ts";
@@ -276,11 +277,9 @@ function hostAddressErrors({ hostIP = "", hostIPs = [] }: NonNullable<PodObject[
 function addressErrors(what: "podIP" | "hostIP", list: readonly { ip?: string }[] | undefined): FieldError[] {
   const path = `status.${what}s`;
   const addresses = (list ?? []).map((each) => each.ip ?? "");
-  const errors = addresses.flatMap((ip, index) =>
-    ipErrors(ip).map((each) => invalid(`${path}[${index}]`, ip, each)),
-  );
+  const errors = addresses.flatMap((ip, index) => ipErrors(ip, `${path}[${index}]`));
   if (addresses.length < 2) return errors;
-  const wrong = addresses.findIndex((ip) => ipErrors(ip).length > 0);
+  const wrong = addresses.findIndex((ip) => parseIp(ip) === undefined);
   if (wrong >= 0)
     errors.push(
       internal(
@@ -291,11 +290,8 @@ function addressErrors(what: "podIP" | "hostIP", list: readonly { ip?: string }[
   const shown = addresses.map((ip) => goPrinted("PodIP", { ip }));
   const isDual =
     wrong < 0 && addresses.length === 2 && isIPv4(addresses[0] ?? "") !== isIPv4(addresses[1] ?? "");
-  const families = isDual ? [] : [invalid(path, shown, "may specify no more than one IP for each IP family")];
-  const repeated = addresses.flatMap((ip, index) =>
-    addresses.indexOf(ip) < index ? [duplicate(`${path}[${index}]`, shown[index])] : [],
-  );
-  return what === "podIP" ? [...errors, ...families, ...repeated] : [...errors, ...repeated, ...families];
+  if (!isDual) errors.push(invalid(path, shown, "may specify no more than one IP for each IP family"));
+  return errors;
 }
 
 /** Only spec.ephemeralContainers may change, and nobody comes to own them. */

@@ -18,6 +18,7 @@ import {
   removedSourceWarnings,
 } from "../deprecations.ts";
 import { dnsLabelErrors } from "../names.ts";
+import { ipWarnings } from "../strict-ip.ts";
 import { appArmorPrefix, containersOf, seccompPodKey, seccompPrefix } from "./pod-annotations.ts";
 import { appArmorOf } from "./security-context.ts";
 
@@ -76,6 +77,12 @@ export function podSpecWarnings(spec: PodSpec, annotations: Annotations, path: s
         ]
       : []),
     ...affinityWarnings(spec, at),
+    ...(spec.dnsConfig?.nameservers ?? []).flatMap((ip, index) =>
+      ipWarnings(ip, `${at}.dnsConfig.nameservers[${index}]`),
+    ),
+    ...(spec.hostAliases ?? []).flatMap(({ ip }, index) =>
+      ipWarnings(ip ?? "", `${at}.hostAliases[${index}].ip`),
+    ),
   ];
 }
 

@@ -1,5 +1,6 @@
 /** ReplicationController (v1). */
 import { givenMap } from "../go/go-print.ts";
+import { dnsSubdomainErrors, inBytes } from "../names.ts";
 import { dropDisabledPodFields } from "./pod-spec.ts";
 import type { ReplicationControllerSpec, ReplicationControllerStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, integer, nameColumn } from "../columns.ts";
@@ -39,6 +40,8 @@ export const replicationController = defineKind<ReplicationControllerObject>({
   verbs: allVerbs,
   deletion: { defaultPropagation: "orphan" },
   ...withStatus(schemaName),
+  // Declarative validation asks only of the name, not of the prefix that it was made from.
+  validateName: (name, isPrefix) => (isPrefix ? [] : inBytes(dnsSubdomainErrors(name))),
   dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.template?.spec),
   applyDefaults({ metadata, spec }) {
     const labels = spec.template?.metadata?.labels;

@@ -1,7 +1,8 @@
 /** The addresses of a Service inside of the cluster, their families, and how both may change. */
 import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, invalid, notSupported, required } from "../field-error.ts";
-import { ipErrors, parseIp } from "../ip.ts";
+import { parseIp } from "../ip.ts";
+import { ipErrors } from "../strict-ip.ts";
 
 const families = ["IPv4", "IPv6"];
 const familyPolicies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
@@ -25,8 +26,7 @@ export function familyErrors(spec: ServiceSpec): FieldError[] {
   if (policy !== undefined && !familyPolicies.includes(policy))
     errors.push(notSupported("spec.ipFamilyPolicy", policy, familyPolicies));
   const wrong = addresses.flatMap((ip, index) => {
-    if (index > 0 || ip !== "None")
-      return ipErrors(ip).map((each) => invalid(`spec.clusterIPs[${index}]`, ip, each));
+    if (index > 0 || ip !== "None") return ipErrors(ip, `spec.clusterIPs[${index}]`);
     return addresses.length > 1
       ? [invalid("spec.clusterIPs", all, "'None' must be the first and only value")]
       : [];

@@ -1,8 +1,7 @@
 /** Warnings of Services: an annotation that has a new name, and addresses that should be written otherwise. */
-import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
-import { formatIp, parseIp } from "../ip.ts";
+import type { ServiceSpec, ServiceStatus } from "kubernetes-types/core/v1.d.ts";
 import type { ObjectMeta } from "../object.ts";
-import { strictCidrProblem, strictIpProblem } from "../strict-ip.ts";
+import { cidrWarnings, ipWarnings } from "../strict-ip.ts";
 
 const hintsKey = "service.kubernetes.io/topology-aware-hints";
 
@@ -29,35 +28,9 @@ export function serviceWarnings({ metadata, spec }: { metadata: ObjectMeta; spec
   ];
 }
 
-function ipWarnings(text: string, path: string): string[] {
-  const problem = strictIpProblem(text);
-  if (problem !== undefined)
-    return [
-      `${path}: IP address was accepted, but will be invalid in a future Kubernetes release: ${problem}`,
-    ];
-  return form(text, canonical(text), `${path}: IPv6 address`);
-}
-
-function cidrWarnings(text: string, path: string): string[] {
-  const [address = "", bits = ""] = text.split("/");
-  const problem = strictCidrProblem(text);
-  if (problem !== undefined)
-    return [
-      `${path}: IP prefix was accepted, but will be invalid in a future Kubernetes release: ${problem}`,
-    ];
-  return form(text, `${canonical(address)}/${bits}`, `${path}: IPv6 prefix`);
-}
-
-function form(text: string, wanted: string, what: string): string[] {
-  return !text.includes(":") || text === wanted
-    ? []
-    : [
-        `${what} ${JSON.stringify(text)} is not in RFC 5952 canonical format (${JSON.stringify(wanted)}), which may cause controller apply-loops`,
-      ];
-}
-
-function canonical(text: string): string {
-  const ip = parseIp(text);
-  if (ip === undefined) return text;
-  return `${text.includes(":") && ip.family === 4 ? "::ffff:" : ""}${formatIp(ip)}`;
+/** Of the status of a Service or an Ingress. */
+export function balancerWarnings({ status }: { status?: Pick<ServiceStatus, "loadBalancer"> }): string[] {
+  return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip = "" }, index) =>
+    ipWarnings(ip, `status.loadBalancer.ingress[${index}]`),
+  );
 }

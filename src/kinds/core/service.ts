@@ -3,8 +3,9 @@ import type { ServiceSpec, ServiceStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, balancerAddresses, fieldOf, formatLabels, nameColumn, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
+import { cidrErrors, ipErrors } from "../strict-ip.ts";
 import { portErrors } from "./handlers.ts";
-import { ipErrors, parseCidr, parseIp } from "../ip.ts";
+import { parseIp } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { validateLabels } from "../metadata.ts";
 import {
@@ -15,12 +16,11 @@ import {
   portNumberErrors,
   qualifiedNameErrors,
 } from "../names.ts";
-import { badCidr } from "./node.ts";
 import type { KubeObject } from "../object.ts";
 import { familyErrors } from "./service-families.ts";
 import { balancerClassErrors, hasHealthCheckPort, serviceUpdateErrors } from "./service-update.ts";
 import { clashingPortErrors, sharedPortErrors } from "./service-ports.ts";
-import { serviceWarnings } from "./service-warnings.ts";
+import { balancerWarnings, serviceWarnings } from "./service-warnings.ts";
 import { nonSpecialIpErrors } from "./special-ip.ts";
 import { allVerbs, clearStatus, keepField, proxyVerbs, statusSubresource } from "../strategy.ts";
 
@@ -72,6 +72,7 @@ export const service = defineKind<ServiceObject>({
   subresources: {
     proxy: { speaks: { group: "", version: "v1", kind: "ServiceProxyOptions" }, verbs: proxyVerbs },
     status: statusSubresource<ServiceObject>({
+      warnings: balancerWarnings,
       validateUpdate({ spec, status }) {
         const ingress = status?.loadBalancer?.ingress ?? [];
         if (ingress.length > 0 && spec.type !== "LoadBalancer")
@@ -292,7 +293,7 @@ interface BalancerAddress {
 }
 
 function balancerAddressErrors({ ip, hostname, ipMode }: BalancerAddress, path: string): FieldError[] {
-  const errors = ip ? ipErrors(ip).map((each) => invalid(`${path}.ip`, ip, each)) : [];
+  const errors = ip ? ipErrors(ip, `${path}.ip`) : [];
   if (ip && ipMode === undefined)
     errors.push(required(`${path}.ipMode`, "must be specified when `ip` is set"));
   else if (!ip && ipMode !== undefined)
@@ -327,9 +328,7 @@ function sourceRangeErrors(spec: ServiceSpec, annotation: string | undefined): F
   const ranges = own.length > 0 ? own : listed.map((range) => ({ range: range.trim(), at: path }));
   return [
     ...(spec.type === "LoadBalancer" ? [] : [forbidden(path, onlyBalanced)]),
-    ...ranges
-      .filter(({ range }) => parseCidr(range) === undefined)
-      .map(({ range, at }) => invalid(at, range, badCidr)),
+    ...ranges.flatMap(({ range, at }) => cidrErrors(range, at)),
   ];
 }
 
@@ -340,7 +339,7 @@ function exposureErrors(spec: ServiceSpec, ranges: string | undefined): FieldErr
   const type = spec.type ?? "";
   for (const [index, ip] of (spec.externalIPs ?? []).entries()) {
     const at = `spec.externalIPs[${index}]`;
-    const wrong = ipErrors(ip).map((each) => invalid(at, ip, each));
+    const wrong = ipErrors(ip, at);
     errors.push(...(wrong.length > 0 ? wrong : nonSpecialIpErrors(ip, at)));
   }
   if (type === "") errors.push(required("spec.type"));

@@ -161,8 +161,8 @@ export function defaultSharedSources(volume: object): void {
 }
 
 export function driverNameErrors(driver: string, path: string): FieldError[] {
-  const errors: FieldError[] = driver === "" ? [required(path)] : [];
-  if (driver.length > 63) errors.push(tooLong(path, 63));
+  if (driver === "") return [required(path)];
+  const errors = driver.length > 63 ? [tooLong(path, 63)] : [];
   return [...errors, ...dnsSubdomainErrors(driver.toLowerCase()).map((each) => invalid(path, driver, each))];
 }
 

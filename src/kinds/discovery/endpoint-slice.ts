@@ -3,12 +3,12 @@ import type { Endpoint, EndpointPort } from "kubernetes-types/discovery/v1.d.ts"
 import { ageColumn, fieldOf, nameColumn, orUnset, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, duplicate, invalid, notSupported, required, tooMany } from "../field-error.ts";
-import { isIPv4, isIPv6 } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, labelValueErrors, qualifiedNameErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
 import { nonSpecialIpErrors } from "../core/special-ip.ts";
 import { allVerbs, countGeneration, startGeneration } from "../strategy.ts";
+import { canonicalIpErrors, ipErrors, ipWarnings } from "../strict-ip.ts";
 
 interface EndpointSliceObject extends KubeObject {
   addressType: string;
@@ -16,6 +16,11 @@ interface EndpointSliceObject extends KubeObject {
   ports: EndpointPort[] | null;
 }
 
+interface Hint {
+  name: string;
+}
+
+const hintsMax = 8;
 const addressTypes = ["FQDN", "IPv4", "IPv6"];
 const protocols = ["SCTP", "TCP", "UDP"];
 
@@ -53,8 +58,13 @@ export const endpointSlice = defineKind<EndpointSliceObject>({
       ? []
       : [invalid("addressType", object.addressType, "field is immutable")]),
   ],
-  warnings: ({ addressType }, old) =>
-    addressType === "FQDN" && old === undefined ? ["spec.addressType: FQDN endpoints are deprecated"] : [],
+  warnings({ addressType, endpoints }, old) {
+    if (addressType === "FQDN")
+      return old === undefined ? ["spec.addressType: FQDN endpoints are deprecated"] : [];
+    return (endpoints ?? []).flatMap(({ addresses }, index) =>
+      addresses.flatMap((ip, position) => ipWarnings(ip, `endpoints[${index}].addresses[${position}]`)),
+    );
+  },
   columns: [
     nameColumn,
     text(
@@ -102,11 +112,8 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   else if (addresses.length > 100) errors.push(tooMany(`${path}.addresses`, addresses.length, 100));
   for (const [index, address] of addresses.entries()) {
     const at = `${path}.addresses[${index}]`;
-    if (addressType === "IPv4" && !isIPv4(address))
-      errors.push(invalid(at, address, "must be a valid IPv4 address"));
-    if (addressType === "IPv6" && !isIPv6(address))
-      errors.push(invalid(at, address, "must be a valid IPv6 address"));
-    if (addressType === "IPv4" || addressType === "IPv6") errors.push(...nonSpecialIpErrors(address, at));
+    if (addressType === "IPv4" || addressType === "IPv6")
+      errors.push(...addressErrors(address, addressType, at));
     else if (addressType === "FQDN") errors.push(...fullyQualifiedErrors(address, at));
   }
   const { hostname, nodeName, hints } = endpoint;
@@ -114,18 +121,33 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
     errors.push(...dnsSubdomainErrors(nodeName).map((each) => invalid(`${path}.nodeName`, nodeName, each)));
   if (hostname !== undefined)
     errors.push(...dnsLabelErrors(hostname).map((each) => invalid(`${path}.hostname`, hostname, each)));
-  return [...errors, ...hintErrors(hints?.forZones ?? [], `${path}.hints.forZones`)];
+  const { forZones = [], forNodes = [] }: { forZones?: Hint[]; forNodes?: Hint[] } = hints ?? {};
+  errors.push(...hintErrors(forZones, labelValueErrors, `${path}.hints.forZones`));
+  if (forZones.length > hintsMax) return errors;
+  return [...errors, ...hintErrors(forNodes, dnsSubdomainErrors, `${path}.hints.forNodes`)];
 }
 
-function hintErrors(hints: readonly { name: string }[], path: string): FieldError[] {
-  if (hints.length > 8) return [tooMany(path, hints.length, 8)];
+function addressErrors(address: string, type: "IPv4" | "IPv6", path: string): FieldError[] {
+  const errors = (type === "IPv4" ? ipErrors : canonicalIpErrors)(address, path);
+  if (errors.length > 0) return errors;
+  if (address.includes(":") !== (type === "IPv6"))
+    errors.push(invalid(path, address, `must be an ${type} address`));
+  return [...errors, ...nonSpecialIpErrors(address, path)];
+}
+
+function hintErrors(
+  hints: readonly Hint[],
+  nameErrors: (name: string) => string[],
+  path: string,
+): FieldError[] {
+  if (hints.length > hintsMax) return [tooMany(path, hints.length, hintsMax)];
   const errors: FieldError[] = [];
-  const zones = new Set<string>();
+  const seen = new Set<string>();
   for (const [index, { name }] of hints.entries()) {
     const at = `${path}[${index}].name`;
-    if (zones.has(name)) errors.push(duplicate(at, name));
-    zones.add(name);
-    errors.push(...labelValueErrors(name).map((each) => invalid(at, name, each)));
+    if (seen.has(name)) errors.push(duplicate(at, name));
+    seen.add(name);
+    errors.push(...nameErrors(name).map((each) => invalid(at, name, each)));
   }
   return errors;
 }

@@ -127,7 +127,7 @@ function validateLevel({ metadata, spec }: PriorityLevelObject): FieldError[] {
   const { type = "", limited, exempt } = spec;
   const errors: FieldError[] = [];
   if ((metadata.name === "exempt") !== (type === "Exempt"))
-    errors.push(invalid("spec.type", type, "type must be 'Exempt' if and only if name is 'exempt'"));
+    errors.push(invalid("spec.type", type, "must be 'Exempt' if and only if `name` is 'exempt'"));
   if (type === "Exempt") {
     if (limited !== undefined)
       errors.push(forbidden("spec.limited", "must be nil if the type is not Limited"));
@@ -140,7 +140,8 @@ function validateLevel({ metadata, spec }: PriorityLevelObject): FieldError[] {
     if (limited === undefined)
       errors.push(required("spec.limited", "must not be empty when type is Limited"));
     else errors.push(...limitedErrors(limited));
-  } else errors.push(notSupported("spec.type", type, ["Exempt", "Limited"]));
+  } else if (type === "") errors.push(required("spec.type"));
+  else errors.push(notSupported("spec.type", type, ["Exempt", "Limited"]));
   return errors;
 }
 
@@ -156,7 +157,8 @@ function limitedErrors(limited: NonNullable<PriorityLevelObject["spec"]["limited
     if (queuing === undefined)
       errors.push(required(`${at}.queuing`, "must not be empty if limited.limitResponse.type is Limited"));
     else errors.push(...queuingErrors(queuing, `${at}.queuing`));
-  } else errors.push(notSupported(`${at}.type`, type, ["Queue", "Reject"]));
+  } else if (type === "") errors.push(required(`${at}.type`));
+  else errors.push(notSupported(`${at}.type`, type, ["Queue", "Reject"]));
   errors.push(...lendableErrors(limited.lendablePercent, path));
   const borrowing = limited.borrowingLimitPercent;
   if (borrowing !== undefined && borrowing < 0)

@@ -65,7 +65,8 @@ function zeroOfProperty(property: Schema, owner: Schema, definition: string, key
   // Other pointers that Go would write as null are defaulted or refused before anything is written.
   if (property.type === "string" && value === undefined && !isRequired(owner, key))
     return writesNull(definition, key) ? () => null : undefined;
-  if (value === 0 && omitsZero(definition, key, "integer")) return undefined;
+  // Numbers other than 0 are the kind's to default.
+  if (typeof value === "number" && (value !== 0 || omitsZero(definition, key, "integer"))) return undefined;
   return value === undefined || isOptionalName(property, owner, definition, key) ? undefined : () => value;
 }
 

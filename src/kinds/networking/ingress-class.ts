@@ -88,7 +88,7 @@ export function typedReferenceErrors(
       const value = reference[field];
       return value
         ? pathSegmentErrors(value).map((each) => invalid(`${path}.${field}`, value, each))
-        : [required(`${path}.${field}`, `${field} is required`)];
+        : [required(`${path}.${field}`)];
     }),
   ];
 }

@@ -3,10 +3,11 @@ import { ageColumn, balancerAddresses, nameColumn, text } from "../columns.ts";
 import type { IngressBackend, IngressSpec, IngressStatus } from "kubernetes-types/networking/v1.d.ts";
 import { isGivenEmpty } from "../decode.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
+import { ipErrors } from "../strict-ip.ts";
 import { typedReferenceErrors } from "./ingress-class.ts";
-import { ipErrors, parseIp } from "../ip.ts";
+import { parseIp } from "../ip.ts";
 import {
-  dns1035LabelErrors,
+  dnsLabelErrors,
   dnsSubdomainErrors,
   portNameErrors,
   portNumberErrors,
@@ -16,6 +17,7 @@ import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { balancerNameErrors } from "../core/service.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
+import { balancerWarnings } from "../core/service-warnings.ts";
 
 const schemaName = "io.k8s.api.networking.v1.Ingress";
 
@@ -39,11 +41,12 @@ export const ingress = defineKind<IngressObject>({
   ...withStatus(schemaName),
   subresources: {
     status: statusSubresource<IngressObject>({
+      warnings: balancerWarnings,
       validateUpdate: ({ status }) =>
         (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }, index) => {
           const at = `status.loadBalancer.ingress[${index}]`;
           return [
-            ...(ip ? ipErrors(ip).map((each) => invalid(`${at}.ip`, ip, each)) : []),
+            ...(ip ? ipErrors(ip, `${at}.ip`) : []),
             ...(hostname ? balancerNameErrors(hostname, `${at}.hostname`) : []),
           ];
         }),
@@ -169,7 +172,7 @@ function backendErrors(backend: IngressBackend, path: string): FieldError[] {
   if (resource !== undefined) return typedReferenceErrors(resource, `${path}.resource`);
   if (service === undefined) return [invalid(path, "", "resource or service backend is required")];
   const errors = service.name
-    ? dns1035LabelErrors(service.name).map((each) => invalid(`${path}.service.name`, service.name, each))
+    ? dnsLabelErrors(service.name).map((each) => invalid(`${path}.service.name`, service.name, each))
     : [required(`${path}.service.name`)];
   const { name = "", number = 0 } = service.port ?? {};
   if (name !== "" && number !== 0) errors.push(invalid(path, "", "cannot set both port name & port number"));

@@ -1,5 +1,6 @@
 /** NetworkPolicy (networking.k8s.io/v1). */
 import type {
+  IPBlock,
   NetworkPolicyPeer,
   NetworkPolicyPort,
   NetworkPolicySpec,
@@ -11,9 +12,9 @@ import { cidrContains, parseCidr } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { formatLabelSelector, validateLabelSelector } from "../label-selector.ts";
 import { portNumberErrors } from "../names.ts";
-import { badCidr } from "../core/node.ts";
 import type { KubeObject } from "../object.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
+import { cidrErrors, cidrWarnings } from "../strict-ip.ts";
 
 interface NetworkPolicyObject extends KubeObject {
   spec: NetworkPolicySpec;
@@ -38,6 +39,10 @@ export const networkPolicy = defineKind<NetworkPolicyObject>({
   },
   validate: ({ spec }) => validateSpec(spec),
   validateUpdate: ({ spec }) => toldTwice(validateSpec(spec)),
+  warnings: ({ spec: { ingress = [], egress = [] } }) => [
+    ...ingress.flatMap(({ from = [] }, index) => peerWarnings(from, `spec.ingress[${index}].from`)),
+    ...egress.flatMap(({ to = [] }, index) => peerWarnings(to, `spec.egress[${index}].to`)),
+  ],
   columns: [
     nameColumn,
     text(
@@ -108,22 +113,36 @@ function validatePeer(peer: NetworkPolicyPeer, path: string): FieldError[] {
     ...validateLabelSelector(podSelector, `${path}.podSelector`),
     ...validateLabelSelector(namespaceSelector, `${path}.namespaceSelector`),
   ];
-  if (ipBlock !== undefined) {
-    const at = `${path}.ipBlock`;
-    const cidr = parseCidr(ipBlock.cidr ?? "");
-    if (!ipBlock.cidr) errors.push(required(`${at}.cidr`));
-    else if (cidr === undefined) errors.push(invalid(`${at}.cidr`, ipBlock.cidr, badCidr));
-    else
-      for (const [index, text] of (ipBlock.except ?? []).entries()) {
-        const except = parseCidr(text);
-        if (except === undefined) errors.push(invalid(`${at}.except[${index}]`, text, badCidr));
-        else if (!cidrContains(cidr, except) || except.bits <= cidr.bits)
-          errors.push(invalid(`${at}.except[${index}]`, text, "must be a strict subset of `cidr`"));
-      }
-  }
+  if (ipBlock !== undefined) errors.push(...blockErrors(ipBlock, `${path}.ipBlock`));
   const selectors = podSelector !== undefined || namespaceSelector !== undefined;
   if (!selectors && ipBlock === undefined) errors.push(required(path, "must specify a peer"));
   else if (selectors && ipBlock !== undefined)
     errors.push(forbidden(path, "may not specify both ipBlock and another peer"));
   return errors;
+}
+
+function blockErrors(block: IPBlock, path: string): FieldError[] {
+  if (!block.cidr) return [required(`${path}.cidr`)];
+  const errors = cidrErrors(block.cidr, `${path}.cidr`);
+  const cidr = parseCidr(block.cidr);
+  if (cidr === undefined) return errors;
+  for (const [index, text] of (block.except ?? []).entries()) {
+    const at = `${path}.except[${index}]`;
+    const except = parseCidr(text);
+    errors.push(...cidrErrors(text, at));
+    if (except !== undefined && (!cidrContains(cidr, except) || except.bits <= cidr.bits))
+      errors.push(invalid(at, text, "must be a strict subset of `cidr`"));
+  }
+  return errors;
+}
+
+function peerWarnings(peers: readonly NetworkPolicyPeer[], path: string): string[] {
+  return peers.flatMap(({ ipBlock }, index) => {
+    if (ipBlock === undefined) return [];
+    const at = `${path}[${index}].ipBlock`;
+    return [
+      ...cidrWarnings(ipBlock.cidr, `${at}.cidr`),
+      ...(ipBlock.except ?? []).flatMap((each, position) => cidrWarnings(each, `${at}.except[${position}]`)),
+    ];
+  });
 }

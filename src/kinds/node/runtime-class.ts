@@ -1,7 +1,7 @@
 /** RuntimeClass (node.k8s.io/v1). */
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { nodeLabelWarnings } from "../deprecations.ts";
-import { type FieldError, duplicate, invalid } from "../field-error.ts";
+import { duplicate, invalid, required, type FieldError } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { dnsLabelErrors } from "../names.ts";
 import { validateResourceRequirements } from "../core/resource-list.ts";
@@ -44,12 +44,14 @@ export const runtimeClass = defineKind<RuntimeClassObject>({
 
 function validateClass({ handler, overhead, scheduling }: RuntimeClassObject): FieldError[] {
   return [
-    ...dnsLabelErrors(handler).map((each) => invalid("handler", handler, each)),
+    ...(handler === ""
+      ? [required("handler")]
+      : dnsLabelErrors(handler).map((each) => invalid("handler", handler, each))),
     ...(overhead === undefined
       ? []
       : validateResourceRequirements({ limits: overhead.podFixed ?? {} }, new Set(), "overhead")),
     ...validateLabels(scheduling?.nodeSelector, "scheduling.nodeSelector"),
-    ...validateTolerations(scheduling?.tolerations, "scheduling.tolerations.tolerations"),
+    ...validateTolerations(scheduling?.tolerations, "scheduling.tolerations"),
     ...repeatedTolerations(scheduling?.tolerations ?? []),
   ];
 }

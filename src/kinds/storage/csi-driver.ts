@@ -18,6 +18,9 @@ interface CsiDriverObject extends KubeObject {
     requiresRepublish?: boolean;
     seLinuxMount?: boolean;
     volumeLifecycleModes?: string[];
+    nodeAllocatableUpdatePeriodSeconds?: number;
+    serviceAccountTokenInSecrets?: boolean;
+    preventPodSchedulingIfMissing?: boolean;
   };
 }
 
@@ -44,6 +47,9 @@ export const csiDriver = defineKind<CsiDriverObject>({
     spec.seLinuxMount ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
+  dropDisabledFields({ spec }) {
+    delete spec.preventPodSchedulingIfMissing;
+  },
   validate: validateDriver,
   validateUpdate(object, old) {
     const errors: FieldError[] = [];
@@ -56,6 +62,14 @@ export const csiDriver = defineKind<CsiDriverObject>({
         errors.push(invalid(`spec.${name}`, object.spec[field], "field is immutable"));
     return [...validateDriver(object), ...errors];
   },
+  warnings: ({ spec: { tokenRequests = [], serviceAccountTokenInSecrets } }, old) =>
+    tokenRequests.length > 0 &&
+    serviceAccountTokenInSecrets === undefined &&
+    !deepEqual(tokenRequests, old?.spec.tokenRequests)
+      ? [
+          "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes",
+        ]
+      : [],
   columns: [
     nameColumn,
     boolean(
@@ -116,5 +130,22 @@ function validateDriver({ spec }: CsiDriverObject): FieldError[] {
   for (const mode of spec.volumeLifecycleModes ?? [])
     if (mode !== "Persistent" && mode !== "Ephemeral")
       errors.push(notSupported("spec.volumeLifecycleModes", mode, ["Persistent", "Ephemeral"]));
+  const { nodeAllocatableUpdatePeriodSeconds: period, serviceAccountTokenInSecrets: inSecrets } = spec;
+  if (period !== undefined && period < 10)
+    errors.push(
+      invalid(
+        "spec.nodeAllocatableUpdatePeriodSeconds",
+        period,
+        "must be greater than or equal to 10 seconds",
+      ),
+    );
+  if (inSecrets !== undefined && seen.size === 0)
+    errors.push(
+      invalid(
+        "spec.serviceAccountTokenInSecrets",
+        inSecrets,
+        "serviceAccountTokenInSecrets is set but no tokenRequests are specified",
+      ),
+    );
   return errors;
 }

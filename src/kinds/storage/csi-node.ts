@@ -1,7 +1,7 @@
 /** CSINode (storage.k8s.io/v1). */
 import { ageColumn, integer, nameColumn } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
-import { type FieldError, duplicate, invalid, required, toldTwice } from "../field-error.ts";
+import { type FieldError, duplicate, invalid, required } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { driverNameErrors } from "../core/volume-sources.ts";
@@ -28,10 +28,10 @@ export const csiNode = defineKind<CsiNodeObject>({
   namespaced: false,
   schemaName,
   verbs: allVerbs,
-  metadataChecks: ["new", "new"],
+  metadataChecks: ["new"],
   unconditionalUpdate: false,
   validate: validateNode,
-  validateUpdate: (object, old) => [...toldTwice(validateNode(object)), ...changedDrivers(object, old)],
+  validateUpdate: (object, old) => [...validateNode(object), ...changedDrivers(object, old)],
   columns: [
     nameColumn,
     integer(
@@ -69,11 +69,12 @@ function validateNode({ spec }: CsiNodeObject): FieldError[] {
   return errors;
 }
 
-/** Drivers come and go; one that stays is what it was. */
+/** Drivers come and go; one that stays is what it was, but for the number of volumes that it can attach. */
 function changedDrivers({ spec }: CsiNodeObject, old: CsiNodeObject): FieldError[] {
   return (old.spec.drivers ?? []).flatMap((before) =>
     (spec.drivers ?? [])
-      .filter((each) => each.name === before.name && !deepEqual(each, before))
-      .map((each) => invalid("CSINodeDriver", goPrinted("CSINodeDriver", each), "field is immutable")),
+      .map((each) => ({ ...each, allocatable: undefined }))
+      .filter((each) => each.name === before.name && !deepEqual(each, { ...before, allocatable: undefined }))
+      .map((each) => invalid("spec.drivers", goPrinted("CSINodeDriver", each), "field is immutable")),
   );
 }

@@ -4,15 +4,8 @@ import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { isDefaultStorageClass } from "../default-class.ts";
 import { nodeLabelWarnings } from "../deprecations.ts";
 import { deepEqual } from "../equality.ts";
-import {
-  type FieldError,
-  duplicate,
-  forbidden,
-  invalid,
-  notSupported,
-  required,
-  tooLong,
-} from "../field-error.ts";
+import { type FieldError, duplicate, invalid, notSupported, required, tooLong } from "../field-error.ts";
+import { givenMap } from "../go/go-print.ts";
 import { defineKind } from "../kind.ts";
 import { byteLength } from "../metadata.ts";
 import { qualifiedNameErrors } from "../names.ts";
@@ -47,11 +40,9 @@ export const storageClass = defineKind<StorageClassObject>({
   validate: validateClass,
   validateUpdate(object, old) {
     const errors = validateClass(object);
-    for (const field of ["parameters", "provisioner", "reclaimPolicy"] as const)
+    for (const field of ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] as const)
       if (!deepEqual(object[field], old[field]))
-        errors.push(forbidden(field, `updates to ${field} are forbidden.`));
-    if (object.volumeBindingMode !== old.volumeBindingMode)
-      errors.push(invalid("volumeBindingMode", object.volumeBindingMode, "field is immutable"));
+        errors.push(invalid(field, givenMap(object, field), "field is immutable"));
     return errors;
   },
   warnings: ({ allowedTopologies }) =>

@@ -20,6 +20,11 @@ interface Source {
   inlineVolumeSpec?: PersistentVolumeSpec;
 }
 
+interface VolumeError {
+  message?: string;
+  errorCode?: number;
+}
+
 interface AttachmentObject extends KubeObject {
   spec: {
     attacher: string;
@@ -29,8 +34,8 @@ interface AttachmentObject extends KubeObject {
   status?: {
     attached?: boolean;
     attachmentMetadata?: Record<string, string>;
-    attachError?: { message?: string };
-    detachError?: { message?: string };
+    attachError?: VolumeError;
+    detachError?: VolumeError;
   };
 }
 
@@ -100,7 +105,7 @@ function nameErrors({ spec: { attacher, source } }: AttachmentObject): FieldErro
   const { persistentVolumeName: volume } = source;
   const at = "spec.source.persistentVolumeName";
   return [
-    ...driverNameErrors(attacher, "spec.attacher"),
+    ...(attacher === "" ? [] : driverNameErrors(attacher, "spec.attacher")),
     ...(volume === undefined ? [] : dnsSubdomainErrors(volume).map((each) => invalid(at, volume, each))),
   ];
 }
@@ -110,9 +115,15 @@ function statusErrors(status: AttachmentObject["status"]): FieldError[] {
   const limit = 256 * 1024;
   return [
     ...(sizeOf(status?.attachmentMetadata) > limit ? [tooLong("status.attachmentMetadata", limit)] : []),
-    ...(["attachError", "detachError"] as const)
-      .filter((each) => byteLength(status?.[each]?.message ?? "") > 1024)
-      .map((each) => tooLong(`status.${each}.message`, limit)),
+    ...(["attachError", "detachError"] as const).flatMap((field) => {
+      const { message = "", errorCode = 0 } = status?.[field] ?? {};
+      return [
+        ...(byteLength(message) > 1024 ? [tooLong(`status.${field}.message`, limit)] : []),
+        ...(errorCode < 0
+          ? [invalid(`status.${field}.errorCode`, errorCode, "must be between 0 and 2147483647, inclusive")]
+          : []),
+      ];
+    }),
   ];
 }
 

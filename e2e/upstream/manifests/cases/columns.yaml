@@ -152,7 +152,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata: { name: values }
 spec:
-  scaleTargetRef: { kind: Deployment, name: d }
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: d }
   maxReplicas: 3
   metrics:
     [
@@ -188,7 +188,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata: { name: averages }
 spec:
-  scaleTargetRef: { kind: Deployment, name: d }
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: d }
   maxReplicas: 3
   metrics:
     [
@@ -211,7 +211,7 @@ status:
 apiVersion: autoscaling/v1
 kind: HorizontalPodAutoscaler
 metadata: { name: no-target }
-spec: { scaleTargetRef: { kind: Deployment, name: d }, maxReplicas: 3 }
+spec: { scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: d }, maxReplicas: 3 }
 ---
 apiVersion: autoscaling/v1
 kind: HorizontalPodAutoscaler
@@ -223,7 +223,7 @@ metadata:
         autoscaling.alpha.kubernetes.io/metrics: '[{"type":"Resource","resource":{"name":"memory","targetAverageUtilization":60}}]',
       },
   }
-spec: { scaleTargetRef: { kind: Deployment, name: d }, maxReplicas: 3 }
+spec: { scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: d }, maxReplicas: 3 }
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

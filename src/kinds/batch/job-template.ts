@@ -1,0 +1,40 @@
+/** How a Job's pod template may change: only while it is suspended, so that a queue can decide where and how large it runs. */
+import type { JobSpec, JobStatus } from "kubernetes-types/batch/v1.d.ts";
+import type { Container, PodSpec, PodTemplateSpec } from "kubernetes-types/core/v1.d.ts";
+import { deepEqual } from "../equality.ts";
+import { type FieldError, invalid } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
+
+interface Job {
+  spec: Pick<JobSpec, "suspend" | "template">;
+  status?: JobStatus;
+}
+
+export function templateChangeErrors(template: PodTemplateSpec, old: Job): FieldError[] {
+  const before = old.spec.template;
+  if (deepEqual(template, before)) return [];
+  if (!isAtRest(old))
+    return [invalid("spec.template", goPrinted("PodTemplateSpec", template), "field is immutable")];
+  return deepEqual(fixedPart(template.spec), fixedPart(before.spec))
+    ? []
+    : [invalid("spec.template.spec", goPrinted("PodSpec", template.spec), "field is immutable")];
+}
+
+function isAtRest({ spec, status }: Job): boolean {
+  if (spec.suspend !== true || (status?.active ?? 0) > 0) return false;
+  if (status?.startTime === undefined) return true;
+  return (status.conditions ?? []).some((each) => each.type === "Suspended" && each.status === "True");
+}
+
+function fixedPart(spec: PodSpec | undefined): object {
+  const unsized = (container: Container) => ({ ...container, resources: undefined });
+  return {
+    ...spec,
+    nodeSelector: undefined,
+    tolerations: undefined,
+    schedulingGates: undefined,
+    affinity: { ...spec?.affinity, nodeAffinity: undefined },
+    containers: spec?.containers?.map(unsized),
+    initContainers: spec?.initContainers?.map(unsized),
+  };
+}

@@ -1,0 +1,64 @@
+/** What a Node may report of itself. */
+import type { NodeStatus } from "kubernetes-types/core/v1.d.ts";
+import { type FieldError, duplicate, invalid, quoteValue, tightened } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
+import { sortedEntries } from "../metadata.ts";
+import { resourceQuantityErrors } from "./resource-list.ts";
+
+export type ReportedStatus = NodeStatus & {
+  declaredFeatures?: string[];
+  nodeInfo?: { swap?: { capacity?: number } };
+};
+
+interface Node {
+  status?: ReportedStatus;
+}
+
+export function nodeStatusErrors(node: Node): FieldError[] {
+  const errors = [...amountErrors(node), ...featureErrors(node)];
+  const seen = new Set<string>();
+  for (const [index, { address, type }] of (node.status?.addresses ?? []).entries()) {
+    const key = `${type}/${address}`;
+    if (seen.has(key))
+      errors.push(duplicate(`status.addresses[${index}]`, goPrinted("NodeAddress", { type, address })));
+    seen.add(key);
+  }
+  return errors;
+}
+
+export function amountErrors({ status }: Node): FieldError[] {
+  return (["capacity", "allocatable"] as const).flatMap((field) =>
+    sortedEntries(status?.[field] as Record<string, string> | undefined).flatMap(([name, value]) =>
+      resourceQuantityErrors(name, value, `status.${field}.${name}`),
+    ),
+  );
+}
+
+/** A write of the status is not asked this, so what it stored must not block the next change of the Node. */
+export function swapErrors({ status }: Node): FieldError[] {
+  const capacity = status?.nodeInfo?.swap?.capacity;
+  if (capacity === undefined || capacity > 0) return [];
+  return tightened([invalid("metadata.nodeSwapStatus.capacity", capacity, "must be greater than zero")]);
+}
+
+export function featureErrors({ status }: Node): FieldError[] {
+  const features = status?.declaredFeatures ?? [];
+  const errors: FieldError[] = [];
+  for (const [index, name] of features.entries()) {
+    const at = `status.declaredFeatures[${index}]`;
+    const previous = features[index - 1];
+    if (name === previous) errors.push(duplicate(at, name));
+    else if (name < (previous ?? "")) errors.push(invalid(at, name, "list must be sorted alphabetically"));
+    const problem = featureNameProblem(name);
+    if (problem !== undefined)
+      errors.push(invalid(at, name, `invalid feature name ${quoteValue(name)}: ${problem}`));
+  }
+  return errors;
+}
+
+function featureNameProblem(name: string): string | undefined {
+  if (name.length > 253) return "must be no more than 253 characters";
+  return /^[A-Z][a-zA-Z\d]*(\/[a-zA-Z][a-zA-Z\d]*)*$/.test(name)
+    ? undefined
+    : "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature or MyFeature/mySubFeature), and contain only alphanumeric characters and slashes";
+}
