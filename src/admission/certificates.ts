@@ -3,7 +3,7 @@
  * (CertificateSigning), and that nobody is made a member of system:masters by certificate
  * (CertificateSubjectRestriction).
  */
-import type { HttpUser } from "#base/http.ts";
+import { resourceAttributes } from "#auth/authorizer.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
@@ -22,8 +22,9 @@ export function certificateApproval(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "CertificateApproval",
     validate(request) {
-      if (isSigningRequest(request) && request.operation === "UPDATE" && request.subresource === "approval")
-        checkSigner(authorizer, request, "approve");
+      const isApproval =
+        isSigningRequest(request) && request.operation === "UPDATE" && request.subresource === "approval";
+      return isApproval ? checkSigner(authorizer, request, "approve") : undefined;
     },
   };
 }
@@ -33,13 +34,13 @@ export function certificateSigning(authorizer: Authorizer): AdmissionPlugin {
     name: "CertificateSigning",
     validate(request) {
       if (!isSigningRequest(request) || request.operation !== "UPDATE" || request.subresource !== "status")
-        return;
+        return undefined;
       const before = (request.old as SigningRequest).status;
       const after = (request.object as SigningRequest).status;
       const isSame =
         (before?.certificate ?? "") === (after?.certificate ?? "") &&
         deepEqual(before?.conditions, after?.conditions);
-      if (!isSame) checkSigner(authorizer, request, "sign");
+      return isSame ? undefined : checkSigner(authorizer, request, "sign");
     },
   };
 }
@@ -49,7 +50,11 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
   validate(request) {
     if (!isSigningRequest(request) || request.operation !== "CREATE" || request.subresource !== "") return;
     const { spec } = request.object as SigningRequest;
-    if (spec?.signerName !== clientSigner || !organizationsOf(spec.request ?? "").includes(masters)) return;
+    if (
+      spec?.signerName !== clientSigner ||
+      !subjectValues(spec.request ?? "", "organization").includes(masters)
+    )
+      return;
     const why = `use of ${clientSigner} signer with ${masters} group is not allowed`;
     throw forbiddenError(request.resource.groupResource, request.name, why);
   },
@@ -62,41 +67,33 @@ function isSigningRequest({ resource }: AdmissionRequest): boolean {
 }
 
 /** Either for this signer, or for all signers of its domain. */
-function checkSigner(authorizer: Authorizer, request: AdmissionRequest, verb: "approve" | "sign"): void {
+async function checkSigner(
+  authorizer: Authorizer,
+  request: AdmissionRequest,
+  verb: "approve" | "sign",
+): Promise<void> {
   const { signerName = "" } = (request.old as SigningRequest).spec ?? {};
   const [domain = ""] = signerName.split("/");
-  if (mayUseSigner(authorizer, request.user, verb, signerName)) return;
-  if (mayUseSigner(authorizer, request.user, verb, `${domain}/*`)) return;
+  for (const name of [signerName, `${domain}/*`]) {
+    const signer = { group: "certificates.k8s.io", version: "*", resource: "signers", name };
+    if ((await authorizer.authorize(resourceAttributes(request.user, verb, signer))).allowed) return;
+  }
   const why = `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`;
   throw forbiddenError(request.resource.groupResource, request.name, why);
 }
 
-function mayUseSigner(authorizer: Authorizer, user: HttpUser, verb: string, name: string): boolean {
-  return authorizer.authorize({
-    user,
-    verb,
-    isResource: true,
-    group: "certificates.k8s.io",
-    version: "*",
-    resource: "signers",
-    subresource: "",
-    namespace: "",
-    name,
-    path: "",
-  }).allowed;
-}
+/** The last number of their object identifiers, below 2.5.4. */
+const attributeNumbers = { commonName: 3, organization: 10 };
 
-/** The DER of an attribute's type: organizationName (2.5.4.10). */
-const organizationType = Buffer.from([0x06, 0x03, 0x55, 0x04, 0x0a]);
-
-/** Organizations in a PKCS #10 request: each is its type followed by a string of a short length. */
-function organizationsOf(encoded: string): string[] {
+/** Values of an attribute in a PKCS #10 request: each is its type followed by a string of a short length. */
+export function subjectValues(encoded: string, attribute: keyof typeof attributeNumbers): string[] {
+  const type = Buffer.from([0x06, 0x03, 0x55, 0x04, attributeNumbers[attribute]]);
   const pem = Buffer.from(encoded, "base64").toString("latin1");
   const body = /-----BEGIN CERTIFICATE REQUEST-----([^-]*)-----END/.exec(pem)?.[1] ?? "";
   const der = Buffer.from(body, "base64");
   const found: string[] = [];
-  for (let at = der.indexOf(organizationType); at >= 0; at = der.indexOf(organizationType, at + 1)) {
-    const start = at + organizationType.length + 2;
+  for (let at = der.indexOf(type); at >= 0; at = der.indexOf(type, at + 1)) {
+    const start = at + type.length + 2;
     found.push(der.toString("utf8", start, start + (der[start - 1] ?? 0)));
   }
   return found;

@@ -14,7 +14,7 @@ import { limitRanger } from "./limit-ranger.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
 import { resourceQuota } from "./resource-quota.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
-import { nodeRestriction } from "./node-restriction.ts";
+import { nodeRestriction } from "./node-restriction/node-restriction.ts";
 import { defaultTolerations } from "./default-tolerations.ts";
 import { priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
 import { serviceAccount } from "./service-account.ts";
@@ -42,7 +42,7 @@ export function admissionPlugins(options: {
     namespaceLifecycle(registry, hub),
     limitRanger(registry),
     serviceAccount(registry, hub, random),
-    nodeRestriction(registry),
+    nodeRestriction(registry, authorizer),
     taintNewNodes,
     podSecurity(registry),
     priority(registry),

@@ -4,7 +4,7 @@
  */
 import type { HttpUser } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { Authorizer } from "#auth/authorizer.ts";
+import type { LocalAuthorizer } from "#auth/authorizer.ts";
 import { requestTypes } from "#cel/admission-types.ts";
 import { compileStored } from "#cel/compile.ts";
 import { fromJson } from "#cel/json-values.ts";
@@ -54,7 +54,7 @@ export interface MatchedRequest {
 }
 
 /** `object`, `oldObject`, `request` and `authorizer`. */
-export function requestContext(matched: MatchedRequest, authorizer: Authorizer): Variables {
+export function requestContext(matched: MatchedRequest, authorizer: LocalAuthorizer): Variables {
   return {
     object: fromJson(matched.object),
     oldObject: fromJson(matched.old),
@@ -131,7 +131,7 @@ function userInfo({ name, groups, uid, extra }: HttpUser): Record<string, unknow
   };
 }
 
-function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): Variables {
+function authorizerOf(request: AdmissionRequest, authorizer: LocalAuthorizer): Variables {
   const { kind } = request.resource;
   const ask = (question: AccessQuestion): { allowed: boolean; reason: string } =>
     authorizer.authorize({
@@ -145,6 +145,10 @@ function authorizerOf(request: AdmissionRequest, authorizer: Authorizer): Variab
       namespace: question.namespace ?? "",
       name: question.name ?? "",
       path: question.path ?? "",
+      selectors: {
+        fieldSelector: { rawSelector: question.fieldSelector ?? "" },
+        labelSelector: { rawSelector: question.labelSelector ?? "" },
+      },
     });
   return authorizerVariables(ask, {
     group: kind.group,

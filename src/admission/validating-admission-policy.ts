@@ -8,6 +8,7 @@ import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import type { LabelSelector } from "#kinds/label-selector.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { MatchResources } from "#kinds/admissionregistration/policy-rules.ts";
+import { withDecisions } from "#auth/authorizer.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
 import { fromJson } from "#cel/json-values.ts";
 import type { Entry } from "#resources/cache/entry.ts";
@@ -158,13 +159,15 @@ async function judge(
         ]
       : [];
   }
-  const context = {
-    ...requestContext({ request, resource, object, old }, authorizer),
-    namespaceObject: fromJson(namespaceOf(registry, request)),
-  };
-  return params
-    .flatMap((each) => verdictsOf(spec, { ...context, params: fromJson(each) }))
-    .filter(({ isError }) => fails || isError !== true);
+  return withDecisions(authorizer, (decided) => {
+    const context = {
+      ...requestContext({ request, resource, object, old }, decided),
+      namespaceObject: fromJson(namespaceOf(registry, request)),
+    };
+    return params
+      .flatMap((each) => verdictsOf(spec, { ...context, params: fromJson(each) }))
+      .filter(({ isError }) => fails || isError !== true);
+  });
 }
 
 /** In which version the request is meant; undefined where it is not. Without rules every resource is. */

@@ -8,9 +8,10 @@ import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse, HttpRoute } from "#base/http.ts";
 import type { Aggregator } from "./aggregation/aggregator.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "./api-core.ts";
-import { attributesOf, forbidden } from "#auth/authorizer.ts";
+import { attributesOf, AuthorizationError, forbidden } from "#auth/authorizer.ts";
 import type { Authenticator, Peer } from "#auth/authenticate.ts";
-import { ImpersonationError, impersonate } from "#auth/impersonation.ts";
+import { wantedUser } from "#auth/impersonation-headers.ts";
+import type { Impersonator } from "#auth/impersonation.ts";
 import { ByteStream } from "./rest/byte-stream.ts";
 import { isHealthPath } from "./discovery/health.ts";
 import { notFoundPage } from "./discovery/pages.ts";
@@ -45,6 +46,7 @@ import { servedAnswer } from "#wire/answer.ts";
 export interface DispatcherOptions {
   core: ApiCore;
   authenticator: Authenticator;
+  impersonator: Impersonator;
   discovery: DiscoveryPages;
   special: SpecialHandlers;
   aggregator: Aggregator;
@@ -143,7 +145,7 @@ export class Dispatcher {
       const user =
         extra.authorize === true
           ? (await this.#authorize(asked, peer)).user
-          : await this.#options.authenticator.authenticate(http, peer);
+          : await this.#options.authenticator.authenticate(http, peer, true);
       return extra.handler({ ...http, user });
     }
     const timeoutMs = requestedTimeoutMs(asked.info, asked.query);
@@ -169,10 +171,14 @@ export class Dispatcher {
     const { http, info } = asked;
     if (peer !== undefined && !isHealthPath(http.path)) await this.#options.whenStarted();
     const realUser = await this.#options.authenticator.authenticate(http, peer);
-    const user = impersonate(http, realUser, this.#core.authorizer);
+    const wanted = wantedUser(http);
+    const acting = wanted && (await this.#options.impersonator.actAs(wanted, attributesOf(realUser, info)));
+    const user = acting?.user ?? realUser;
     const attributes = attributesOf(user, info);
-    const decision = this.#core.authorizer.authorize(attributes);
+    const answer = this.#core.authorizer.authorize(attributes);
+    const decision = answer instanceof Promise ? await answer : answer;
     if (!decision.allowed) {
+      if (decision.error !== undefined) throw new AuthorizationError(decision.error);
       const refusal = forbidden(attributes, decision.reason);
       this.#refusals.add(refusal);
       throw refusal;
@@ -285,7 +291,7 @@ export class Dispatcher {
   }
 
   #errorResponse(http: HttpRequest, query: URLSearchParams, error: unknown): HttpResponse {
-    if (error instanceof ImpersonationError) {
+    if (error instanceof AuthorizationError) {
       const text = `Internal Server Error: ${JSON.stringify(http.path)}: ${error.message}\n`;
       return {
         status: 500,

@@ -5,7 +5,6 @@ import type { Backend } from "#base/backend.ts";
 import type { HttpRoute, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { AnyKind } from "#kinds/kind.ts";
-import type { TokenAuthenticator } from "#auth/authenticate.ts";
 import type { ServiceAccountKeys } from "#auth/service-account-tokens.ts";
 
 /** How to reach the agent of a node, for logs, exec, attach, port-forward and proxying. */
@@ -39,8 +38,6 @@ export interface ApiServerOptions {
   nodePorts?: { first: number; last: number };
   /** Where other machines reach this API server: the endpoint of the `kubernetes` Service. Absent: the listener's own. */
   advertise?: { address: string; port: number };
-  /** Further bearer tokens: join tokens, bootstrap tokens. */
-  authenticateToken?: TokenAuthenticator;
   /** The first routes, such as the cluster's management; more may come with `ApiServer.addRoute`. */
   extraRoutes?: readonly HttpRoute[];
   /** Default: none, and what needs an agent answers that it can't be reached. */

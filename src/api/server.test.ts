@@ -386,7 +386,7 @@ describe("API server over the memory backend", () => {
   });
 
   test("a node reads what its network needs and publishes its own part of the DNS Service only", async () => {
-    const user = { name: "system:node:w1", groups: ["system:nodes", "system:authenticated"] };
+    const user = { name: "system:node:w1", groups: ["system:nodes", "trivet:nodes", "system:authenticated"] };
     const slices = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices";
     const slice = (name: string, service: string): object => ({
       metadata: { name, labels: { "kubernetes.io/service-name": service } },

@@ -20,6 +20,7 @@ import type { ApiCore } from "./api-core.ts";
 import { mastersAuthorizer, unionAuthorizer } from "#auth/authorizer.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
 import { Authenticator } from "#auth/authenticate.ts";
+import { Impersonator } from "#auth/impersonation.ts";
 import { LegacyTokenUse, dayOf } from "#auth/legacy-token-use.ts";
 import { NodeAuthorizer } from "#auth/node-authorizer.ts";
 import { RbacAuthorizer } from "#auth/rbac.ts";
@@ -125,7 +126,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     balancer,
     meter: new RequestMeter(),
   };
-  const authenticator = new Authenticator(tokens, options.authenticateToken);
+  const authenticator = new Authenticator({
+    tokens: [tokens],
+    audiences: tokens.defaultAudiences,
+    allowsAnonymous: () => true,
+  });
   const agents = new AgentProxy(options.agentDialer);
   let listener: Listener | undefined;
   const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: kubernetesLevel, clock });
@@ -156,6 +161,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const dispatcher: Dispatcher = new Dispatcher({
     core,
     authenticator,
+    impersonator: new Impersonator(authorizer),
     discovery,
     aggregator,
     special: specialHandlers({ tokens, authenticator, rbac, agents }),

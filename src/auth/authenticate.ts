@@ -1,10 +1,10 @@
 /**
- * Who makes a request: a client certificate (verified by the listener), a bearer token (service account,
- * or whatever the composition accepts, such as join tokens), or nobody (anonymous).
+ * Who makes a request: a client certificate (verified by the listener), a bearer token (a service
+ * account's, or what sign-on is configured to accept), or nobody (anonymous).
  */
 import type { HttpRequest, HttpUser } from "#base/http.ts";
 import { unauthorizedError } from "#base/status.ts";
-import type { ServiceAccountTokens } from "./service-account-tokens.ts";
+import { aggregate } from "./authorizer.ts";
 
 /** What the listener knows of the connection. */
 export interface Peer {
@@ -12,35 +12,55 @@ export interface Peer {
   certificateUser: HttpUser | undefined;
 }
 
-export type TokenAuthenticator = (token: string) => Promise<HttpUser | undefined>;
+/** `audiences`: those of the wanted ones that the token is good for. */
+export type TokenVerdict = { user: HttpUser; audiences: readonly string[] } | { error: string };
+
+export interface TokenAuthenticator {
+  /** Undefined: it does not know the token. */
+  authenticate(token: string, audiences: readonly string[]): Promise<TokenVerdict | undefined>;
+}
+
+export interface AuthenticatorOptions {
+  /** Asked in turn. */
+  tokens: readonly TokenAuthenticator[];
+  /** Of the API server itself. */
+  audiences: readonly string[];
+  allowsAnonymous(path: string): boolean;
+}
 
 export const anonymousUser: HttpUser = { name: "system:anonymous", groups: ["system:unauthenticated"] };
 
 export class Authenticator {
-  readonly #tokens: ServiceAccountTokens;
-  readonly #extra: TokenAuthenticator | undefined;
+  readonly #options: AuthenticatorOptions;
 
-  constructor(tokens: ServiceAccountTokens, extra: TokenAuthenticator | undefined) {
-    this.#tokens = tokens;
-    this.#extra = extra;
+  constructor(options: AuthenticatorOptions) {
+    this.#options = options;
   }
 
-  /** Throws Unauthorized for credentials that are not good. */
-  async authenticate(request: HttpRequest, peer: Peer | undefined): Promise<HttpUser> {
+  /**
+   * Throws Unauthorized for credentials that are not good. `isOpen`: the route checks credentials of its own, as a
+   * join does, and so takes anonymous callers whatever is configured.
+   */
+  async authenticate(request: HttpRequest, peer: Peer | undefined, isOpen = false): Promise<HttpUser> {
     if (request.user !== undefined) return withAuthenticated(request.user);
     if (peer?.certificateUser !== undefined) return peer.certificateUser;
     const token = bearerToken(request);
-    if (token === undefined) return anonymousUser;
-    const user = await this.userOfToken(token);
-    if (user === undefined) throw unauthorizedError();
-    return user;
+    if (token !== undefined) {
+      const verdict = await this.review(token);
+      if ("user" in verdict) return verdict.user;
+    } else if (isOpen || this.#options.allowsAnonymous(request.path)) return anonymousUser;
+    throw unauthorizedError();
   }
 
-  async userOfToken(token: string): Promise<HttpUser | undefined> {
-    const account = await this.#tokens.authenticate(token);
-    if (account !== undefined) return account.user;
-    const user = await this.#extra?.(token);
-    return user === undefined ? undefined : withAuthenticated(user);
+  async review(token: string, audiences = this.#options.audiences): Promise<TokenVerdict> {
+    const errors = ["invalid bearer token"];
+    for (const each of this.#options.tokens) {
+      const verdict = await each.authenticate(token, audiences);
+      if (verdict === undefined) continue;
+      if ("user" in verdict) return verdict;
+      errors.push(verdict.error);
+    }
+    return { error: aggregate(errors) };
   }
 }
 

@@ -1,10 +1,8 @@
-/**
- * Authorization: what is asked, what is answered, and the order in which authorizers are asked
- * (members of system:masters, then the node authorizer, then RBAC).
- */
+/** Authorization: what is asked, what is answered, and how the answers of several authorizers add up. */
 import { StatusError } from "#base/errors.ts";
 import type { HttpUser } from "#base/http.ts";
 import type { RequestInfo } from "./request-info.ts";
+import type { Selectors } from "./selectors.ts";
 import { forbiddenError } from "#base/status.ts";
 
 export interface Attributes {
@@ -18,6 +16,7 @@ export interface Attributes {
   namespace: string;
   name: string;
   path: string;
+  selectors?: Selectors | undefined;
 }
 
 export interface Decision {
@@ -26,34 +25,105 @@ export interface Decision {
   reason: string;
   /** Refused by somebody whose word is final. */
   denied?: boolean;
+  /** A webhook could not be asked. */
+  error?: string;
 }
 
 export interface Authorizer {
+  /** A promise, which never rejects, only where a webhook has to be called. */
+  authorize(attributes: Attributes): Decision | Promise<Decision>;
+}
+
+export interface LocalAuthorizer {
   authorize(attributes: Attributes): Decision;
 }
 
+/** Nobody has allowed the request, and somebody could not be asked: answered as plain text with status 500. */
+export class AuthorizationError extends Error {
+  override name = "AuthorizationError";
+}
+
+export const allow: Decision = { allowed: true, reason: "" };
 export const noOpinion: Decision = { allowed: false, reason: "" };
 
 /** Asks each in turn: the first that allows or denies decides. */
 export function unionAuthorizer(authorizers: readonly Authorizer[]): Authorizer {
-  return {
-    authorize(attributes) {
-      const reasons: string[] = [];
-      for (const authorizer of authorizers) {
-        const decision = authorizer.authorize(attributes);
-        if (decision.allowed || decision.denied === true) return decision;
-        if (decision.reason !== "") reasons.push(decision.reason);
-      }
-      return { allowed: false, reason: reasons.join("\n") };
-    },
-  };
+  function askFrom(first: number, attributes: Attributes, before: Decision[]): Decision | Promise<Decision> {
+    for (let at = first; at < authorizers.length; at++) {
+      const decision = authorizers[at]!.authorize(attributes);
+      if (decision instanceof Promise)
+        return decision.then((late) =>
+          isFinal(late) ? late : askFrom(at + 1, attributes, [...before, late]),
+        );
+      if (isFinal(decision)) return decision;
+      if (decision !== noOpinion) before.push(decision);
+    }
+    const reason = before.flatMap((each) => each.reason || []).join("\n");
+    const error = aggregate(before.flatMap((each) => each.error ?? []));
+    return { allowed: false, reason, ...(error && { error }) };
+  }
+  return { authorize: (attributes) => askFrom(0, attributes, []) };
 }
 
-export const mastersAuthorizer: Authorizer = {
-  authorize(attributes) {
-    return attributes.user.groups.includes("system:masters") ? { allowed: true, reason: "" } : noOpinion;
-  },
+function isFinal({ allowed, denied }: Decision): boolean {
+  return allowed || denied === true;
+}
+
+/** Go's %q of a list. */
+export function goList(list: readonly string[]): string {
+  return `[${list.map((each) => JSON.stringify(each)).join(" ")}]`;
+}
+
+/** Several errors as one, the way upstream prints them. */
+export function aggregate(errors: readonly string[]): string {
+  const distinct = [...new Set(errors)];
+  return distinct.length > 1 ? `[${distinct.join(", ")}]` : (distinct[0] ?? "");
+}
+
+/**
+ * Lets synchronous code ask. Where a webhook has to be called, what `work` returns or throws is discarded, and it runs
+ * again once the answer is there: so it must have no other effect, and ask the same for the same answers.
+ */
+export function withDecisions<T>(
+  authorizer: Authorizer,
+  work: (decided: LocalAuthorizer) => T,
+  answered: ReadonlyMap<string, Decision> = noAnswers,
+): T | Promise<T> {
+  let again: Promise<T> | undefined;
+  const authorize = (attributes: Attributes): Decision => {
+    if (again !== undefined) return noOpinion;
+    const question = JSON.stringify(attributes);
+    const decision = answered.get(question) ?? authorizer.authorize(attributes);
+    if (!(decision instanceof Promise)) return decision;
+    again = decision.then((late) => withDecisions(authorizer, work, new Map(answered).set(question, late)));
+    return noOpinion;
+  };
+  try {
+    const result = work({ authorize });
+    return again ?? result;
+  } catch (error) {
+    if (again === undefined) throw error;
+    return again;
+  }
+}
+
+const noAnswers = new Map<string, Decision>();
+
+export const mastersAuthorizer: LocalAuthorizer = {
+  authorize: ({ user }) => (user.groups.includes("system:masters") ? allow : noOpinion),
 };
+
+/** A question that the server asks by itself. */
+export function resourceAttributes(user: HttpUser, verb: string, about: Partial<Attributes>): Attributes {
+  const unnamed = { group: "", resource: "", subresource: "", namespace: "", name: "", path: "" };
+  return { user, verb, isResource: true, version: "v1", ...unnamed, ...about };
+}
+
+/** For what a request needs besides the permission for its own verb. Throws Forbidden. */
+export async function requirePermission(authorizer: Authorizer, attributes: Attributes): Promise<void> {
+  const { allowed, error, reason } = await authorizer.authorize(attributes);
+  if (!allowed) throw forbidden(attributes, [error, reason].filter(Boolean).join(": "));
+}
 
 export function attributesOf(user: HttpUser, info: RequestInfo): Attributes {
   return {
@@ -67,6 +137,7 @@ export function attributesOf(user: HttpUser, info: RequestInfo): Attributes {
     namespace: info.namespace,
     name: info.name,
     path: info.path,
+    selectors: info.selectors,
   };
 }
 

@@ -1,7 +1,9 @@
 /**
- * The default ClusterRoles and Roles of Kubernetes 1.32, in a terse notation that `rules.ts` reads:
+ * Kubernetes' default ClusterRoles and Roles, in a terse notation that `rule-notation.ts` reads:
  * "verbs | groups | resources | names" and "verbs @ paths", lists joined by commas, "core" for the core group.
  */
+import { controllerRules } from "./controller-roles.ts";
+
 export interface DefaultRole {
   name: string;
   /** Roles ("admin") whose rules these are added to. */
@@ -43,8 +45,9 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "impersonate | core | serviceaccounts",
       "create,delete,deletecollection,patch,update | core | pods,pods/attach,pods/exec,pods/portforward,pods/proxy",
       "create | core | pods/eviction",
-      "create,delete,deletecollection,patch,update | core | configmaps,endpoints,events,persistentvolumeclaims,replicationcontrollers,replicationcontrollers/scale,secrets,serviceaccounts,services,services/proxy",
+      "create,delete,deletecollection,patch,update | core | configmaps,persistentvolumeclaims,replicationcontrollers,replicationcontrollers/scale,secrets,serviceaccounts,services,services/proxy",
       "create | core | serviceaccounts/token",
+      "create,delete,deletecollection,patch,update | core,events.k8s.io | events",
       "create,delete,deletecollection,patch,update | apps | daemonsets,deployments,deployments/rollback,deployments/scale,replicasets,replicasets/scale,statefulsets,statefulsets/scale",
       "create,delete,deletecollection,patch,update | autoscaling | horizontalpodautoscalers",
       "create,delete,deletecollection,patch,update | batch | cronjobs,jobs",
@@ -52,6 +55,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "create,delete,deletecollection,patch,update | policy | poddisruptionbudgets",
       "create,delete,deletecollection,patch,update | networking.k8s.io | ingresses,networkpolicies",
       "create,delete,deletecollection,get,list,patch,update,watch | coordination.k8s.io | leases",
+      "create,delete,deletecollection,patch,update | resource.k8s.io | resourceclaims,resourceclaimtemplates",
     ],
   },
   {
@@ -59,8 +63,9 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
     aggregatesTo: ["view"],
     rules: [
       "get,list,watch | core | configmaps,endpoints,persistentvolumeclaims,persistentvolumeclaims/status,pods,replicationcontrollers,replicationcontrollers/scale,serviceaccounts,services,services/status",
-      "get,list,watch | core | bindings,events,limitranges,namespaces/status,pods/log,pods/status,replicationcontrollers/status,resourcequotas,resourcequotas/status",
+      "get,list,watch | core | bindings,limitranges,namespaces/status,pods/log,pods/status,replicationcontrollers/status,resourcequotas,resourcequotas/status",
       "get,list,watch | core | namespaces",
+      "get,list,watch | core,events.k8s.io | events",
       "get,list,watch | discovery.k8s.io | endpointslices",
       "get,list,watch | apps | controllerrevisions,daemonsets,daemonsets/status,deployments,deployments/scale,deployments/status,replicasets,replicasets/scale,replicasets/status,statefulsets,statefulsets/scale,statefulsets/status",
       "get,list,watch | autoscaling | horizontalpodautoscalers,horizontalpodautoscalers/status",
@@ -68,6 +73,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | extensions | daemonsets,daemonsets/status,deployments,deployments/scale,deployments/status,ingresses,ingresses/status,networkpolicies,replicasets,replicasets/scale,replicasets/status,replicationcontrollers/scale",
       "get,list,watch | policy | poddisruptionbudgets,poddisruptionbudgets/status",
       "get,list,watch | networking.k8s.io | ingresses,ingresses/status,networkpolicies",
+      "get,list,watch | resource.k8s.io | resourceclaims,resourceclaims/status,resourceclaimtemplates",
     ],
   },
   {
@@ -107,309 +113,6 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
   {
     name: "system:certificates.k8s.io:legacy-unknown-approver",
     rules: ["approve | certificates.k8s.io | signers | kubernetes.io/legacy-unknown"],
-  },
-  {
-    name: "system:controller:attachdetach-controller",
-    rules: [
-      "list,watch | core | persistentvolumeclaims,persistentvolumes",
-      "get,list,watch | core | nodes",
-      "patch,update | core | nodes/status",
-      "list,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-      "create,delete,get,list,watch | storage.k8s.io | volumeattachments",
-      "get,list,watch | storage.k8s.io | csidrivers",
-      "get,list,watch | storage.k8s.io | csinodes",
-    ],
-  },
-  {
-    name: "system:controller:certificate-controller",
-    rules: [
-      "delete,get,list,watch | certificates.k8s.io | certificatesigningrequests",
-      "update | certificates.k8s.io | certificatesigningrequests/approval,certificatesigningrequests/status",
-      "approve | certificates.k8s.io | signers | kubernetes.io/kube-apiserver-client-kubelet",
-      "sign | certificates.k8s.io | signers | kubernetes.io/kube-apiserver-client,kubernetes.io/kube-apiserver-client-kubelet,kubernetes.io/kubelet-serving,kubernetes.io/legacy-unknown",
-      "create | authorization.k8s.io | subjectaccessreviews",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:clusterrole-aggregation-controller",
-    rules: ["escalate,get,list,patch,update,watch | rbac.authorization.k8s.io | clusterroles"],
-  },
-  {
-    name: "system:controller:cronjob-controller",
-    rules: [
-      "get,list,update,watch | batch | cronjobs",
-      "create,delete,get,list,patch,update,watch | batch | jobs",
-      "update | batch | cronjobs/status",
-      "update | batch | cronjobs/finalizers",
-      "delete,list,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:daemon-set-controller",
-    rules: [
-      "get,list,watch | apps,extensions | daemonsets",
-      "update | apps,extensions | daemonsets/status",
-      "update | apps,extensions | daemonsets/finalizers",
-      "list,watch | core | nodes",
-      "create,delete,list,patch,watch | core | pods",
-      "create | core | pods/binding",
-      "create,delete,get,list,patch,update,watch | apps | controllerrevisions",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:deployment-controller",
-    rules: [
-      "get,list,update,watch | apps,extensions | deployments",
-      "update | apps,extensions | deployments/status",
-      "update | apps,extensions | deployments/finalizers",
-      "create,delete,get,list,patch,update,watch | apps,extensions | replicasets",
-      "get,list,update,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:disruption-controller",
-    rules: [
-      "get,list,watch | apps,extensions | deployments",
-      "get,list,watch | apps,extensions | replicasets",
-      "get,list,watch | core | replicationcontrollers",
-      "get,list,watch | policy | poddisruptionbudgets",
-      "get,list,watch | apps | statefulsets",
-      "update | policy | poddisruptionbudgets/status",
-      "patch,update | core | pods/status",
-      "get | * | */scale",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:endpoint-controller",
-    rules: [
-      "get,list,watch | core | pods,services",
-      "create,delete,get,list,update,watch | core | endpoints",
-      "create | core | endpoints/restricted",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:endpointslice-controller",
-    rules: [
-      "get,list,watch | core | nodes,pods,services",
-      "update | core | services/finalizers",
-      "create,delete,get,list,update,watch | discovery.k8s.io | endpointslices",
-      "create | discovery.k8s.io | endpointslices/restricted",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:endpointslicemirroring-controller",
-    rules: [
-      "get,list,watch | core | endpoints,services",
-      "update | core | services/finalizers",
-      "update | core | endpoints/finalizers",
-      "create,delete,get,list,update,watch | discovery.k8s.io | endpointslices",
-      "create | discovery.k8s.io | endpointslices/restricted",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:ephemeral-volume-controller",
-    rules: [
-      "get,list,watch | core | pods",
-      "update | core | pods/finalizers",
-      "create,get,list,watch | core | persistentvolumeclaims",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:expand-controller",
-    rules: [
-      "get,list,patch,update,watch | core | persistentvolumes",
-      "patch,update | core | persistentvolumeclaims/status",
-      "get,list,watch | core | persistentvolumeclaims",
-      "create,patch,update | core,events.k8s.io | events",
-      "get | core | services",
-    ],
-  },
-  {
-    name: "system:controller:generic-garbage-collector",
-    rules: [
-      "delete,get,list,patch,update,watch | * | *",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:horizontal-pod-autoscaler",
-    rules: [
-      "get,list,watch | autoscaling | horizontalpodautoscalers",
-      "update | autoscaling | horizontalpodautoscalers/status",
-      "get,update | * | */scale",
-      "list,watch | core | pods",
-      "list,watch | metrics.k8s.io | pods",
-      "get,list,watch | custom.metrics.k8s.io | *",
-      "get,list,watch | external.metrics.k8s.io | *",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:job-controller",
-    rules: [
-      "get,list,patch,update,watch | batch | jobs",
-      "update | batch | jobs/status",
-      "update | batch | jobs/finalizers",
-      "create,delete,list,patch,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:legacy-service-account-token-cleaner",
-    rules: [
-      "get | core | configmaps | kube-apiserver-legacy-service-account-token-tracking",
-      "delete,patch | core | secrets",
-    ],
-  },
-  {
-    name: "system:controller:namespace-controller",
-    rules: [
-      "delete,get,list,watch | core | namespaces",
-      "update | core | namespaces/finalize,namespaces/status",
-      "delete,deletecollection,get,list,watch | * | *",
-    ],
-  },
-  {
-    name: "system:controller:node-controller",
-    rules: [
-      "delete,get,list,patch,update,watch | core | nodes",
-      "patch,update | core | nodes/status",
-      "patch,update | core | pods/status",
-      "delete,get,list,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:persistent-volume-binder",
-    rules: [
-      "create,delete,get,list,update,watch | core | persistentvolumes",
-      "update | core | persistentvolumes/status",
-      "get,list,update,watch | core | persistentvolumeclaims",
-      "update | core | persistentvolumeclaims/status",
-      "create,delete,get,list,watch | core | pods",
-      "get,list,watch | storage.k8s.io | storageclasses",
-      "list,watch | core | nodes",
-      "create,patch,update | core,events.k8s.io | events",
-      "watch | core | events",
-      "get | core | services",
-    ],
-  },
-  {
-    name: "system:controller:pod-garbage-collector",
-    rules: ["delete,list,watch | core | pods", "get,list,watch | core | nodes", "patch | core | pods/status"],
-  },
-  {
-    name: "system:controller:pv-protection-controller",
-    rules: [
-      "get,list,update,watch | core | persistentvolumes",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:pvc-protection-controller",
-    rules: [
-      "get,list,update,watch | core | persistentvolumeclaims",
-      "get,list,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:replicaset-controller",
-    rules: [
-      "get,list,update,watch | apps,extensions | replicasets",
-      "update | apps,extensions | replicasets/status",
-      "update | apps,extensions | replicasets/finalizers",
-      "create,delete,list,patch,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:replication-controller",
-    rules: [
-      "get,list,update,watch | core | replicationcontrollers",
-      "update | core | replicationcontrollers/status",
-      "update | core | replicationcontrollers/finalizers",
-      "create,delete,list,patch,watch | core | pods",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:resourcequota-controller",
-    rules: [
-      "list,watch | * | *",
-      "update | core | resourcequotas/status",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:root-ca-cert-publisher",
-    rules: ["create,update | core | configmaps", "create,patch,update | core,events.k8s.io | events"],
-  },
-  {
-    name: "system:controller:route-controller",
-    rules: [
-      "list,watch | core | nodes",
-      "patch | core | nodes/status",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:service-account-controller",
-    rules: ["create | core | serviceaccounts", "create,patch,update | core,events.k8s.io | events"],
-  },
-  {
-    name: "system:controller:service-ca-cert-publisher",
-    rules: ["create,update | core | configmaps", "create,patch,update | core,events.k8s.io | events"],
-  },
-  {
-    name: "system:controller:service-controller",
-    rules: [
-      "get,list,watch | core | services",
-      "patch,update | core | services/status",
-      "list,watch | core | nodes",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
-  },
-  {
-    name: "system:controller:statefulset-controller",
-    rules: [
-      "list,watch | core | pods",
-      "get,list,watch | apps | statefulsets",
-      "update | apps | statefulsets/status",
-      "update | apps | statefulsets/finalizers",
-      "create,delete,get,patch,update | core | pods",
-      "create,delete,get,list,patch,update,watch | apps | controllerrevisions",
-      "create,get,list,watch | core | persistentvolumeclaims",
-      "create,patch,update | core,events.k8s.io | events",
-      "delete,update | core | persistentvolumeclaims",
-      "update | core | pods/finalizers",
-    ],
-  },
-  {
-    name: "system:controller:ttl-after-finished-controller",
-    rules: ["delete,get,list,watch | batch | jobs", "create,patch,update | core,events.k8s.io | events"],
-  },
-  {
-    name: "system:controller:ttl-controller",
-    rules: ["list,patch,update,watch | core | nodes", "create,patch,update | core,events.k8s.io | events"],
-  },
-  {
-    name: "system:controller:validatingadmissionpolicy-status-controller",
-    rules: [
-      "get,list,watch | admissionregistration.k8s.io | validatingadmissionpolicies",
-      "get,patch,update | admissionregistration.k8s.io | validatingadmissionpolicies/status",
-      "create,patch,update | core,events.k8s.io | events",
-    ],
   },
   {
     name: "system:discovery",
@@ -469,6 +172,13 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | core | namespaces",
       "get,list,watch | storage.k8s.io | csidrivers",
       "get,list,watch | storage.k8s.io | csistoragecapacities",
+      "get,list,watch | resource.k8s.io | deviceclasses",
+      "get,list,patch,update,watch | resource.k8s.io | resourceclaims",
+      "get,list,patch,update,watch | resource.k8s.io | resourceclaims/status",
+      "update | core | pods/finalizers",
+      "get,list,watch | resource.k8s.io | resourceslices",
+      "create,delete | resource.k8s.io | resourceclaims",
+      "patch,update | resource.k8s.io | resourceclaims/binding",
     ],
   },
   {
@@ -477,11 +187,15 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | core | nodes",
       "proxy | core | nodes",
       "* | core | nodes/log,nodes/metrics,nodes/proxy,nodes/stats",
+      "* | core | nodes/configz,nodes/healthz,nodes/pods",
     ],
   },
   {
     name: "system:monitoring",
-    rules: ["get @ /healthz,/healthz/*,/livez,/livez/*,/metrics,/metrics/slis,/readyz,/readyz/*"],
+    rules: [
+      "get @ /flagz,/healthz,/healthz/*,/livez,/livez/*,/metrics,/metrics/slis,/readyz,/readyz/*,/statusz",
+      "get | core | nodes/metrics",
+    ],
   },
   {
     name: "system:node",
@@ -492,7 +206,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "create,get,list,watch | core | nodes",
       "patch,update | core | nodes/status",
       "patch,update | core | nodes",
-      "create,patch,update | core | events",
+      "create,patch,update | core,events.k8s.io | events",
       "get,list,watch | core | pods",
       "create,delete | core | pods",
       "patch,update | core | pods/status",
@@ -508,6 +222,9 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | storage.k8s.io | csidrivers",
       "create,delete,get,patch,update | storage.k8s.io | csinodes",
       "get,list,watch | node.k8s.io | runtimeclasses",
+      "get | resource.k8s.io | resourceclaims",
+      "deletecollection | resource.k8s.io | resourceslices",
+      "get | core | serviceaccounts",
     ],
   },
   {
@@ -528,6 +245,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "list,watch | core | endpoints,services",
       "get,list,watch | core | nodes",
       "create,patch,update | core,events.k8s.io | events",
+      "list,watch | networking.k8s.io | servicecidrs",
       "list,watch | discovery.k8s.io | endpointslices",
     ],
   },
@@ -565,6 +283,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
     aggregates: ["view"],
     rules: [],
   },
+  ...Object.entries(controllerRules).map(([name, rules]) => ({ name: `system:controller:${name}`, rules })),
 ];
 
 export const defaultRoles: readonly (DefaultRole & { namespace: string })[] = [
@@ -586,8 +305,6 @@ export const defaultRoles: readonly (DefaultRole & { namespace: string })[] = [
     name: "system::leader-locking-kube-controller-manager",
     namespace: "kube-system",
     rules: [
-      "watch | core | configmaps",
-      "get,update | core | configmaps | kube-controller-manager",
       "create,get,list,update,watch | coordination.k8s.io | leases",
       "create,get,list,update,watch | coordination.k8s.io | leasecandidates",
     ],
@@ -596,8 +313,6 @@ export const defaultRoles: readonly (DefaultRole & { namespace: string })[] = [
     name: "system::leader-locking-kube-scheduler",
     namespace: "kube-system",
     rules: [
-      "watch | core | configmaps",
-      "get,update | core | configmaps | kube-scheduler",
       "create,get,list,update,watch | coordination.k8s.io | leases",
       "create,get,list,update,watch | coordination.k8s.io | leasecandidates",
     ],

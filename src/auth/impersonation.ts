@@ -1,155 +1,164 @@
 /**
- * Impersonation: a user that may do so acts as another one, by Impersonate-* headers
- * (k8s.io/apiserver, endpoints/filters/impersonation.go).
+ * Whether a user may act as another (KEP-5284). A constrained mode needs two permissions, impersonate:MODE on the
+ * identity and impersonate-on:MODE:VERB on what is requested. The legacy verb `impersonate` needs only the first.
  */
-import type { HttpRequest, HttpUser } from "#base/http.ts";
-import { forbidden } from "./authorizer.ts";
+import type { StatusError } from "#base/errors.ts";
+import type { HttpUser } from "#base/http.ts";
+import { dnsLabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
+import { domainPathErrors } from "#kinds/paths.ts";
+import { withAuthenticated } from "./authenticate.ts";
+import { forbidden, resourceAttributes } from "./authorizer.ts";
 import type { Attributes, Authorizer } from "./authorizer.ts";
+import { isNameAlone } from "./impersonation-headers.ts";
+import type { WantedUser } from "./impersonation-headers.ts";
 
-/** The request can't be read as an impersonation: answered as plain text. */
-export class ImpersonationError extends Error {
-  override name = "ImpersonationError";
+export interface Impersonation {
+  user: HttpUser;
+  /** The verb that allowed it, unless that is the legacy one. */
+  constraint?: string;
 }
 
-interface Wanted {
-  kind: string;
-  group: string;
-  version: string;
-  resource: string;
-  namespace: string;
-  name: string;
-  subresource: string;
+type Mode = "associated-node" | "arbitrary-node" | "serviceaccount" | "user-info" | "legacy";
+
+/** Permissions that are all needed, unless the wildcard is granted. No permission overcomes an objection. */
+interface Check {
+  each: Attributes[];
+  wildcard?: Attributes;
+  objection?: [Attributes, string] | undefined;
 }
 
-/** The user to act as. Throws Forbidden when the real one may not. */
-export function impersonate(request: HttpRequest, user: HttpUser, authorizer: Authorizer): HttpUser {
-  if (!Object.keys(request.headers).some(isOfImpersonation)) return user;
-  const name = request.headers["impersonate-user"] ?? "";
-  const groups = splitHeader(request.headers["impersonate-group"]);
-  const uid = request.headers["impersonate-uid"] ?? "";
-  const extra = extraHeaders(request);
-  if (name === "" && groups.length === 0 && uid === "" && extra.length === 0) return user;
-  const wanted = wantedOf(name, groups, uid, extra);
-  if (name === "") {
-    const list = wanted.map(describe).join(" ");
-    throw new ImpersonationError(`requested [${list}] without impersonating a user`);
+const authentication = "authentication.k8s.io";
+const requestersMax = 10_000;
+/** From so many groups or extras on, one question about all of them comes first. */
+const many = 4;
+
+export class Impersonator {
+  readonly #authorizer: Authorizer;
+  /** It is tried first: that spares questions, and a refusal then speaks of the mode that this requester uses. */
+  readonly #lastModes = new Map<string, Mode>();
+
+  constructor(authorizer: Authorizer) {
+    this.#authorizer = authorizer;
   }
-  for (const each of wanted) {
-    const attributes: Attributes = {
-      user,
-      verb: "impersonate",
-      isResource: true,
-      group: each.group,
-      version: each.version,
-      resource: each.resource,
-      subresource: each.subresource,
-      namespace: each.namespace,
-      name: each.name,
-      path: "",
-    };
-    const decision = authorizer.authorize(attributes);
-    if (!decision.allowed) throw forbidden(attributes, decision.reason);
+
+  /** `request` has the real user. Throws Forbidden. */
+  async actAs(wanted: WantedUser, request: Attributes): Promise<Impersonation> {
+    const last = this.#lastModes.get(request.user.name);
+    const modes = modesFor(wanted, request.user).sort((a, b) => Number(b === last) - Number(a === last));
+    const refusals: StatusError[] = [];
+    for (const mode of modes) {
+      const refusal = await this.#refusal(checksOf(mode, wanted, request));
+      if (refusal !== undefined) {
+        refusals.push(refusal);
+        continue;
+      }
+      if (this.#lastModes.size >= requestersMax) this.#lastModes.clear();
+      this.#lastModes.set(request.user.name, mode);
+      return {
+        user: actingUser(mode, wanted),
+        ...(mode !== "legacy" && { constraint: `impersonate:${mode}` }),
+      };
+    }
+    throw refusals[0]!;
   }
-  return impersonatedUser(name, groups, uid, extra);
+
+  async #refusal(checks: readonly Check[]): Promise<StatusError | undefined> {
+    for (const { each, wildcard, objection } of checks) {
+      if (objection !== undefined) return forbidden(...objection);
+      if (wildcard && each.length >= many && (await this.#authorizer.authorize(wildcard)).allowed) continue;
+      for (const attributes of each) {
+        const { allowed, error, reason } = await this.#authorizer.authorize(attributes);
+        if (!allowed) return forbidden(attributes, [error, reason].filter(Boolean).join(": "));
+      }
+    }
+    return undefined;
+  }
 }
 
-function isOfImpersonation(header: string): boolean {
-  return header.startsWith("impersonate-");
+function modesFor(wanted: WantedUser, requester: HttpUser): Mode[] {
+  const node = nodeOf(wanted.name);
+  if (node === undefined && accountOf(wanted.name) === undefined) return ["user-info", "legacy"];
+  if (!isNameAlone(wanted)) return ["legacy"];
+  if (node === undefined) return ["serviceaccount", "legacy"];
+  const runsThere =
+    accountOf(requester.name) && requester.extra?.["authentication.kubernetes.io/node-name"]?.join() === node;
+  return runsThere ? ["associated-node", "arbitrary-node", "legacy"] : ["arbitrary-node", "legacy"];
 }
 
-function wantedOf(
-  name: string,
-  groups: readonly string[],
-  uid: string,
-  extra: readonly [string, string][],
-): Wanted[] {
-  const wanted: Wanted[] = [];
-  const base = { group: "", version: "", namespace: "", subresource: "" };
-  if (name !== "") {
-    const account = serviceAccount(name);
-    wanted.push(
-      account === undefined
-        ? { ...base, kind: "User", resource: "users", name }
-        : { ...base, kind: "ServiceAccount", resource: "serviceaccounts", ...account },
-    );
-  }
-  for (const group of groups) wanted.push({ ...base, kind: "Group", resource: "groups", name: group });
-  const authentication = { ...base, group: "authentication.k8s.io", version: "v1" };
-  for (const [key, value] of extra) {
-    wanted.push({
-      ...authentication,
-      kind: "UserExtra",
-      resource: "userextras",
-      subresource: key,
-      name: value,
-    });
-  }
-  if (uid !== "") wanted.push({ ...authentication, kind: "UID", resource: "uids", name: uid });
-  return wanted;
+function checksOf(mode: Mode, wanted: WantedUser, request: Attributes): Check[] {
+  const user = mode === "associated-node" ? onAnyNode(request.user) : request.user;
+  const verb = mode === "legacy" ? "impersonate" : `impersonate:${mode}`;
+  const about = (resource: string, name: string, more?: Partial<Attributes>): Attributes =>
+    resourceAttributes(user, verb, { group: authentication, resource, name, ...more });
+  const group = mode === "legacy" ? "" : authentication;
+  const account = accountOf(wanted.name);
+  const identity = mode.endsWith("-node")
+    ? about("nodes", mode === "associated-node" ? "*" : nodeOf(wanted.name)!)
+    : about(account ? "serviceaccounts" : "users", wanted.name, { group, ...account });
+  const uids = wanted.uid === "" ? [] : [about("uids", wanted.uid)];
+  const groups = wanted.groups.map((name) => about("groups", name, { group }));
+  const extras = [...wanted.extra].flatMap(([subresource, values]) =>
+    values.map((name) => about("userextras", name, { subresource })),
+  );
+  if (mode === "legacy") return [{ each: [identity, ...uids, ...groups, ...extras] }];
+  const barred = groups.find(({ name }) => name === "" || name === "system:masters");
+  const problem = extras.map(extraProblem).find(Boolean);
+  return [
+    { each: [{ ...request, user, verb: `impersonate-on:${mode}:${request.verb}` }, identity, ...uids] },
+    {
+      each: groups,
+      wildcard: about("groups", "*"),
+      objection: barred && [
+        barred,
+        `impersonating the ${barred.name || "empty string"} group is not allowed`,
+      ],
+    },
+    {
+      each: extras,
+      wildcard: about("userextras", "*", { subresource: "*" }),
+      objection: problem === undefined ? undefined : [about("userextras", ""), problem],
+    },
+  ];
 }
 
-/** As Go prints an ObjectReference: {Kind Namespace Name UID APIVersion ResourceVersion FieldPath}. */
-function describe(wanted: Wanted): string {
-  const apiVersion = wanted.group === "" ? wanted.version : `${wanted.group}/${wanted.version}`;
-  return `{${wanted.kind} ${wanted.namespace} ${wanted.name}  ${apiVersion}  ${wanted.subresource}}`;
+function extraProblem({ subresource: key, name: value }: Attributes): string | undefined {
+  const refused = (what: string): string => `impersonating ${what} in extra is not allowed`;
+  if (key === "") return refused("the empty string key");
+  const [error] = domainPathErrors(key, "extra.key");
+  if (error !== undefined) return `${refused("an invalid key")}: ${error.field}: ${error.message}`;
+  if (key !== key.toLowerCase()) return `${refused("a non-lowercase key")}: ${JSON.stringify(key)}`;
+  return value === "" ? refused("the empty string value") : undefined;
 }
 
-function impersonatedUser(
-  name: string,
-  groups: readonly string[],
-  uid: string,
-  extra: readonly [string, string][],
-): HttpUser {
-  const all = [...groups];
-  const account = serviceAccount(name);
-  if (account !== undefined && groups.length === 0) {
-    all.push("system:serviceaccounts", `system:serviceaccounts:${account.namespace}`);
-  }
-  if (name === "system:anonymous") {
-    if (!all.includes("system:unauthenticated")) all.push("system:unauthenticated");
-  } else if (!all.includes("system:authenticated") && !all.includes("system:unauthenticated")) {
-    all.push("system:authenticated");
-  }
-  const grouped = Map.groupBy(extra, ([key]) => key);
-  const extras = Object.fromEntries([...grouped].map(([key, all]) => [key, all.map(([, value]) => value)]));
-  return {
+/** All pods of a DaemonSet ask a webhook the same question. */
+function onAnyNode(user: HttpUser): HttpUser {
+  const keys = Object.keys(user.extra ?? {}).sort();
+  return { ...user, extra: { "authentication.kubernetes.io/associated-node-keys": keys } };
+}
+
+function actingUser(mode: Mode, { name, uid, extra, ...wanted }: WantedUser): HttpUser {
+  const groups = mode.endsWith("-node") ? ["system:nodes"] : [...wanted.groups];
+  const account = accountOf(name);
+  if (account && groups.length === 0)
+    groups.push("system:serviceaccounts", `system:serviceaccounts:${account.namespace}`);
+  if (name === "system:anonymous" && !groups.includes("system:unauthenticated"))
+    groups.push("system:unauthenticated");
+  return withAuthenticated({
     name,
-    groups: all,
-    ...(uid === "" ? {} : { uid }),
-    ...(extra.length === 0 ? {} : { extra: extras }),
-  };
+    groups,
+    ...(uid && { uid }),
+    ...(extra.size > 0 && { extra: Object.fromEntries(extra) }),
+  });
 }
 
-function serviceAccount(name: string): { namespace: string; name: string } | undefined {
-  const match = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(name);
-  return match === null ? undefined : { namespace: match[1] ?? "", name: match[2] ?? "" };
+function accountOf(user: string): { namespace: string; name: string } | undefined {
+  const [, namespace, name = ""] = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(user) ?? [];
+  if (namespace === undefined || dnsLabelErrors(namespace).length + dnsSubdomainErrors(name).length > 0)
+    return undefined;
+  return { namespace, name };
 }
 
-/** Repeated headers arrive joined. */
-function splitHeader(value: string | undefined): string[] {
-  if (value === undefined) return [];
-  return value
-    .split(",")
-    .map((each) => each.trim())
-    .filter((each) => each !== "");
-}
-
-const extraPrefix = "impersonate-extra-";
-
-function extraHeaders(request: HttpRequest): [string, string][] {
-  const extra: [string, string][] = [];
-  for (const [header, value] of Object.entries(request.headers)) {
-    if (!header.startsWith(extraPrefix)) continue;
-    const key = safeDecode(header.slice(extraPrefix.length));
-    for (const each of splitHeader(value)) extra.push([key, each]);
-  }
-  return extra;
-}
-
-function safeDecode(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+function nodeOf(user: string): string | undefined {
+  const name = /^system:node:(.+)$/.exec(user)?.[1];
+  return name !== undefined && dnsSubdomainErrors(name).length === 0 ? name : undefined;
 }

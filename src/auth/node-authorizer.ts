@@ -1,192 +1,163 @@
 /**
- * The node authorizer: what a node's agent may read and write, from the pods that are bound to it
- * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). Relations are kept in an index of the pods' cache.
+ * The node authorizer: a kubelet reads what belongs to its node, and otherwise has the role system:node
+ * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). What it writes is limited by NodeRestriction.
  */
-import type { HttpUser } from "#base/http.ts";
+import { nodeNameOf, trivetNodesGroup } from "#base/node-users.ts";
 import { catalogueName, catalogueNamespace } from "#base/shared-images.ts";
-import { CacheIndex } from "#resources/cache/cache-index.ts";
-import type { Entry } from "#resources/cache/entry.ts";
+import { qualified } from "#base/status.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
-import { storedOf } from "#resources/stored.ts";
-import { noOpinion } from "./authorizer.ts";
-import type { Attributes, Authorizer, Decision } from "./authorizer.ts";
+import { allow, noOpinion } from "./authorizer.ts";
+import type { Attributes, Decision, LocalAuthorizer } from "./authorizer.ts";
 import { defaultClusterRoles } from "./default-roles.ts";
+import { NodeRelations } from "./node-relations.ts";
 import { ruleAllows } from "./rbac.ts";
 import { expandRule } from "./rule-notation.ts";
+import { selectedValue } from "./selectors.ts";
 
-const prefix = "system:node:";
+const kubeletRules = defaultClusterRoles.find(({ name }) => name === "system:node")!.rules.map(expandRule);
 
-/** The node whose credentials these are. */
-export function nodeNameOf(user: HttpUser): string | undefined {
-  if (!user.name.startsWith(prefix) || !user.groups.includes("system:nodes")) return undefined;
-  return user.name.slice(prefix.length);
-}
+/** For the overlay, Services, network policies, the node's own part of the DNS Service, and shared images. */
+const trivetRules = [
+  ["get,list,watch | core | namespaces,nodes,pods"],
+  ["get,list,watch | discovery.k8s.io | endpointslices"],
+  ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
+  ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
+  [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
+].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));
 
-interface PodSpec {
-  nodeName?: string;
-  serviceAccountName?: string;
-  imagePullSecrets?: { name: string }[];
-  volumes?: Volume[];
-  containers?: Container[];
-  initContainers?: Container[];
-  ephemeralContainers?: Container[];
-}
+const reads = ["get", "list", "watch"];
+const updates = ["update", "patch"];
 
-interface Volume {
-  secret?: { secretName?: string };
-  configMap?: { name?: string };
-  persistentVolumeClaim?: { claimName: string };
-  projected?: { sources?: { secret?: { name?: string }; configMap?: { name?: string } }[] };
-}
-
-interface Container {
-  env?: { valueFrom?: { secretKeyRef?: { name?: string }; configMapKeyRef?: { name?: string } } }[];
-  envFrom?: { secretRef?: { name?: string }; configMapRef?: { name?: string } }[];
-}
-
-const allow: Decision = { allowed: true, reason: "" };
-/** The role that upstream gives every node; the relations below narrow what it says. */
-const nodeRules = (defaultClusterRoles.find((each) => each.name === "system:node")?.rules ?? []).map(
-  expandRule,
-);
-/**
- * What a node's network and DNS need beside: on a worker they speak with the node's credentials. Writing
- * is for the node's own part of the cluster's DNS Service; NodeRestriction sees to the name.
- */
-const networkRules = [
-  "get,list,watch | discovery.k8s.io | endpointslices",
-  "get,list,watch | networking.k8s.io | networkpolicies",
-  "get,list,watch | core | namespaces",
-].map(expandRule);
-const dnsRules = ["create,patch | discovery.k8s.io | endpointslices"].map(expandRule);
-const reads: ReadonlySet<string> = new Set(["get", "list", "watch"]);
-
-export class NodeAuthorizer implements Authorizer {
-  readonly #references: CacheIndex;
+export class NodeAuthorizer implements LocalAuthorizer {
+  readonly #relations: NodeRelations;
 
   constructor(registry: ResourceRegistry) {
-    this.#references = new CacheIndex(() => storedOf(registry.builtIn("", "pods")).cache, referencesOf);
+    this.#relations = new NodeRelations(registry);
   }
 
   authorize(attributes: Attributes): Decision {
-    const nodeName = nodeNameOf(attributes.user);
-    if (nodeName === undefined) return noOpinion;
-    const { group, resource, subresource, verb } = attributes;
-    if (attributes.isResource && group === "") {
-      if (["secrets", "configmaps", "persistentvolumeclaims", "persistentvolumes"].includes(resource)) {
-        if (resource === "persistentvolumeclaims" && subresource === "status")
-          return this.#byRules(attributes);
-        return this.#related(attributes, nodeName, resource);
-      }
-      if (resource === "serviceaccounts" && subresource === "token" && verb === "create") {
-        return this.#isReferred(nodeName, resource, attributes.namespace, attributes.name)
-          ? allow
-          : this.#unrelated(nodeName);
-      }
-      if (
-        resource === "nodes" &&
-        attributes.name !== "" &&
-        attributes.name !== nodeName &&
-        !reads.has(verb)
-      ) {
-        return { allowed: false, reason: `node '${nodeName}' cannot ${verb} resource nodes of another node` };
-      }
+    const { user } = attributes;
+    const node = nodeNameOf(user);
+    if (node === undefined) return noOpinion;
+    if (node === "") return because(`unknown node for user ${JSON.stringify(user.name)}`);
+    if (user.groups.includes(trivetNodesGroup) && isForTrivet(attributes)) return allow;
+    const decision = attributes.isResource ? this.#byObject(node, attributes) : undefined;
+    return decision ?? (kubeletRules.some((rule) => ruleAllows(rule, attributes)) ? allow : noOpinion);
+  }
+
+  /** Undefined where it does not matter which object is meant. */
+  #byObject(node: string, attributes: Attributes): Decision | undefined {
+    const { verb, subresource, namespace, name } = attributes;
+    switch (qualified(attributes)) {
+      case "secrets":
+      case "configmaps":
+        if (!reads.includes(verb)) return because("can only read resources of this type");
+        if (subresource !== "") return because("cannot read subresource");
+        if (namespace === "") return because("can only read namespaced object of this type");
+        return this.#related(node, attributes);
+      case "persistentvolumeclaims":
+        if (subresource !== "status") return this.#get(node, attributes);
+        return updates.includes(verb)
+          ? this.#related(node, attributes)
+          : because("can only get/update/patch this type");
+      case "persistentvolumes":
+      case "resourceclaims.resource.k8s.io":
+      case "volumeattachments.storage.k8s.io":
+        return this.#get(node, attributes);
+      case "serviceaccounts":
+        if (verb === "get" && subresource === "") return this.#related(node, attributes);
+        if (verb !== "create" || name === "")
+          return because("can only create tokens for individual service accounts");
+        if (subresource !== "token") return because("can only create token subresource of serviceaccount");
+        return this.#related(node, attributes);
+      case "leases.coordination.k8s.io":
+        return namedAfterNode(
+          node,
+          attributes,
+          "node lease",
+          namespace !== "kube-node-lease" &&
+            'can only access leases in the "kube-node-lease" system namespace',
+        );
+      case "csinodes.storage.k8s.io":
+        return namedAfterNode(
+          node,
+          attributes,
+          "CSINode",
+          subresource !== "" && "cannot authorize CSINode subresources",
+        );
+      case "resourceslices.resource.k8s.io":
+        return this.#slices(node, attributes);
+      case "nodes":
+        if (subresource !== "" || !reads.includes(verb) || name === node) return undefined;
+        return because(
+          `node '${node}' cannot read ${name ? `'${name}'` : "all nodes"}, only its own Node object`,
+        );
+      case "pods":
+        if (subresource !== "" || !reads.includes(verb)) return undefined;
+        if (verb !== "get" && selectsNode(node, attributes)) return allow;
+        if (verb === "get" || name !== "") return this.#related(node, attributes);
+        return because("can only list/watch pods with spec.nodeName field selector");
+      default:
+        return undefined;
     }
-    return this.#byRules(attributes);
   }
 
-  #byRules(attributes: Attributes): Decision {
-    const rules = [
-      ...nodeRules,
-      ...networkRules,
-      ...(attributes.namespace === "kube-system" ? dnsRules : []),
-    ];
-    return rules.some((rule) => ruleAllows(rule, attributes)) ? allow : noOpinion;
-  }
-
-  #unrelated(nodeName: string): Decision {
-    return { allowed: false, reason: `no relationship found between node '${nodeName}' and this object` };
-  }
-
-  #related(attributes: Attributes, nodeName: string, resource: string): Decision {
-    const { verb, name, namespace } = attributes;
-    if (!reads.has(verb)) {
-      return { allowed: false, reason: "can only read resources of this type" };
-    }
-    if (name === "")
-      return {
-        allowed: false,
-        reason: `can only ${verb} individual resources of this type`.replace(
-          "can only list",
-          "No Object name found",
-        ),
-      };
-    // Every node keeps the images that this one lists.
-    if (resource === "configmaps" && namespace === catalogueNamespace && name === catalogueName) return allow;
-    if (resource === "persistentvolumes") return this.#byRules(attributes);
-    return this.#isReferred(nodeName, resource, namespace, name) ? allow : this.#unrelated(nodeName);
-  }
-
-  /** Whether a pod that is bound to the node refers to the object. */
-  #isReferred(node: string, resource: string, namespace: string, name: string): boolean {
-    return this.#references.has(referenceKey(node, resource, namespace, name));
-  }
-}
-
-const relatedResources = ["secrets", "configmaps", "persistentvolumeclaims"] as const;
-
-function referenceKey(node: string, resource: string, namespace: string, name: string): string {
-  return `${node} ${resource} ${namespace}/${name}`;
-}
-
-function referencesOf(entry: Entry): string[] {
-  const spec = entry.decode()["spec"] as PodSpec | undefined;
-  const node = spec?.nodeName ?? "";
-  if (spec === undefined || node === "") return [];
-  const account = spec.serviceAccountName ?? "";
-  return [
-    ...(account === "" ? [] : [referenceKey(node, "serviceaccounts", entry.namespace, account)]),
-    ...relatedResources.flatMap((resource) =>
-      [...references(spec, resource)].map((name) => referenceKey(node, resource, entry.namespace, name)),
-    ),
-  ];
-}
-
-/** Names of the objects of one resource that a pod refers to. */
-function references(spec: PodSpec, resource: string): Set<string> {
-  const names = new Set<string>();
-  const add = (name: string | undefined): void => {
-    if (name !== undefined && name !== "") names.add(name);
-  };
-  const containers = [
-    ...(spec.containers ?? []),
-    ...(spec.initContainers ?? []),
-    ...(spec.ephemeralContainers ?? []),
-  ];
-  for (const volume of spec.volumes ?? []) {
-    if (resource === "persistentvolumeclaims") add(volume.persistentVolumeClaim?.claimName);
-    if (resource === "secrets") add(volume.secret?.secretName);
-    if (resource === "configmaps") add(volume.configMap?.name);
-    for (const source of volume.projected?.sources ?? []) {
-      add(
-        resource === "secrets"
-          ? source.secret?.name
-          : resource === "configmaps"
-            ? source.configMap?.name
-            : undefined,
+  #slices(node: string, attributes: Attributes): Decision {
+    const { verb, subresource } = attributes;
+    if (subresource !== "") return because("cannot authorize ResourceSlice subresources");
+    if (verb === "create") return allow;
+    if (["get", "delete", ...updates].includes(verb)) return this.#related(node, attributes);
+    if (!["list", "watch", "deletecollection"].includes(verb))
+      return because(
+        "only the following verbs are allowed for a ResourceSlice: get, watch, list, create, update, patch, delete, deletecollection",
       );
-    }
+    return selectsNode(node, attributes)
+      ? allow
+      : because("can only list/watch/deletecollection resourceslices with nodeName field selector");
   }
-  for (const container of containers) {
-    for (const { valueFrom } of container.env ?? []) {
-      if (resource === "secrets") add(valueFrom?.secretKeyRef?.name);
-      if (resource === "configmaps") add(valueFrom?.configMapKeyRef?.name);
-    }
-    for (const each of container.envFrom ?? []) {
-      if (resource === "secrets") add(each.secretRef?.name);
-      if (resource === "configmaps") add(each.configMapRef?.name);
-    }
+
+  #get(node: string, attributes: Attributes): Decision {
+    if (attributes.verb !== "get") return because("can only get individual resources of this type");
+    return attributes.subresource === ""
+      ? this.#related(node, attributes)
+      : because("cannot get subresource");
   }
-  if (resource === "secrets") for (const each of spec.imagePullSecrets ?? []) add(each.name);
-  return names;
+
+  #related(node: string, attributes: Attributes): Decision {
+    if (attributes.name === "") return because("No Object name found");
+    return this.#relations.has(node, attributes)
+      ? allow
+      : because(`no relationship found between node '${node}' and this object`);
+  }
+}
+
+function isForTrivet(attributes: Attributes): boolean {
+  return trivetRules.some(
+    ({ rule, namespace = attributes.namespace }) =>
+      namespace === attributes.namespace && ruleAllows(rule, attributes),
+  );
+}
+
+/** A creation has its name in the body, which admission sees. */
+function namedAfterNode(
+  node: string,
+  { verb, name }: Attributes,
+  what: string,
+  objection: string | false,
+): Decision {
+  if (!["get", "create", "delete", ...updates].includes(verb))
+    return because(`can only get, create, update, patch, or delete a ${what}`);
+  if (objection) return because(objection);
+  return verb === "create" || name === node
+    ? allow
+    : because(`can only access ${what} with the same name as the requesting node`);
+}
+
+function selectsNode(node: string, { selectors }: Attributes): boolean {
+  return selectedValue(selectors, "spec.nodeName") === node;
+}
+
+/** RBAC may still allow it. */
+function because(reason: string): Decision {
+  return { allowed: false, reason };
 }

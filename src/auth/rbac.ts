@@ -8,7 +8,7 @@ import type { Entry } from "#resources/cache/entry.ts";
 import type { ResourceCache } from "#resources/cache/resource-cache.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { noOpinion } from "./authorizer.ts";
-import type { Attributes, Authorizer, Decision } from "./authorizer.ts";
+import type { Attributes, Decision, LocalAuthorizer } from "./authorizer.ts";
 
 export interface PolicyRule {
   verbs: string[];
@@ -42,7 +42,7 @@ interface RoleObject extends KubeObject {
 
 const serviceAccountPrefix = "system:serviceaccount:";
 
-export class RbacAuthorizer implements Authorizer {
+export class RbacAuthorizer implements LocalAuthorizer {
   readonly #registry: ResourceRegistry;
   readonly #decoded = new WeakMap<Entry, KubeObject>();
 

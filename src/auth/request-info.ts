@@ -3,6 +3,8 @@
  * endpoints/request). Authorization, routing and audit all work from it. It knows no registry:
  * whether the resource exists is decided later.
  */
+import type { Selectors } from "./selectors.ts";
+import { selectedValue } from "./selectors.ts";
 
 export interface RequestInfo {
   /** A request for a resource below /api or /apis; else only `path` and `verb` (the method) count. */
@@ -20,6 +22,8 @@ export interface RequestInfo {
   name: string;
   /** Path segments from the resource on. */
   parts: readonly string[];
+  /** Of a request for a collection. */
+  selectors?: Selectors | undefined;
 }
 
 const namespaceSubresources: ReadonlySet<string> = new Set(["status", "finalize"]);
@@ -37,6 +41,7 @@ export function parseRequestInfo(method: string, path: string, query: URLSearchP
     subresource: "",
     name: "",
     parts: [],
+    selectors: undefined,
   };
   // Without the look behind, a long run of slashes takes the square of its length.
   const segments = path.replace(/^\/+|(?<!\/)\/+$/g, "").split("/");
@@ -57,11 +62,11 @@ export function parseRequestInfo(method: string, path: string, query: URLSearchP
   const isOldWatch = info.verb === "get" && rest[0] === "watch" && rest.length > 1;
   if (isOldWatch) rest = rest.slice(1);
   if (rest[0] === "namespaces" && rest.length > 1) {
-    info.namespace = decode(rest[1] ?? "");
+    info.namespace = percentDecoded(rest[1] ?? "");
     info.isInNamespace = rest.length > 2 && !namespaceSubresources.has(rest[2] ?? "");
     if (info.isInNamespace) rest = rest.slice(2);
   }
-  info.parts = rest.map(decode);
+  info.parts = rest.map(percentDecoded);
   info.resource = info.parts[0] ?? "";
   info.name = info.parts[1] ?? "";
   info.subresource = info.parts[2] ?? "";
@@ -75,7 +80,12 @@ export function parseRequestInfo(method: string, path: string, query: URLSearchP
     (info.verb === "list" || info.verb === "watch" || info.verb === "deletecollection") &&
     info.name === ""
   ) {
-    info.name = nameInFieldSelector(query.get("fieldSelector"));
+    info.selectors = {
+      fieldSelector: { rawSelector: query.get("fieldSelector") ?? "" },
+      labelSelector: { rawSelector: query.get("labelSelector") ?? "" },
+    };
+    // A selection of one name counts as a request for it, so that RBAC's resourceNames work for watches.
+    info.name = selectedValue(info.selectors, "metadata.name") ?? "";
   }
   return info;
 }
@@ -103,13 +113,7 @@ function resourceVerb(method: string): string {
   }
 }
 
-/** A selection of one name counts as a request for this name (so that RBAC's resourceNames work for watches). */
-function nameInFieldSelector(selector: string | null): string {
-  const match = /(?:^|,)metadata\.name==?([^,]+)(?:,|$)/.exec(selector ?? "");
-  return match?.[1] ?? "";
-}
-
-function decode(segment: string): string {
+export function percentDecoded(segment: string): string {
   if (!segment.includes("%")) return segment;
   try {
     return decodeURIComponent(segment);

@@ -7,9 +7,11 @@ import type { KeyObject } from "node:crypto";
 import type * as Jose from "jose";
 import type { HttpUser } from "#base/http.ts";
 import type { Clock, Random } from "#base/ports.ts";
-import { objectKey } from "#resources/registry.ts";
+import { cachedObject } from "#resources/stored.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { newUid } from "#resources/generated.ts";
+import type { TokenVerdict } from "./authenticate.ts";
+import { goList } from "./authorizer.ts";
 
 export interface ServiceAccountKeys {
   /** The `iss` claim and the base of the discovery document. */
@@ -33,7 +35,7 @@ export interface TokenClaims {
   serviceAccount: { name: string; uid: string };
   bound: BoundObject | undefined;
   /** A pod's token also names the pod's node. */
-  node: { name: string; uid: string } | undefined;
+  node: { name: string; uid?: string } | undefined;
   audiences: readonly string[];
   expirationSeconds: number;
 }
@@ -47,7 +49,7 @@ interface KubernetesClaim {
   namespace: string;
   serviceaccount: { name: string; uid: string };
   pod?: { name: string; uid: string };
-  node?: { name: string; uid: string };
+  node?: { name: string; uid?: string };
   secret?: { name: string; uid: string };
   /** Of a token whose life was extended: when it was meant to end, in seconds since the epoch. */
   warnafter?: number;
@@ -61,6 +63,7 @@ interface Verified {
   notBeforeMs: number;
 }
 
+const invalidated = "service account token has been invalidated";
 const verifiedLimit = 4096;
 /** The odd life that admission asks for marks the token which every pod mounts by itself. */
 export const mountedTokenSeconds = 3607;
@@ -138,19 +141,26 @@ export class ServiceAccountTokens {
     return { token, expiresMs: expiresSeconds * 1000 };
   }
 
-  /** Who a token speaks for; undefined when it is not good (any more), or not for these audiences. */
+  /** Who a token speaks for; undefined unless this cluster has signed it. */
   async authenticate(
     token: string,
     audiences: readonly string[] = this.defaultAudiences,
-  ): Promise<{ user: HttpUser; audiences: string[] } | undefined> {
+  ): Promise<TokenVerdict | undefined> {
     const verified = this.#verified.get(token) ?? (await this.#verify(token));
     if (verified === undefined) return undefined;
     const nowMs = this.#clock.nowMs();
-    if (verified.expiresMs <= nowMs || verified.notBeforeMs > nowMs + 10_000) return undefined;
+    if (verified.expiresMs <= nowMs) return { error: "service account token has expired" };
+    if (verified.notBeforeMs > nowMs + 10_000) return { error: "service account token is not valid yet" };
     const accepted = verified.audiences.filter((each) => audiences.includes(each));
-    if (accepted.length === 0 || !this.#isStillBound(verified.claim)) return undefined;
+    if (accepted.length === 0)
+      return {
+        error: `token audiences ${goList(verified.audiences)} is invalid for the target audiences ${goList(audiences)}`,
+      };
+    const error = this.#lostBinding(verified.claim);
+    if (error !== undefined) return { error };
     const { namespace, secret } = verified.claim;
-    if (secret !== undefined && !this.#secretTokens.use(namespace, secret.name)) return undefined;
+    if (secret !== undefined && !this.#secretTokens.use(namespace, secret.name))
+      return { error: invalidated };
     return { user: userOf(verified), audiences: accepted };
   }
 
@@ -169,7 +179,8 @@ export class ServiceAccountTokens {
         const { payload } = await jwtVerify(token, key, {
           issuer: this.#keys.issuer,
           algorithms: ["RS256", "ES256"],
-          currentDate: new Date(this.#clock.nowMs()),
+          // The times are checked at each use.
+          clockTolerance: Number.MAX_SAFE_INTEGER,
         });
         const claim = payload["kubernetes.io"] as KubernetesClaim | undefined;
         if (claim === undefined) return undefined;
@@ -185,37 +196,38 @@ export class ServiceAccountTokens {
         this.#verified.set(token, verified);
         return verified;
       } catch {
-        // Not signed by this key, or not valid now: the next key decides.
+        // Not signed by this key: the next key decides.
         continue;
       }
     }
     return undefined;
   }
 
-  #isStillBound(claim: KubernetesClaim): boolean {
-    const { namespace } = claim;
-    if (this.#uidOf("serviceaccounts", namespace, claim.serviceaccount.name) !== claim.serviceaccount.uid)
-      return false;
-    if (claim.pod !== undefined && this.#uidOf("pods", namespace, claim.pod.name) !== claim.pod.uid)
-      return false;
-    if (
-      claim.secret !== undefined &&
-      this.#uidOf("secrets", namespace, claim.secret.name) !== claim.secret.uid
-    ) {
-      return false;
-    }
-    if (claim.pod === undefined && claim.node !== undefined) {
-      return this.#uidOf("nodes", "", claim.node.name) === claim.node.uid;
-    }
-    return true;
+  #lostBinding({
+    namespace,
+    serviceaccount: account,
+    pod,
+    secret,
+    node,
+  }: KubernetesClaim): string | undefined {
+    const accountUid = this.#uidOf("serviceaccounts", namespace, account.name);
+    if (accountUid === undefined) return `serviceaccounts "${account.name}" not found`;
+    if (accountUid !== account.uid)
+      return `service account UID (${accountUid}) does not match claim (${account.uid})`;
+    // A pod's token names its node without being bound to it.
+    const bound = pod ?? secret ?? node;
+    if (bound === undefined) return undefined;
+    const kind = pod ? "pod" : secret ? "secret" : "node";
+    const uid = this.#uidOf(`${kind}s`, namespace, bound.name);
+    if (uid === undefined) return invalidated;
+    return uid === bound.uid
+      ? undefined
+      : `${kind} UID (${uid}) does not match service account ${kind} ref claim (${bound.uid})`;
   }
 
   #uidOf(plural: string, namespace: string, name: string): string | undefined {
-    const stored = this.#registry.builtIn("", plural).stored;
-    if (stored === undefined) return undefined;
-    const entry = stored.cache.get(objectKey(stored, namespace, name));
-    if (entry === undefined) return undefined;
-    const { metadata } = entry.decode();
+    const metadata = cachedObject(this.#registry, "", plural, namespace, name)?.metadata;
+    if (metadata === undefined) return undefined;
     const deletedMs =
       metadata.deletionTimestamp === undefined ? undefined : Date.parse(metadata.deletionTimestamp);
     // A token dies a minute after what it is bound to was deleted, so that a stopping pod can still speak.
@@ -275,7 +287,7 @@ function userOf(verified: Verified): HttpUser {
   if (verified.id !== "") extra["authentication.kubernetes.io/credential-id"] = [`JTI=${verified.id}`];
   if (claim.node !== undefined) {
     extra["authentication.kubernetes.io/node-name"] = [claim.node.name];
-    extra["authentication.kubernetes.io/node-uid"] = [claim.node.uid];
+    if (claim.node.uid) extra["authentication.kubernetes.io/node-uid"] = [claim.node.uid];
   }
   if (claim.pod !== undefined) {
     extra["authentication.kubernetes.io/pod-name"] = [claim.pod.name];

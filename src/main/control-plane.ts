@@ -5,6 +5,7 @@
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { exposition } from "#base/exposition.ts";
 import type { Logger } from "#base/ports.ts";
+import { controlPlaneNodeUser } from "#base/node-users.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createApiServer } from "#api/server.ts";
@@ -146,7 +147,7 @@ export async function startControlPlane(
         logger,
       });
       running.push(detour);
-      const node = { name: `system:node:${identity.name}`, groups: ["system:nodes", "system:authenticated"] };
+      const node = controlPlaneNodeUser(identity.name);
       const { startNodeComponents } = await import("./node-components.ts");
       const components = await startNodeComponents({
         identity,

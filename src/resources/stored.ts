@@ -1,5 +1,7 @@
 /** Access to a resource's storage, for handlers that are only reached for stored kinds. */
-import type { Resource, StoredResource } from "./registry.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { objectKey } from "./registry.ts";
+import type { Resource, ResourceRegistry, StoredResource } from "./registry.ts";
 import type { ObjectPlace } from "./object-store.ts";
 import { methodNotAllowedOnPath } from "#base/status.ts";
 
@@ -10,4 +12,19 @@ export function storedOf(resource: Resource): StoredResource {
 
 export function placeOf(resource: Resource, namespace: string, name: string): ObjectPlace {
   return { stored: storedOf(resource), groupResource: resource.groupResource, namespace, name };
+}
+
+/** A built-in object of version v1 from its watch cache. `namespace` does not count for a cluster-scoped one. */
+export function cachedObject(
+  registry: ResourceRegistry,
+  group: string,
+  plural: string,
+  namespace: string,
+  name: string,
+): KubeObject | undefined {
+  const resource = registry.find(group, "v1", plural);
+  if (resource?.stored === undefined) return undefined;
+  return resource.stored.cache
+    .get(objectKey(resource.stored, resource.namespaced ? namespace : "", name))
+    ?.decode();
 }

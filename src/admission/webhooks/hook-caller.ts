@@ -9,6 +9,7 @@ import type { AdmissionRequest } from "../admission.ts";
 import { conditionsHold, requestContext } from "../expressions.ts";
 import type { MatchedRequest } from "../expressions.ts";
 import { namespaceOf, selectorsMatch } from "../request-match.ts";
+import { withDecisions } from "#auth/authorizer.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { objectAs } from "#resources/versions.ts";
@@ -61,7 +62,10 @@ export class HookCaller {
     const { matchConditions = [] } = webhook;
     if (matchConditions.length === 0) return matched;
     try {
-      return conditionsHold(matchConditions, requestContext(matched, authorizer)) ? matched : undefined;
+      const hold = await withDecisions(authorizer, (decided) =>
+        conditionsHold(matchConditions, requestContext(matched, decided)),
+      );
+      return hold ? matched : undefined;
     } catch (error) {
       if (webhook.failurePolicy === "Ignore") return undefined;
       throw forbiddenError(request.resource.groupResource, request.name, (error as Error).message);

@@ -17,6 +17,8 @@ export interface BootstrapObjects {
   version: string;
   plural: string;
   objects: readonly KubeObject[];
+  /** The fields that bring an object of an earlier release up to date; undefined where it stays. */
+  update?: (present: KubeObject, wanted: KubeObject) => object | undefined;
 }
 
 export class Bootstrap {
@@ -52,10 +54,20 @@ export class Bootstrap {
     const { stored } = resource;
     const find = () => stored.cache.get(objectKey(stored, namespace, name));
     const known = find();
-    if (known !== undefined && (status === undefined || known.decode()["status"] !== undefined)) return;
     const base = place.group === "" ? `/api/${place.version}` : `/apis/${place.group}/${place.version}`;
     const path =
       namespace === "" ? `${base}/${place.plural}` : `${base}/namespaces/${namespace}/${place.plural}`;
+    if (known !== undefined && place.update !== undefined) {
+      const present = known.decode();
+      const fields = place.update(present, object);
+      const metadata = { resourceVersion: present.metadata.resourceVersion };
+      // A webhook that refuses this must not keep the server from starting: it is logged, and the next start tries again.
+      if (fields)
+        await Promise.allSettled([
+          this.#send("PATCH", `${path}/${name}`, "application/merge-patch+json", { metadata, ...fields }),
+        ]);
+    }
+    if (known !== undefined && (status === undefined || known.decode()["status"] !== undefined)) return;
     // The second to create a Service is told that its address is taken, not its name.
     const isThere = (): boolean => find() !== undefined;
     if (known === undefined && !(await this.#send("POST", path, "application/json", object, isThere))) return;

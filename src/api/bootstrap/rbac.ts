@@ -5,9 +5,12 @@ import type { BootstrapObjects } from "./bootstrap.ts";
 import { defaultClusterRoleBindings, defaultRoleBindings } from "#auth/default-bindings.ts";
 import { defaultClusterRoles, defaultRoles } from "#auth/default-roles.ts";
 import type { DefaultRole } from "#auth/default-roles.ts";
+import { uncoveredRules } from "#auth/rule-coverage.ts";
+import { deepEqual } from "#kinds/equality.ts";
 import { expandRule } from "#auth/rule-notation.ts";
 
 const group = "rbac.authorization.k8s.io";
+const autoUpdate = "rbac.authorization.kubernetes.io/autoupdate";
 const apiVersion = `${group}/v1`;
 
 export function rbacObjects(): BootstrapObjects[] {
@@ -16,6 +19,7 @@ export function rbacObjects(): BootstrapObjects[] {
     {
       ...place,
       plural: "clusterroles",
+      update: withMissingRules,
       objects: defaultClusterRoles.map((each) => role("ClusterRole", each)),
     },
     {
@@ -28,6 +32,7 @@ export function rbacObjects(): BootstrapObjects[] {
     {
       ...place,
       plural: "roles",
+      update: withMissingRules,
       objects: defaultRoles.map((each) => role("Role", each, each.namespace)),
     },
     {
@@ -40,11 +45,21 @@ export function rbacObjects(): BootstrapObjects[] {
   ];
 }
 
+/** Only adds, as upstream does. But rules that somebody else has written stay: a permission may be missing on purpose. */
+function withMissingRules({ metadata, rules }: KubeObject, wanted: KubeObject): object | undefined {
+  if (deepEqual(rules, wanted["rules"]) || metadata.annotations?.[autoUpdate] === "false") return undefined;
+  const author = metadata.managedFields?.find(({ fieldsV1 }) => Object.hasOwn(fieldsV1 ?? {}, "f:rules"));
+  if (author?.manager !== "kube-apiserver" || "aggregationRule" in wanted) return undefined;
+  const held = (rules ?? []) as PolicyRule[];
+  const missing = uncoveredRules(held, wanted["rules"] as PolicyRule[]);
+  return missing.length === 0 ? undefined : { rules: [...held, ...missing] };
+}
+
 function metadata(name: string, labels: Record<string, string> = {}): KubeObject["metadata"] {
   return {
     name,
     labels: { "kubernetes.io/bootstrapping": "rbac-defaults", ...labels },
-    annotations: { "rbac.authorization.kubernetes.io/autoupdate": "true" },
+    annotations: { [autoUpdate]: "true" },
   };
 }
 

@@ -1,9 +1,11 @@
 /** Who is at the other end of a connection, as far as its certificate tells. */
+import { trivetNodesGroup } from "#base/node-users.ts";
 import type { TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
 import { withAuthenticated } from "#auth/authenticate.ts";
 import type { Peer } from "#auth/authenticate.ts";
 
+const serverUsage = "1.3.6.1.5.5.7.3.1";
 const known = new WeakMap<TLSSocket, Peer>();
 
 /** The same for every request of a connection: reading a certificate is dear. */
@@ -16,13 +18,15 @@ export function peerOf(socket: TLSSocket): Peer {
 /** CN is the name, every O a group. Only for certificates that the client authority has signed. */
 function certificateUser(socket: TLSSocket): HttpUser | undefined {
   if (!socket.authorized) return undefined;
-  const { subject, fingerprint256 } = socket.getPeerCertificate();
+  const { subject, fingerprint256, ext_key_usage: usages } = socket.getPeerCertificate();
   // oxlint-disable-next-line typescript/no-unnecessary-condition -- an empty object without a certificate
   const name = subject?.CN;
   if (typeof name !== "string" || name === "") return undefined;
   const organizations = subject.O as string | string[] | undefined;
   const groups =
     organizations === undefined ? [] : Array.isArray(organizations) ? organizations : [organizations];
+  // Only Trivet's own nodes have one certificate for both sides of TLS: Kubernetes' signers never issue such a one.
+  if (groups.includes("system:nodes") && usages?.includes(serverUsage)) groups.push(trivetNodesGroup);
   const digest = fingerprint256.replaceAll(":", "").toLowerCase();
   return withAuthenticated({
     name,

@@ -16,7 +16,7 @@ import { keepSpellings } from "#kinds/spellings.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { keepTimesIfUnchanged, updateManagedFields } from "#patch/apply/managed-fields.ts";
-import { attributesOf, forbidden } from "#auth/authorizer.ts";
+import { attributesOf, requirePermission } from "#auth/authorizer.ts";
 import type { Entry } from "#resources/cache/entry.ts";
 import { cloneJson } from "#base/json.ts";
 import type { Resource } from "#resources/registry.ts";
@@ -267,7 +267,8 @@ async function createByUpdate(
   source: UpdateSource,
 ): Promise<Entry> {
   const object = await source.produce(undefined);
-  requirePermissionToCreate(core, request);
+  // Whoever may update or patch may not for that reason create what isn't there.
+  await requirePermission(core.authorizer, { ...attributesOf(request.user, request.info), verb: "create" });
   object.metadata.name ??= request.info.name;
   delete object.metadata.resourceVersion;
   return storeNew(core, request, object, options, { track: source.tracks ?? true });
@@ -292,13 +293,6 @@ async function updateStored(
     return decideUpdate(core, request, options, live, object, source);
   });
   return result.entry;
-}
-
-/** Whoever may update or patch may not for that reason create what isn't there. */
-function requirePermissionToCreate(core: ApiCore, { user, info }: ResourceRequest): void {
-  const attributes = { ...attributesOf(user, info), verb: "create" };
-  const decision = core.authorizer.authorize(attributes);
-  if (!decision.allowed) throw forbidden(attributes, decision.reason);
 }
 
 async function decideUpdate(

@@ -1,4 +1,5 @@
 /** Admission of what is not stored as it comes: objects posted to subresources, and connections. */
+import { attributesOf, requirePermission } from "#auth/authorizer.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
 import { isTrue } from "#auth/request-info.ts";
@@ -8,7 +9,7 @@ import { noSuchResource } from "#base/status.ts";
 import type { ExpectedKind } from "#wire/body.ts";
 import { timestamp } from "#resources/generated.ts";
 
-/** Of a Binding or an Eviction. Plugins may change it, in place. */
+/** Of a Binding, an Eviction or a TokenRequest. Plugins may change it, in place. */
 export async function admitPosted(
   core: ApiCore,
   request: ResourceRequest,
@@ -48,6 +49,9 @@ export async function admitConnection(core: ApiCore, request: ApiRequest): Promi
   const resource = core.registry.find(info.group, info.version, info.resource);
   const kind = connectionKinds[`${info.resource}/${info.subresource}`];
   if (resource === undefined || kind === undefined) throw noSuchResource();
+  // A WebSocket begins with a GET, but who may only read must not get into a pod.
+  if (info.subresource !== "proxy" && info.verb !== "create")
+    await requirePermission(core.authorizer, { ...attributesOf(request.user, info), verb: "create" });
   const flags = ["stdin", "stdout", "stderr", "tty"].filter((each) => isTrue(query.get(each)));
   const command = query.getAll("command");
   const ports = query.getAll("ports").flatMap((each) => each.split(",").map(Number));

@@ -1,31 +1,12 @@
-/**
- * Selectors of access reviews: what a client must say, and what of them can't be taken into account.
- * No decision depends on them: roles know no selectors.
- */
+/** Selectors of access reviews: what a client must say, and what of them can't be taken into account. */
+import type { Requirement, Selector, Selectors } from "#auth/selectors.ts";
+import { fieldRequirements, labelRequirements } from "#auth/selectors.ts";
 import { type FieldError, forbidden, invalid, required } from "#kinds/field-error.ts";
-import { parseFieldSelector } from "#kinds/field-selector.ts";
-import { parseLabelSelector, validateLabelSelector } from "#kinds/label-selector.ts";
-
-interface Requirement {
-  key: string;
-  operator: string;
-  values?: string[];
-}
-
-interface SelectorAttributes {
-  rawSelector?: string;
-  requirements?: Requirement[];
-}
-
-export interface ReviewSelectors {
-  fieldSelector?: SelectorAttributes;
-  labelSelector?: SelectorAttributes;
-}
+import { validateLabelSelector } from "#kinds/label-selector.ts";
 
 const path = "spec.resourceAttributes";
-const operators = ["In", "NotIn", "Exists", "DoesNotExist"];
 
-export function reviewSelectorErrors({ fieldSelector, labelSelector }: ReviewSelectors): FieldError[] {
+export function reviewSelectorErrors({ fieldSelector, labelSelector }: Selectors): FieldError[] {
   return [
     ...selectorErrors(fieldSelector, `${path}.fieldSelector`, fieldRequirementErrors),
     ...selectorErrors(labelSelector, `${path}.labelSelector`, labelRequirementErrors),
@@ -33,7 +14,7 @@ export function reviewSelectorErrors({ fieldSelector, labelSelector }: ReviewSel
 }
 
 function selectorErrors(
-  selector: SelectorAttributes | undefined,
+  selector: Selector | undefined,
   at: string,
   check: (requirement: Requirement, at: string) => FieldError[],
 ): FieldError[] {
@@ -69,36 +50,14 @@ function labelRequirementErrors(requirement: Requirement, at: string): FieldErro
 }
 
 /** What the answer says of selectors that can't be read. */
-export function selectorProblems({ fieldSelector, labelSelector }: ReviewSelectors): string[] {
-  return [
-    ...problem("fieldSelector", fieldSelector, parseFieldSelector, isKnownField),
-    ...problem("labelSelector", labelSelector, parseLabelSelector, ({ operator }) =>
-      operators.includes(operator),
-    ),
-  ];
-}
-
-function problem(
-  name: string,
-  { rawSelector = "", requirements = [] }: SelectorAttributes = {},
-  parse: (text: string) => unknown,
-  isKnown: (requirement: Requirement) => boolean,
-): string[] {
-  const known = requirements.filter(isKnown).length;
-  if (known === requirements.length && parses(rawSelector, parse)) return [];
-  return [`${path}.${name} ${known > 0 ? "partially " : ""}ignored due to parse error`];
-}
-
-function parses(text: string, parse: (text: string) => unknown): boolean {
-  try {
-    parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Of fields only equality is understood. */
-function isKnownField({ operator, values = [] }: Requirement): boolean {
-  return (operator === "In" || operator === "NotIn") && values.length === 1;
+export function selectorProblems({ fieldSelector, labelSelector }: Selectors): string[] {
+  return Object.entries({
+    fieldSelector: fieldRequirements(fieldSelector),
+    labelSelector: labelRequirements(labelSelector),
+  })
+    .filter(([, { isWhole }]) => !isWhole)
+    .map(
+      ([name, { requirements }]) =>
+        `${path}.${name} ${requirements.length > 0 ? "partially " : ""}ignored due to parse error`,
+    );
 }

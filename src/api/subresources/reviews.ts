@@ -11,10 +11,9 @@ import { findSchema } from "#kinds/schemas.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { updateManagedFields } from "#patch/apply/managed-fields.ts";
 import type { Authenticator } from "#auth/authenticate.ts";
-import { nodeNameOf } from "#auth/node-authorizer.ts";
+import { nodeNameOf } from "#base/node-users.ts";
 import type { Attributes } from "#auth/authorizer.ts";
 import type { RbacAuthorizer } from "#auth/rbac.ts";
-import type { ServiceAccountTokens } from "#auth/service-account-tokens.ts";
 import type { Answer } from "#wire/answer.ts";
 import { wipeSystemFields } from "../rest/object-meta.ts";
 import { managerOf, readWriteOptions } from "../rest/write-options.ts";
@@ -22,10 +21,10 @@ import { ensureNamespace } from "../rest/write.ts";
 import { badRequest } from "#base/status.ts";
 import { decodeObject, expectedKind } from "#wire/body.ts";
 import { reviewSelectorErrors, selectorProblems } from "./review-selectors.ts";
-import type { ReviewSelectors } from "./review-selectors.ts";
+import type { Selectors } from "#auth/selectors.ts";
 import type { MethodHandlers, SpecialHandler } from "./special.ts";
 
-interface ResourceAttributes extends ReviewSelectors {
+interface ResourceAttributes extends Selectors {
   namespace?: string;
   verb?: string;
   group?: string;
@@ -47,7 +46,6 @@ interface ReviewSpec {
 export function reviewHandlers(options: {
   rbac: RbacAuthorizer;
   authenticator: Authenticator;
-  tokens: ServiceAccountTokens;
 }): Readonly<Record<string, MethodHandlers>> {
   const authorization = "authorization.k8s.io/";
   const authentication = "authentication.k8s.io/";
@@ -57,7 +55,7 @@ export function reviewHandlers(options: {
     [`localsubjectaccessreviews.${authorization}`]: { POST: accessReview("local") },
     [`selfsubjectrulesreviews.${authorization}`]: { POST: rulesReview(options.rbac) },
     [`selfsubjectreviews.${authentication}`]: { POST: selfReview },
-    [`tokenreviews.${authentication}`]: { POST: tokenReview(options.authenticator, options.tokens) },
+    [`tokenreviews.${authentication}`]: { POST: tokenReview(options.authenticator) },
   };
 }
 
@@ -102,8 +100,8 @@ function accessReview(form: "self" | "subject" | "local"): SpecialHandler {
             ...(spec.uid === undefined ? {} : { uid: spec.uid }),
             ...(spec.extra === undefined ? {} : { extra: spec.extra }),
           };
-    const decision = core.authorizer.authorize(attributesOfReview(user, spec));
-    const problems = selectorProblems(spec.resourceAttributes ?? {});
+    const decision = await core.authorizer.authorize(attributesOfReview(user, spec));
+    const problems = [decision.error ?? [], selectorProblems(spec.resourceAttributes ?? {})].flat();
     object["status"] = {
       allowed: decision.allowed,
       ...(decision.denied === true ? { denied: true } : {}),
@@ -122,12 +120,13 @@ function attributesOfReview(user: HttpUser, spec: ReviewSpec): Attributes {
     verb: resource?.verb ?? path?.verb ?? "",
     isResource: resource !== undefined,
     group: resource?.group ?? "",
-    version: resource?.version ?? "",
+    version: resource?.version || "*",
     resource: resource?.resource ?? "",
     subresource: resource?.subresource ?? "",
     namespace: resource?.namespace ?? "",
     name: resource?.name ?? "",
     path: path?.path ?? "",
+    selectors: resource,
   };
 }
 
@@ -244,23 +243,19 @@ async function selfReview(_core: ApiCore, request: ResourceRequest): Promise<Ans
   });
 }
 
-function tokenReview(authenticator: Authenticator, tokens: ServiceAccountTokens): SpecialHandler {
+function tokenReview(authenticator: Authenticator): SpecialHandler {
   return async (_core, request) => {
     const object = readReview(request);
     const spec = (object["spec"] as { token?: string; audiences?: string[] } | undefined) ?? {};
-    if ((spec.token ?? "") === "") throw badRequest("token is required for TokenReview in authentication");
-    const token = spec.token ?? "";
-    const wanted = spec.audiences ?? [];
-    const account = await tokens.authenticate(token, wanted.length === 0 ? tokens.defaultAudiences : wanted);
-    const user = account?.user ?? (wanted.length === 0 ? await authenticator.userOfToken(token) : undefined);
+    if (!spec.token) throw badRequest("token is required for TokenReview in authentication");
+    const verdict = await authenticator.review(
+      spec.token,
+      spec.audiences?.length ? spec.audiences : undefined,
+    );
     object["status"] =
-      user === undefined
-        ? { user: {}, error: "invalid bearer token" }
-        : {
-            authenticated: true,
-            user: userInfo(user),
-            audiences: account?.audiences ?? [...tokens.defaultAudiences],
-          };
+      "user" in verdict
+        ? { authenticated: true, user: userInfo(verdict.user), audiences: verdict.audiences }
+        : { user: {}, error: verdict.error };
     return answer(object);
   };
 }

@@ -4,12 +4,13 @@ import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { updateManagedFields } from "#patch/apply/managed-fields.ts";
-import type { BoundObject, ServiceAccountTokens } from "#auth/service-account-tokens.ts";
-import { placeOf } from "#resources/stored.ts";
+import type { BoundObject, ServiceAccountTokens, TokenClaims } from "#auth/service-account-tokens.ts";
+import { cachedObject, placeOf } from "#resources/stored.ts";
 import { ensureNamespace } from "../rest/write.ts";
 import { managerOf, readWriteOptions } from "../rest/write-options.ts";
 import { badRequest, conflictError, notFoundError } from "#base/status.ts";
 import { decodeObject } from "#wire/body.ts";
+import { admitPosted } from "./admit.ts";
 import type { MethodHandlers } from "./special.ts";
 import { timestamp } from "#resources/generated.ts";
 
@@ -36,14 +37,22 @@ export function tokenHandlers(tokens: ServiceAccountTokens): MethodHandlers {
         throw invalidError({ group: "authentication.k8s.io", kind: "TokenRequest", name }, [
           invalid("metadata.name", object.metadata.name, "must match the service account name if specified"),
         ]);
+      await admitPosted(core, request, { name, object, speaks: expected, options });
       const account = await readObject(core, request, "serviceaccounts", name);
+      const { uid = "" } = account.metadata;
+      if (object.metadata.uid && object.metadata.uid !== uid)
+        throw conflictError(
+          { group: expected.group, resource: expected.kind },
+          name,
+          `the UID in the token request (${object.metadata.uid}) does not match the UID of the service account (${uid})`,
+        );
       const spec = (object["spec"] as TokenRequestSpec | undefined) ?? {};
       spec.expirationSeconds ??= defaultSeconds;
       checkExpiration(spec.expirationSeconds);
       const given = spec.audiences ?? [];
       if (given.length === 0) spec.audiences = [...tokens.defaultAudiences];
       object["spec"] = spec;
-      object.metadata = { ...object.metadata, name, namespace: request.namespace };
+      object.metadata = { ...object.metadata, name, namespace: request.namespace, uid };
       object.metadata.creationTimestamp = request.now;
       updateManagedFields({
         live: undefined,
@@ -58,7 +67,7 @@ export function tokenHandlers(tokens: ServiceAccountTokens): MethodHandlers {
       const bound = await boundObject(core, request, spec, account);
       const { token, expiresMs } = await tokens.issue({
         namespace: request.namespace,
-        serviceAccount: { name, uid: account.metadata.uid ?? "" },
+        serviceAccount: { name, uid },
         bound: bound?.object,
         node: bound?.node,
         audiences: spec.audiences ?? [],
@@ -102,7 +111,7 @@ async function boundObject(
   request: ResourceRequest,
   spec: TokenRequestSpec,
   account: KubeObject,
-): Promise<{ object: BoundObject; node: { name: string; uid: string } | undefined } | undefined> {
+): Promise<{ object: BoundObject; node: TokenClaims["node"] } | undefined> {
   const reference = spec.boundObjectRef;
   if (reference === undefined || reference === null) return undefined;
   const { kind, name = "", apiVersion = "" } = reference;
@@ -121,7 +130,7 @@ async function boundObject(
       `the UID in the bound object reference (${reference.uid}) does not match the UID in record. The object might have been deleted and then recreated`,
     );
   }
-  let node: { name: string; uid: string } | undefined;
+  let node: TokenClaims["node"];
   if (kind === "Pod") {
     const podSpec = object["spec"] as { serviceAccountName?: string; nodeName?: string };
     if (podSpec.serviceAccountName !== account.metadata.name) {
@@ -129,10 +138,9 @@ async function boundObject(
         `cannot bind token for serviceaccount ${JSON.stringify(account.metadata.name)} to pod running with different serviceaccount name.`,
       );
     }
-    if ((podSpec.nodeName ?? "") !== "") {
-      const nodes = core.registry.builtIn("", "nodes");
-      const entry = core.store.cached(placeOf(nodes, "", podSpec.nodeName ?? ""));
-      if (entry !== undefined) node = { name: entry.name, uid: entry.decode().metadata.uid ?? "" };
+    if (podSpec.nodeName) {
+      const nodeUid = cachedObject(core.registry, "", "nodes", "", podSpec.nodeName)?.metadata.uid;
+      node = { name: podSpec.nodeName, ...(nodeUid && { uid: nodeUid }) };
     }
   }
   return { object: { kind, name, uid }, node };

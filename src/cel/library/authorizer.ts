@@ -19,11 +19,14 @@ export interface AccessQuestion {
   subresource?: string;
   namespace?: string;
   name?: string;
+  fieldSelector?: string;
+  labelSelector?: string;
 }
 
 interface Decision {
   allowed: boolean;
   reason: string;
+  error?: string;
 }
 
 /** A question that is being put together. */
@@ -84,22 +87,25 @@ export function authorizer(): Library {
       ),
       overload(".allowed", `${decision} -> bool`, ({ allowed }: Decision) => allowed),
       overload(".reason", `${decision} -> string`, ({ reason }: Decision) => reason),
-      // Nothing that authorizes here can fail.
-      overload(".errored", `${decision} -> bool`, () => false),
-      overload(".error", `${decision} -> string`, () => ""),
+      overload(".errored", `${decision} -> bool`, ({ error }: Decision) => error !== undefined),
+      overload(".error", `${decision} -> string`, ({ error = "" }: Decision) => error),
     ],
   };
 }
 
-/** Neither roles nor the node authorizer look at selectors. */
 export function authorizerSelectors(): Library {
   const parsing = costing(
     (_draft, size) =>
       makingCosts.list + traversal(size) + Math.ceil(size / 2) * (makingCosts.list + makingCosts.message),
   );
   return {
-    overloads: [".fieldSelector", ".labelSelector"].map((name) =>
-      overload(name, `${resource}, string -> ${resource}`, (draft: Draft) => draft, parsing),
+    overloads: ["fieldSelector", "labelSelector"].map((name) =>
+      overload(
+        `.${name}`,
+        `${resource}, string -> ${resource}`,
+        (draft: Draft, text: string): Draft => ({ ...draft, about: { ...draft.about, [name]: text } }),
+        parsing,
+      ),
     ),
   };
 }

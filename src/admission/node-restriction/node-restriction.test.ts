@@ -1,0 +1,146 @@
+/** What a node's credentials open: the node authorizer and NodeRestriction together. */
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import type { HttpUser } from "#base/http.ts";
+import { controlPlaneNodeUser, trivetNodesGroup } from "#base/node-users.ts";
+
+const api = testServer();
+after(() => api.close());
+const send = jsonClient(api);
+const home = "/api/v1/namespaces/default";
+const nodes = "/api/v1/nodes";
+const kubelet = { name: "system:node:n1", groups: ["system:nodes"] };
+const worker = { ...kubelet, groups: ["system:nodes", trivetNodesGroup] };
+const containers = [{ name: "c", image: "i" }];
+
+async function create(path: string, name: string, spec?: object): Promise<string> {
+  const { status, body } = await send("POST", path, { metadata: { name }, spec });
+  assert.equal(status, 201, body.message);
+  return body.metadata.uid;
+}
+
+/** A Forbidden's message, or "passed". */
+async function ask(user: HttpUser, method: string, path: string, object?: object): Promise<string> {
+  const { status, body } = await send(method, path, object, { user });
+  return status < 300 || (status === 404 && method === "GET") ? "passed" : body.message;
+}
+
+await create(`${home}/serviceaccounts`, "default");
+const nodeUid = await create(nodes, "n1");
+const storage = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1" } } };
+const volumes = [
+  { name: "t", projected: { sources: [{ serviceAccountToken: { audience: "vault", path: "t" } }] } },
+  { name: "e", ephemeral: { volumeClaimTemplate: { spec: storage } } },
+];
+const own = await create(`${home}/pods`, "own", { nodeName: "n1", containers, volumes });
+const other = await create(`${home}/pods`, "other", { nodeName: "n2", containers });
+
+test("a node reads what its pods need; only Trivet's read all pods and nodes", async () => {
+  await create(`${home}/persistentvolumeclaims`, "own-e", storage);
+  const secret = (name: string) => ({ namespace: "default", name });
+  await create("/api/v1/persistentvolumes", "v", {
+    accessModes: storage.accessModes,
+    capacity: { storage: "1" },
+    claimRef: { namespace: "default", name: "own-e" },
+    csi: {
+      driver: "d",
+      volumeHandle: "h",
+      nodeStageSecretRef: secret("node"),
+      controllerPublishSecretRef: secret("controller"),
+    },
+  });
+  for (const path of [
+    "pods/own",
+    "pods?fieldSelector=spec.nodeName=n1",
+    "persistentvolumeclaims/own-e",
+    "secrets/node",
+  ])
+    assert.equal(await ask(kubelet, "GET", `${home}/${path}`), "passed");
+  assert.equal(await ask(kubelet, "GET", "/api/v1/persistentvolumes/v"), "passed");
+  for (const path of [`${home}/secrets/controller`, "/api/v1/persistentvolumes/w"])
+    assert.match(await ask(worker, "GET", path), /no relationship found/);
+  for (const path of [`${home}/pods/other`, "/api/v1/pods", nodes, `${nodes}/n2`]) {
+    assert.match(await ask(kubelet, "GET", path), /is forbidden/);
+    assert.equal(await ask(worker, "GET", path), "passed");
+  }
+  const claim = (status: object) =>
+    ask(worker, "PATCH", `${home}/persistentvolumeclaims/own-e/status`, { status });
+  assert.equal(await claim({ capacity: { storage: "2" } }), "passed");
+  assert.match(await claim({ phase: "Lost" }), /fields other than/);
+});
+
+test("labels that a node may set, by what it is", async () => {
+  const users = [kubelet, worker, controlPlaneNodeUser("n1")];
+  for (const [label, expected] of Object.entries({
+    "topology.kubernetes.io/zone": [true, true, true],
+    "example.com/disk": [true, true, true],
+    "node-role.kubernetes.io/ingress": [false, true, true],
+    "node-role.kubernetes.io/control-plane": [false, false, true],
+    "a.node-restriction.kubernetes.io/pci": [false, false, false],
+  })) {
+    const metadata = { name: "n1", labels: { [label]: "" } };
+    for (const [method, path] of [
+      ["POST", ""],
+      ["PATCH", "/n1"],
+      ["PATCH", "/n1/status"],
+    ] as const) {
+      const answers = await Promise.all(
+        users.map((user) => ask(user, method, `${nodes}${path}?dryRun=All`, { metadata })),
+      );
+      assert.deepEqual(
+        answers.map((each) => /passed|already exists/.test(each)),
+        expected,
+        answers.join("\n"),
+      );
+    }
+  }
+  const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "gone", uid: "1" }];
+  assert.match(
+    await ask(worker, "PATCH", `${nodes}/n1`, { metadata: { ownerReferences } }),
+    /modify ownerReferences/,
+  );
+  assert.match(await ask(worker, "PATCH", `${nodes}/n1`, { spec: { taints: null } }), /modify taints/);
+});
+
+test("pods give a node no way to more", async () => {
+  const status = (name: string, patch: object) => ask(worker, "PATCH", `${home}/pods/${name}/status`, patch);
+  assert.equal(await status("own", { status: { phase: "Running" } }), "passed");
+  assert.match(await status("own", { metadata: { labels: { app: "" } } }), /cannot update labels/);
+  assert.match(await status("other", {}), /can only update pod status/);
+  assert.match(await ask(worker, "DELETE", `${home}/pods/other`), /can only delete/);
+  const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "n1", uid: nodeUid, controller: true }];
+  const mirror = (metadata: object, spec = {}) =>
+    ask(worker, "POST", `${home}/pods`, {
+      metadata: { name: "m", annotations: { "kubernetes.io/config.mirror": "" }, ...metadata },
+      spec: { nodeName: "n1", containers, ...spec },
+    });
+  assert.match(await mirror({}), /an owner reference set to itself/);
+  assert.match(
+    await mirror({ ownerReferences }, { volumes: [{ name: "v", configMap: { name: "c" } }] }),
+    /reference configmaps/,
+  );
+  assert.equal(await mirror({ ownerReferences }), "passed");
+});
+
+test("a node's tokens are bound to its pods and to their audiences", async () => {
+  const token = (spec: object) => ask(worker, "POST", `${home}/serviceaccounts/default/token`, { spec });
+  const bound = (name: string, uid: string, ...audiences: string[]) =>
+    token({ audiences, boundObjectRef: { apiVersion: "v1", kind: "Pod", name, uid } });
+  assert.equal(await bound("own", own), "passed");
+  assert.equal(await bound("own", own, "vault"), "passed");
+  assert.match(await bound("own", own, "bank"), /audience "bank"/);
+  assert.match(await bound("other", other), /on a different node/);
+  assert.match(await token({}), /not bound to a pod/);
+});
+
+test("a token that is bound to a Node ends with it", async () => {
+  const uid = await create(nodes, "n3");
+  const spec = { boundObjectRef: { apiVersion: "v1", kind: "Node", name: "n3" } };
+  const { token } = (await send("POST", `${home}/serviceaccounts/default/token`, { spec })).body.status;
+  const review = async () =>
+    (await send("POST", "/apis/authentication.k8s.io/v1/tokenreviews", { spec: { token } })).body.status;
+  assert.deepEqual((await review()).user.extra["authentication.kubernetes.io/node-uid"], [uid]);
+  await send("DELETE", `${nodes}/n3`);
+  assert.equal((await review()).error, "[invalid bearer token, service account token has been invalidated]");
+});

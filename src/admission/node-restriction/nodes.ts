@@ -1,0 +1,47 @@
+/** What a node may say about itself: nothing that attracts pods which an administrator keeps away from it. */
+import type { NodeSpec } from "kubernetes-types/core/v1.d.ts";
+import type { HttpUser } from "#base/http.ts";
+import { controlPlaneGroup, trivetNodesGroup } from "#base/node-users.ts";
+import { deepEqual } from "#kinds/equality.ts";
+import type { AdmissionRequest } from "../admission.ts";
+import type { Caller, Objection } from "./caller.ts";
+import { changedLabels } from "./caller.ts";
+
+const kubeletLabels = [
+  /^kubernetes\.io\/(hostname|os|arch)$/,
+  /^beta\.kubernetes\.io\/(instance-type|os|arch)$/,
+  /^(topology|failure-domain\.beta)\.kubernetes\.io\/(zone|region)$/,
+  /(^|\.)(kubelet|node)\.kubernetes\.io\//,
+];
+
+export function nodeObjection(
+  { name, operation, object, old, user }: AdmissionRequest,
+  { node }: Caller,
+): Objection {
+  const mayNot = `node "${node}" is not allowed to`;
+  if (name !== node) return `${mayNot} modify node ${JSON.stringify(name)}`;
+  if (object === undefined) return false;
+  const spec: NodeSpec = object["spec"] ?? {};
+  const before: NodeSpec = old?.["spec"] ?? {};
+  const labels = changedLabels(object, old)
+    .filter((key) => !maySet(user, key))
+    .join(", ");
+  if (operation !== "UPDATE") {
+    if (spec.configSource) return `${mayNot} create pods with a non-nil configSource`;
+    return labels !== "" && `${mayNot} set the following labels: ${labels}`;
+  }
+  if (spec.configSource && !deepEqual(spec.configSource, before.configSource))
+    return `${mayNot} update configSource to a new non-nil configSource`;
+  if (!deepEqual(spec.taints, before.taints)) return `${mayNot} modify taints`;
+  if (!deepEqual(object.metadata.ownerReferences, old?.metadata.ownerReferences))
+    return `${mayNot} modify ownerReferences`;
+  return labels !== "" && `is not allowed to modify labels: ${labels}`;
+}
+
+function maySet({ groups }: HttpUser, label: string): boolean {
+  if (/(^|\.)node-restriction\.kubernetes\.io\//.test(label)) return false;
+  if (label === "node-role.kubernetes.io/control-plane") return groups.includes(controlPlaneGroup);
+  // config.yaml may declare any other, node roles above all, and a worker has no other credentials to set them with.
+  if (groups.includes(trivetNodesGroup)) return true;
+  return !/(^|\.)(kubernetes|k8s)\.io\//.test(label) || kubeletLabels.some((each) => each.test(label));
+}

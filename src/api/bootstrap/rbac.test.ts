@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { recordings } from "#base/golden.test-suite.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { needs } from "#base/needs.test-suite.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { jsonClient, testServer } from "../server.test-suite.ts";
+import { rbacObjects } from "./rbac.ts";
+
+const path = join(recordings, "facts/bootstrap-objects.json");
+
+test("default roles and bindings are upstream's", { skip: !existsSync(path) && needs.golden }, () => {
+  const golden = JSON.parse(readFileSync(path, "utf8")) as Record<string, KubeObject[]>;
+  const byName = (objects: readonly KubeObject[]) =>
+    new Map(
+      objects.map(
+        ({ metadata: { namespace, name, labels }, aggregationRule, rules, roleRef, subjects = [] }) => [
+          `${namespace}/${name}`,
+          [labels, aggregationRule ?? rules, roleRef, subjects],
+        ],
+      ),
+    );
+  for (const { group, plural, objects } of rbacObjects())
+    assert.deepEqual(byName(objects), byName(golden[`apis/${group}/v1/${plural}`]!));
+});
+
+test("a role of an earlier release gets the new permissions, unless an administrator has edited it", async (t) => {
+  const backend = new MemoryBackend();
+  const start = () => {
+    const api = testServer({ backend });
+    t.after(() => api.close());
+    return jsonClient(api);
+  };
+  const roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles/system:";
+  const rule = (resource: string) => ({ verbs: ["list", "watch"], apiGroups: [""], resources: [resource] });
+  const rules = [rule("pods"), rule("services")];
+  const before = start();
+  await before("PATCH", `${roles}kube-dns?fieldManager=kube-apiserver`, { rules });
+  await before("PATCH", `${roles}heapster`, { rules });
+  const after = start();
+  assert.deepEqual((await after("GET", `${roles}kube-dns`)).body.rules, [...rules, rule("endpoints")]);
+  assert.deepEqual((await after("GET", `${roles}heapster`)).body.rules, rules);
+});

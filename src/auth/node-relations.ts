@@ -1,0 +1,59 @@
+/** Which objects belong to a node: those bound to it, and what its pods need. Read from the watch caches. */
+import type { PersistentVolumeSpec } from "kubernetes-types/core/v1.d.ts";
+import { CacheIndex } from "#resources/cache/cache-index.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { ResourceCache } from "#resources/cache/resource-cache.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import { cachedObject, storedOf } from "#resources/stored.ts";
+import type { Attributes } from "./authorizer.ts";
+import { isMirrorPod, podReferences, podSpecOf, volumeSecrets } from "./pod-references.ts";
+
+export class NodeRelations {
+  readonly #registry: ResourceRegistry;
+  readonly #ofPods = new CacheIndex(() => this.#cache("pods"), keysOfPod);
+  readonly #secretsOfVolumes = new CacheIndex(
+    () => this.#cache("persistentvolumes"),
+    (entry) => volumeSecrets(volumeOf(entry)),
+  );
+
+  constructor(registry: ResourceRegistry) {
+    this.#registry = registry;
+  }
+
+  has(node: string, { group, resource, namespace, name }: Attributes): boolean {
+    const spec = (): PersistentVolumeSpec & { nodeName?: string } =>
+      cachedObject(this.#registry, group, resource, namespace, name)?.["spec"] ?? {};
+    if (["pods", "volumeattachments", "resourceslices"].includes(resource)) return spec().nodeName === node;
+    if (resource === "persistentvolumes") return this.#mounts(node, spec());
+    if (this.#ofPods.has(keyOf(node, resource, namespace, name))) return true;
+    const secret = `${namespace}/${name}`;
+    if (resource !== "secrets" || !this.#secretsOfVolumes.has(secret)) return false;
+    return Array.from(this.#cache("persistentvolumes").list(""), volumeOf).some(
+      (volume) => this.#mounts(node, volume) && volumeSecrets(volume).includes(secret),
+    );
+  }
+
+  #mounts(node: string, { claimRef: { namespace = "", name = "" } = {} }: PersistentVolumeSpec): boolean {
+    return this.#ofPods.has(keyOf(node, "persistentvolumeclaims", namespace, name));
+  }
+
+  #cache(plural: string): ResourceCache {
+    return storedOf(this.#registry.builtIn("", plural)).cache;
+  }
+}
+
+function keyOf(node: string, resource: string, namespace: string, name: string): string {
+  return `${node} ${resource} ${namespace}/${name}`;
+}
+
+/** A node writes its mirror pods itself, so they grant nothing. */
+function keysOfPod(entry: Entry): string[] {
+  const pod = entry.decode();
+  const { nodeName } = podSpecOf(pod);
+  if (!nodeName || isMirrorPod(pod)) return [];
+  return podReferences(pod).map(([resource, name]) => keyOf(nodeName, resource, entry.namespace, name));
+}
+
+function volumeOf(entry: Entry): PersistentVolumeSpec {
+  return entry.decode()["spec"] ?? {};
+}

@@ -1,0 +1,78 @@
+/** The objects that a pod or a PersistentVolume refers to, and that its node therefore has to read. Pure. */
+import type { PersistentVolumeSpec, PodSpec, SecretReference, Volume } from "kubernetes-types/core/v1.d.ts";
+import { isObject } from "#base/json.ts";
+import type { KubeObject } from "#kinds/object.ts";
+
+export type Reference = readonly [resource: string, name: string];
+type Candidate = readonly [resource: string, name: string | undefined];
+
+interface ClaimName {
+  resourceClaimName?: string;
+}
+
+export function isMirrorPod({ metadata }: KubeObject): boolean {
+  return metadata.annotations?.["kubernetes.io/config.mirror"] !== undefined;
+}
+
+export function podSpecOf(pod: KubeObject | undefined): Partial<PodSpec> {
+  return pod?.["spec"] ?? {};
+}
+
+/** All are in the pod's namespace. */
+export function podReferences(pod: KubeObject): Reference[] {
+  return [...candidates(pod)].filter((each): each is Reference => Boolean(each[1]));
+}
+
+export function claimOfVolume(pod: KubeObject, volume: Volume): string | undefined {
+  return volume.ephemeral ? `${pod.metadata.name}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
+}
+
+/** As NAMESPACE/NAME. Those of a CSI driver's controller are none of a node's business. */
+export function volumeSecrets(spec: PersistentVolumeSpec): string[] {
+  return secretsOfSources(spec).map(
+    ({ namespace, name }) => `${namespace || spec.claimRef?.namespace}/${name}`,
+  );
+}
+
+function* candidates(pod: KubeObject): Generator<Candidate> {
+  const spec = podSpecOf(pod);
+  yield ["serviceaccounts", spec.serviceAccountName];
+  for (const { name } of spec.imagePullSecrets ?? []) yield ["secrets", name];
+  for (const container of [spec.containers, spec.initContainers, spec.ephemeralContainers].flat()) {
+    for (const { valueFrom } of container?.env ?? []) {
+      yield ["secrets", valueFrom?.secretKeyRef?.name];
+      yield ["configmaps", valueFrom?.configMapKeyRef?.name];
+    }
+    for (const { secretRef, configMapRef } of container?.envFrom ?? []) {
+      yield ["secrets", secretRef?.name];
+      yield ["configmaps", configMapRef?.name];
+    }
+  }
+  for (const volume of spec.volumes ?? []) {
+    for (const { name } of secretsOfSources(volume)) yield ["secrets", name];
+    yield ["configmaps", volume.configMap?.name];
+    yield ["persistentvolumeclaims", claimOfVolume(pod, volume)];
+    for (const { secret, configMap } of volume.projected?.sources ?? []) {
+      yield ["secrets", secret?.name];
+      yield ["configmaps", configMap?.name];
+    }
+  }
+  const status: { resourceClaimStatuses?: ClaimName[]; extendedResourceClaimStatus?: ClaimName } =
+    pod["status"] ?? {};
+  const declared = spec.resourceClaims as ClaimName[] | undefined;
+  for (const claim of [declared, status.resourceClaimStatuses, status.extendedResourceClaimStatus].flat())
+    yield ["resourceclaims", claim?.resourceClaimName];
+}
+
+/** All types of volume name their Secrets in one of a few ways. */
+function secretsOfSources(volume: object): SecretReference[] {
+  return Object.values(volume)
+    .filter(isObject)
+    .flatMap(({ secretName: name, secretNamespace: namespace, ...source }) => [
+      name && { name, namespace },
+      ...["secretRef", "nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"].map(
+        (key) => source[key],
+      ),
+    ])
+    .filter(isObject);
+}

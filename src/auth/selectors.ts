@@ -1,0 +1,83 @@
+/**
+ * The selectors of a request as authorizers see them. They only narrow a request, so what can't be understood is left
+ * out: the question is then about more objects, never fewer. Parsed only when an authorizer asks. Pure.
+ */
+import { parseFieldSelector } from "#kinds/field-selector.ts";
+import { parseLabelSelector } from "#kinds/label-selector.ts";
+
+export interface Requirement {
+  key: string;
+  operator: string;
+  values?: string[];
+}
+
+export interface Selector {
+  rawSelector?: string;
+  requirements?: Requirement[];
+}
+
+export interface Selectors {
+  fieldSelector?: Selector;
+  labelSelector?: Selector;
+}
+
+export interface Understood {
+  requirements: Requirement[];
+  isWhole: boolean;
+}
+
+const operators: Readonly<Record<string, string>> = {
+  "=": "In",
+  "==": "In",
+  in: "In",
+  "!=": "NotIn",
+  notin: "NotIn",
+  exists: "Exists",
+  "!": "DoesNotExist",
+};
+
+export function fieldRequirements(selector?: Selector): Understood {
+  return understand(
+    selector,
+    (text) =>
+      parseFieldSelector(text).map(({ field, operator, value }) => ({
+        key: field,
+        operator,
+        values: [value],
+      })),
+    ({ operator, values }) => (operator === "In" || operator === "NotIn") && values?.length === 1,
+  );
+}
+
+export function labelRequirements(selector?: Selector): Understood {
+  return understand(selector, parseLabelSelector, ({ operator }) =>
+    Object.values(operators).includes(operator),
+  );
+}
+
+/** The value that all selected objects have in this field. */
+export function selectedValue(selectors: Selectors | undefined, field: string): string | undefined {
+  const { requirements } = fieldRequirements(selectors?.fieldSelector);
+  return requirements.find(({ key, operator }) => key === field && operator === "In")?.values?.[0];
+}
+
+function understand(
+  { rawSelector = "", requirements = [] }: Selector = {},
+  parse: (text: string) => Required<Requirement>[],
+  isKnown: (requirement: Requirement) => boolean,
+): Understood {
+  try {
+    const parsed = parse(rawSelector).map(({ key, operator, values }) => ({
+      key,
+      operator: operators[operator] ?? operator,
+      ...(values.length > 0 && { values }),
+    }));
+    return {
+      requirements: [...parsed, ...requirements].filter(isKnown),
+      isWhole: requirements.every(isKnown),
+    };
+  } catch (error) {
+    if (error instanceof RangeError) return { requirements: [], isWhole: false };
+    throw error;
+  }
+}
