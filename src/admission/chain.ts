@@ -11,6 +11,7 @@ import type { RbacAuthorizer } from "#auth/rbac.ts";
 import { certificateApproval, certificateSigning, certificateSubjectRestriction } from "./certificates.ts";
 import { claimResize } from "./claim-resize.ts";
 import { limitRanger } from "./limit-ranger.ts";
+import { nodeDeclaredFeatures, podResize, podTopologyLabels } from "./pod-node.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
 import { resourceQuota } from "./resource-quota.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
@@ -55,6 +56,9 @@ export function admissionPlugins(options: {
     certificateSigning(authorizer),
     certificateSubjectRestriction,
     defaultIngressClassPlugin(registry),
+    podTopologyLabels(registry),
+    nodeDeclaredFeatures(registry),
+    podResize(registry),
     rbacEscalation(options),
     mutatingWebhooks(options),
     validatingAdmissionPolicy(registry, authorizer),

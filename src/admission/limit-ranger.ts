@@ -1,7 +1,7 @@
 /**
  * LimitRanger: a LimitRange gives containers the requests and limits that they lack, and refuses pods
  * and claims that ask for less or more than it allows (upstream's plugin/pkg/admission/limitranger).
- * Pods are checked when they are created, claims also when they change.
+ * Pods are checked when they are created or resized, claims also when they change.
  */
 import type { Container, LimitRangeItem, Pod, PodSpec } from "kubernetes-types/core/v1.d.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -10,7 +10,7 @@ import { canonicalizeQuantity, compareQuantities, parseQuantity } from "#kinds/q
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { forbiddenError } from "#base/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { isNewPod } from "./pod-defaults.ts";
+import { isNewPod, isResize } from "./pod-defaults.ts";
 
 const noteAnnotation = "kubernetes.io/limit-ranger";
 
@@ -31,11 +31,11 @@ export function limitRanger(registry: ResourceRegistry): AdmissionPlugin {
     name: "LimitRanger",
     admit(request) {
       const pod = request.object;
-      if (!isNewPod(request) || pod === undefined || isBeingDeleted(request)) return;
+      if (!sizesPod(request) || pod === undefined || isBeingDeleted(request)) return;
       for (const limits of limitsOf(request.namespace)) setDefaults(pod as KubeObject & Pod, limits);
     },
     validate(request) {
-      const errorsOf = isNewPod(request) ? podErrors : isClaim(request) ? claimErrors : undefined;
+      const errorsOf = sizesPod(request) ? podErrors : isClaim(request) ? claimErrors : undefined;
       if (errorsOf === undefined || request.object === undefined || isBeingDeleted(request)) return;
       for (const limits of limitsOf(request.namespace)) {
         const errors = [...new Set(errorsOf(request.object, limits))];
@@ -47,14 +47,18 @@ export function limitRanger(registry: ResourceRegistry): AdmissionPlugin {
   };
 }
 
+function sizesPod(request: AdmissionRequest): boolean {
+  return isNewPod(request) || isResize(request);
+}
+
 function isClaim({ resource, operation, subresource }: AdmissionRequest): boolean {
   const { group, plural } = resource.kind;
   const isWrite = operation === "CREATE" || operation === "UPDATE";
   return group === "" && plural === "persistentvolumeclaims" && isWrite && subresource === "";
 }
 
-function isBeingDeleted({ old, object }: AdmissionRequest): boolean {
-  return (object ?? old)?.metadata.deletionTimestamp !== undefined;
+function isBeingDeleted({ old }: AdmissionRequest): boolean {
+  return old?.metadata.deletionTimestamp !== undefined;
 }
 
 function setDefaults(pod: KubeObject & Pod, limits: readonly LimitRangeItem[]): void {

@@ -38,6 +38,10 @@ export function isChangedPod(request: AdmissionRequest): boolean {
   return isPod(request) && request.operation === "UPDATE";
 }
 
+export function isResize({ resource: { kind }, subresource }: AdmissionRequest): boolean {
+  return subresource === "resize" && kind.group === "" && kind.plural === "pods";
+}
+
 function isPod({ resource: { kind }, subresource }: AdmissionRequest): boolean {
   return kind.group === "" && kind.plural === "pods" && subresource === "";
 }

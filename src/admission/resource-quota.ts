@@ -38,18 +38,27 @@ export function resourceQuota(options: {
     name: "ResourceQuota",
     async validate(request) {
       const { operation, resource, namespace, object } = request;
-      if (namespace === "" || request.subresource !== "" || object === undefined) return;
+      if (namespace === "" || object === undefined) return;
       if (operation !== "CREATE" && operation !== "UPDATE") return;
       const { cache } = storedOf(registry.builtIn("", "resourcequotas"));
       if (cache.list(namespace).length === 0) return;
       const evaluator = quotaEvaluatorOf(resource.kind.group, resource.kind.plural);
-      if (operation === "UPDATE" && !evaluator.countsUpdates) return;
+      if (!changesUsage(evaluator, request, object)) return;
       if (!request.dryRun) await firstCounts(cache, namespace, evaluator, clock);
       const charge = (): Charge[] => chargesOf(cache, evaluator, request, object);
       if (charge().length === 0) return;
       request.writer = { transact: (transaction) => ledger.transact(namespace, transaction, charge) };
     },
   };
+}
+
+function changesUsage(
+  evaluator: QuotaEvaluator,
+  { subresource, old }: AdmissionRequest,
+  object: KubeObject,
+): boolean {
+  if (subresource === "" && (old === undefined || evaluator.countsUpdates)) return true;
+  return old !== undefined && evaluator.countsChange?.(subresource, object, old) === true;
 }
 
 /** A quota limits nothing before the controller has counted for it: what comes right behind one waits for that. */
@@ -87,11 +96,14 @@ function chargesOf(
     .map((entry) => ({ entry, quota: entry.decode() as Quota }))
     .filter(({ quota }) => isCounted(quota, evaluator, object));
   for (const { quota } of counting) checkStated(quota, evaluator, request, object);
-  const wanted = increase(evaluator, object, request.old);
-  for (const { quota } of counting) checkFits(quota, wanted, request);
-  return counting
-    .filter(({ quota }) => Object.keys(hardOf(quota)).some((name) => wanted.has(name)))
-    .map(({ entry, quota }) => ({ entry, charged: withUsage(quota, wanted) }));
+  const { old } = request;
+  return counting.flatMap(({ entry, quota }) => {
+    // An object that enters a quota's scope is new to that quota.
+    const wanted = increase(evaluator, object, old && isCounted(quota, evaluator, old) ? old : undefined);
+    checkFits(quota, wanted, request);
+    const isRaised = Object.keys(hardOf(quota)).some((name) => wanted.has(name));
+    return isRaised ? [{ entry, charged: withUsage(quota, wanted) }] : [];
+  });
 }
 
 function isCounted(quota: Quota, evaluator: QuotaEvaluator, object: KubeObject): boolean {

@@ -7,13 +7,14 @@ import type { AdmissionPlugin } from "./admission.ts";
 const protections: Readonly<Record<string, string>> = {
   persistentvolumeclaims: "kubernetes.io/pvc-protection",
   persistentvolumes: "kubernetes.io/pv-protection",
+  volumeattributesclasses: "kubernetes.io/vac-protection",
 };
 
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: "StorageObjectInUseProtection",
   admit(request) {
     const { kind } = request.resource;
-    if (request.operation !== "CREATE" || request.subresource !== "" || kind.group !== "") return;
+    if (request.operation !== "CREATE" || request.subresource !== "" || request.resource.custom) return;
     const finalizer = protections[kind.plural];
     if (finalizer === undefined || request.object === undefined) return;
     const { metadata } = request.object;

@@ -147,6 +147,13 @@ export const certificateSigningRequests = resource<CertificateSigningRequest>(
   "CertificateSigningRequest",
   false,
 );
+export const volumeAttributesClasses = resource<KubeObject>(
+  "storage.k8s.io",
+  "v1",
+  "volumeattributesclasses",
+  "VolumeAttributesClass",
+  false,
+);
 export const storageClasses = resource<StorageClass>(
   "storage.k8s.io",
   "v1",

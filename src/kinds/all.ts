@@ -58,6 +58,7 @@ import { validatingAdmissionPolicy } from "./admissionregistration/validating-ad
 import { validatingAdmissionPolicyBinding } from "./admissionregistration/validating-admission-policy-binding.ts";
 import { validatingWebhookConfiguration } from "./admissionregistration/validating-webhook-configuration.ts";
 import { volumeAttachment } from "./storage/volume-attachment.ts";
+import { volumeAttributesClass } from "./storage/volume-attributes-class.ts";
 import type { AnyKind } from "./kind.ts";
 
 export const allKinds: readonly AnyKind[] = [
@@ -109,6 +110,7 @@ export const allKinds: readonly AnyKind[] = [
   csiStorageCapacity,
   storageClass,
   volumeAttachment,
+  volumeAttributesClass,
   mutatingWebhookConfiguration,
   validatingAdmissionPolicy,
   validatingAdmissionPolicyBinding,

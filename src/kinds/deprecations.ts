@@ -45,7 +45,7 @@ export function nodeSelectorWarnings(selector: LabelSelector | undefined, path: 
 const removedSources: Readonly<Record<string, string>> = {
   cephfs: "deprecated in v1.28, non-functional in v1.31+",
   flocker: "deprecated in v1.22, non-functional in v1.25+",
-  gitRepo: "deprecated in v1.11",
+  gitRepo: "deprecated in v1.11, and disabled by default in v1.33+",
   glusterfs: "deprecated in v1.25, non-functional in v1.26+",
   photonPersistentDisk: "deprecated in v1.11, non-functional in v1.16+",
   quobyte: "deprecated in v1.22, non-functional in v1.25+",

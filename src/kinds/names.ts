@@ -49,6 +49,18 @@ export function dnsSubdomainErrors(value: string): string[] {
   );
 }
 
+/** A subdomain that may have underscores, as the names of SRV records do. */
+export function searchDomainErrors(value: string): string[] {
+  const label = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
+  return rule(
+    value,
+    253,
+    `${label}(\\.${label})*`,
+    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must start and end with an alphanumeric character",
+    ["example.com"],
+  );
+}
+
 export function wildcardSubdomainErrors(value: string): string[] {
   return rule(
     value,

@@ -93,7 +93,7 @@ export function withGeneration<T extends KubeObject>(
 }
 
 /** What of the metadata clients write, without the owners of fields. */
-function keepWrittenMetadata({ metadata }: KubeObject, old: KubeObject): void {
+export function keepWrittenMetadata({ metadata }: KubeObject, old: KubeObject): void {
   for (const field of ["labels", "annotations", "finalizers", "ownerReferences"] as const) {
     delete metadata[field];
     if (old.metadata[field] !== undefined) Object.assign(metadata, { [field]: old.metadata[field] });

@@ -45,6 +45,7 @@ import { volumeExpanderController } from "#controllers/volumes/volume-expander.t
 import {
   claimProtectionController,
   volumeProtectionController,
+  attributesClassProtectionController,
 } from "#controllers/volumes/volume-protection.ts";
 import { rebalanceController } from "#resilience/rebalancer.ts";
 import type { ManagerOptions } from "./options.ts";
@@ -77,6 +78,7 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
     volumeBinderController,
     claimProtectionController,
     volumeProtectionController,
+    attributesClassProtectionController,
     ephemeralVolumeController,
     attachDetachController(),
     volumeExpanderController,

@@ -3,7 +3,7 @@
  * is refused. One function per check, each with the Kubernetes version from which it applies, in the
  * order in which violations are listed.
  */
-import type { SecurityContext } from "kubernetes-types/core/v1.d.ts";
+import type { Container, SecurityContext } from "kubernetes-types/core/v1.d.ts";
 import { containersThat, named, plural, quoted, setters } from "./pod-view.ts";
 import type { PodView, Violation } from "./pod-view.ts";
 
@@ -20,13 +20,22 @@ export const baselineChecks: readonly Check[] = [
   { id: "hostNamespaces", sinceMinor: 0, find: hostNamespaces },
   { id: "hostPathVolumes", sinceMinor: 0, find: hostPaths },
   { id: "hostPorts", sinceMinor: 0, find: hostPorts },
+  { id: "hostProbes", sinceMinor: 34, find: probeHosts },
   { id: "privileged", sinceMinor: 0, find: privileged },
-  { id: "procMount", sinceMinor: 0, find: procMount },
+  { id: "procMount", sinceMinor: 0, find: unlessInUserNamespace(procMount) },
   { id: "seLinuxOptions", sinceMinor: 0, find: seLinux },
   { id: "seccompProfile", sinceMinor: 19, find: seccomp },
   { id: "sysctls", sinceMinor: 0, find: sysctls },
   { id: "windowsHostProcess", sinceMinor: 0, find: hostProcess },
 ];
+
+const userNamespacesSinceMinor = 35;
+
+/** For what is harmless where the pod's root is not the node's. */
+export function unlessInUserNamespace(find: Check["find"]): Check["find"] {
+  return (pod, minor) =>
+    minor >= userNamespacesSinceMinor && pod.spec.hostUsers === false ? undefined : find(pod, minor);
+}
 
 const appArmorPrefix = "container.apparmor.security.beta.kubernetes.io/";
 
@@ -119,6 +128,20 @@ function hostPorts(pod: PodView): Violation | undefined {
   };
 }
 
+/** The node would send requests to wherever the pod says. */
+function probeHosts(pod: PodView): Violation | undefined {
+  const hostsOf = ({ livenessProbe, readinessProbe, startupProbe, lifecycle }: Container): string[] =>
+    [livenessProbe, readinessProbe, startupProbe, lifecycle?.postStart, lifecycle?.preStop]
+      .flatMap((each) => [each?.httpGet?.host, each?.tcpSocket?.host])
+      .flatMap((host) => host || []);
+  const containers = containersThat(pod, (each) => hostsOf(each).length > 0).sort();
+  if (containers.length === 0) return undefined;
+  const reason = "probe or lifecycle host";
+  const hosts = [...new Set(pod.containers.flatMap(hostsOf))].sort();
+  const verb = containers.length === 1 ? "uses" : "use";
+  return { reason, detail: `${named("container", containers)} ${verb} ${named(reason, hosts)}` };
+}
+
 function privileged(pod: PodView): Violation | undefined {
   const containers = containersThat(pod, (each) => each.securityContext?.privileged === true);
   if (containers.length === 0) return undefined;
@@ -128,7 +151,7 @@ function privileged(pod: PodView): Violation | undefined {
   };
 }
 
-function procMount(pod: PodView): Violation | undefined {
+export function procMount(pod: PodView): Violation | undefined {
   const mountOf = (context: SecurityContext | undefined): string => context?.procMount ?? "Default";
   const containers = containersThat(pod, (each) => mountOf(each.securityContext) !== "Default");
   if (containers.length === 0) return undefined;

@@ -4,12 +4,13 @@
  * checked when they come. A namespace's labels are checked too, and a stricter level lists the pods that
  * already break it. The audit level is read and checked; there is no audit log to write it to yet.
  */
-import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
+import type { Node, PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import { invalidError } from "#kinds/field-error.ts";
 import type { KubeObject, ObjectMeta } from "#kinds/object.ts";
 import { objectKey } from "#resources/registry.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
+import { kubernetesLevel } from "#base/version.ts";
 import { forbiddenError } from "#base/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission.ts";
 import { baselineChecks } from "./baseline.ts";
@@ -20,7 +21,7 @@ import { describe, isStricter, policyOf } from "./policy.ts";
 import type { LevelVersion } from "./policy.ts";
 import { restrictedChecks } from "./restricted.ts";
 
-const latestMinor = 32;
+const latestMinor = Number(kubernetesLevel.split(".")[1]);
 /** A namespace may have more pods than anybody wants to wait for. */
 const checkedPodsMax = 3_000;
 const templated: ReadonlySet<string> = new Set([
@@ -60,7 +61,7 @@ function policyIn(registry: ResourceRegistry, namespace: string): ReturnType<typ
 function checkPod(registry: ResourceRegistry, request: AdmissionRequest, pod: KubeObject): void {
   if (request.subresource !== "" && request.subresource !== "ephemeralcontainers") return;
   if (request.old !== undefined && !isSignificant(pod, request.old)) return;
-  const view = viewOf(pod.metadata, pod["spec"] as PodSpec);
+  const view = viewOf(pod.metadata, asItMayRun(registry, pod["spec"] as PodSpec));
   const { enforce, warn: warnLevel } = policyIn(registry, request.namespace);
   const violations = violationsOf(view, enforce);
   if (violations.length > 0) {
@@ -74,6 +75,14 @@ function warn(view: PodView, level: LevelVersion, request: AdmissionRequest): vo
   const violations = violationsOf(view, level);
   if (violations.length === 0) return;
   request.warnings.push(`would violate PodSecurity "${describe(level)}": ${listOf(violations)}`);
+}
+
+/** An agent of level 1.32 ignores `hostUsers`: while there is one, a user namespace excuses nothing. */
+function asItMayRun(registry: ResourceRegistry, spec: PodSpec): PodSpec {
+  if (spec.hostUsers !== false) return spec;
+  const nodes = registry.builtIn("", "nodes").stored?.cache.list("") ?? [];
+  const versions = nodes.map((each) => (each.decode() as Node).status?.nodeInfo?.kubeletVersion);
+  return versions.some((each) => each?.startsWith("v1.32.")) ? { ...spec, hostUsers: true } : spec;
 }
 
 /** Of what can change in a pod, only these matter here: other changes of old pods are let through. */

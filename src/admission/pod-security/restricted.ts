@@ -3,7 +3,7 @@
  * of the baseline. A check here replaces the baseline's of the same name.
  */
 import type { Volume } from "kubernetes-types/core/v1.d.ts";
-import { addedCapabilities, explicitSeccomp } from "./baseline.ts";
+import { addedCapabilities, explicitSeccomp, procMount, unlessInUserNamespace } from "./baseline.ts";
 import type { Check } from "./baseline.ts";
 import { containersThat, named, plural, quoted, setters } from "./pod-view.ts";
 import type { PodView, Violation } from "./pod-view.ts";
@@ -11,9 +11,10 @@ import type { PodView, Violation } from "./pod-view.ts";
 export const restrictedChecks: readonly Check[] = [
   { id: "allowPrivilegeEscalation", sinceMinor: 8, find: privilegeEscalation },
   { id: "capabilities", sinceMinor: 22, find: capabilities },
+  { id: "procMount", sinceMinor: 35, find: procMount },
   { id: "hostPathVolumes", sinceMinor: 0, find: volumeTypes },
-  { id: "runAsNonRoot", sinceMinor: 0, find: nonRoot },
-  { id: "runAsUser", sinceMinor: 23, find: rootUser },
+  { id: "runAsNonRoot", sinceMinor: 0, find: unlessInUserNamespace(nonRoot) },
+  { id: "runAsUser", sinceMinor: 23, find: unlessInUserNamespace(rootUser) },
   { id: "seccompProfile", sinceMinor: 19, find: seccomp },
 ];
 
@@ -56,6 +57,7 @@ const allowedVolumes: ReadonlySet<string> = new Set([
   "downwardAPI",
   "emptyDir",
   "ephemeral",
+  "image",
   "persistentVolumeClaim",
   "projected",
   "secret",

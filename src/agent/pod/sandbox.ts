@@ -8,6 +8,7 @@ import { errorText } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hostsFile, podDns } from "../plan/dns-config.ts";
 import type { SyncPlan } from "../plan/sync-plan.ts";
+import { unsupportedFeature } from "../plan/unsupported.ts";
 import type { Pod } from "../types.ts";
 import { writeHosts } from "../volumes/container-mounts.ts";
 import { VolumeError } from "../volumes/volume-manager.ts";
@@ -22,6 +23,8 @@ export async function prepareSandbox(
 ): Promise<PreparedSandbox> {
   const { cache, cgroups, clusterDns, hostDns, paths } = context;
   const uid = pod.metadata.uid ?? "";
+  const lack = unsupportedFeature(pod);
+  if (lack !== undefined) failSandbox(context, pod, new Error(lack));
   let volumes = await prepareVolumes(context, pod);
   const config = sandboxConfig({
     pod,
@@ -67,13 +70,12 @@ async function createSandbox(context: AgentContext, pod: Pod, config: SandboxCon
     await cgroups.create(pod);
     return await startLimit.use(() => runtime.runSandbox(config));
   } catch (error) {
-    recordPodEvent(
-      context,
-      pod,
-      "Warning",
-      "FailedCreatePodSandBox",
-      `Failed to create pod sandbox: ${errorText(error)}`,
-    );
-    throw error;
+    return failSandbox(context, pod, error);
   }
+}
+
+function failSandbox(context: AgentContext, pod: Pod, error: unknown): never {
+  const message = `Failed to create pod sandbox: ${errorText(error)}`;
+  recordPodEvent(context, pod, "Warning", "FailedCreatePodSandBox", message);
+  throw error;
 }

@@ -20,7 +20,7 @@ import { timestamp } from "#resources/generated.ts";
 
 interface PodObject extends KubeObject {
   spec: { nodeName?: string; schedulingGates?: unknown[] };
-  status?: { phase?: string; conditions?: Condition[] };
+  status?: { phase?: string; nominatedNodeName?: string; conditions?: Condition[] };
 }
 
 interface Condition {
@@ -99,6 +99,9 @@ function checkBindable(
 
 function bind(pod: PodObject, binding: KubeObject, nodeName: string, now: string): void {
   pod.spec.nodeName = nodeName;
+  delete pod.status?.nominatedNodeName;
+  if (binding.metadata.labels !== undefined)
+    pod.metadata.labels = { ...pod.metadata.labels, ...binding.metadata.labels };
   if (binding.metadata.annotations !== undefined) {
     pod.metadata.annotations = { ...pod.metadata.annotations, ...binding.metadata.annotations };
   }

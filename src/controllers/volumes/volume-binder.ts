@@ -173,8 +173,11 @@ function* bind(volume: PersistentVolume, claim: PersistentVolumeClaim, nowMs: nu
   // A volume may have grown before its file system has: then the claim's size is its resizer's to say.
   const size =
     named.status.phase === "Bound" ? named.status.capacity?.["storage"] : bound.spec.capacity?.["storage"];
+  // Likewise its attributes.
+  const attributes = named.status.phase === "Pending" ? bound.spec.volumeAttributesClassName : undefined;
   yield* setClaimPhase(named, {
     phase: "Bound",
+    ...(attributes === undefined ? {} : { currentVolumeAttributesClassName: attributes }),
     ...(accessModes === undefined ? {} : { accessModes }),
     ...(size === undefined ? {} : { capacity: { storage: size } }),
   });

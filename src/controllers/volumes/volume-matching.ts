@@ -55,6 +55,8 @@ export function mismatches(volume: PersistentVolume, claim: PersistentVolumeClai
   if (sizeOf(volume) < quantityValue(claim.spec.resources?.requests?.["storage"] ?? "0"))
     problems.push("requested PV is too small");
   if (storageClassOf(volume) !== storageClassOf(claim)) problems.push(otherClass);
+  if ((volume.spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? ""))
+    problems.push("volumeAttributesClassName does not match");
   if ((volume.spec.volumeMode ?? "Filesystem") !== (claim.spec.volumeMode ?? "Filesystem"))
     problems.push("incompatible volumeMode");
   const modes = volume.spec.accessModes ?? [];

@@ -1,13 +1,15 @@
-/** Claims in use by pods and volumes bound to claims are not deleted under them: finalizers hold them. */
+/** Claims in use by pods, volumes bound to claims and the attributes classes of both are not deleted under them: finalizers hold them. */
 import { comesOrGoes, keyOf, on, patch, self, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
-import { persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
+import { persistentVolumeClaims, persistentVolumes, pods, volumeAttributesClasses } from "../kubernetes.ts";
 import type { Resource } from "../kubernetes.ts";
 import { claimKeysOfPod } from "./pod-claims.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { attributesClassesOf } from "#kinds/core/persistent-volume-claim-spec.ts";
 
 const claimFinalizer = "kubernetes.io/pvc-protection";
 const volumeFinalizer = "kubernetes.io/pv-protection";
+const attributesClassFinalizer = "kubernetes.io/vac-protection";
 
 export const claimProtectionController: Controller = {
   name: "pvc-protection-controller",
@@ -37,6 +39,31 @@ export const volumeProtectionController: Controller = {
     yield* protect(persistentVolumes as unknown as Resource, volume, volumeFinalizer, inUse);
   },
 };
+
+export const attributesClassProtectionController: Controller = {
+  name: "volumeattributesclass-protection-controller",
+  triggers: [
+    on(volumeAttributesClasses, self),
+    on(persistentVolumeClaims, leavingClasses),
+    on(persistentVolumes, leavingClasses),
+  ],
+  writes: [volumeAttributesClasses],
+  *plan(view, name) {
+    const attributesClass = view.get(volumeAttributesClasses, undefined, name);
+    if (attributesClass === undefined) return;
+    const inUse = (): boolean =>
+      view.list(persistentVolumes).some(({ spec }) => spec.volumeAttributesClassName === name) ||
+      view.list(persistentVolumeClaims).some((claim) => attributesClassesOf(claim).includes(name));
+    yield* protect(volumeAttributesClasses, attributesClass, attributesClassFinalizer, inUse);
+  },
+};
+
+function leavingClasses(_user: KubeObject, view: View): string[] {
+  return view
+    .list(volumeAttributesClasses)
+    .filter(({ metadata }) => metadata.deletionTimestamp !== undefined)
+    .map(keyOf);
+}
 
 function* protect(resource: Resource, object: KubeObject, finalizer: string, inUse: () => boolean): Plan {
   const { uid, resourceVersion, deletionTimestamp } = object.metadata;

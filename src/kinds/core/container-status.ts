@@ -1,7 +1,6 @@
-/** What the status of a pod says of its containers' users, devices and claims. Upstream checks it also where gates keep it unused. */
+/** What the status of a pod says of its containers' users and devices. */
 import type { Container, PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported } from "../field-error.ts";
-import { dnsSubdomainErrors } from "../names.ts";
 import { idErrors } from "./security-context.ts";
 
 interface AllocatedResource {
@@ -19,12 +18,11 @@ export interface ReportedResources {
   containerStatuses?: ContainerStatus[];
   initContainerStatuses?: ContainerStatus[];
   ephemeralContainerStatuses?: ContainerStatus[];
-  resourceClaimStatuses?: { name?: string; resourceClaimName?: string }[];
 }
 
 export function reportedResourceErrors(status: ReportedResources, spec: PodSpec): FieldError[] {
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
-  const errors = claimErrors(status.resourceClaimStatuses ?? []);
+  const errors: FieldError[] = [];
   for (const [index, each] of containerStatuses.entries()) {
     const at = `status.containerStatuses[${index}]`;
     errors.push(...userErrors(each, at, spec), ...allocationErrors(each, at, spec.containers));
@@ -40,20 +38,6 @@ export function reportedResourceErrors(status: ReportedResources, spec: PodSpec)
       errors.push(forbidden(`${at}.allocatedResourcesStatus`, "must not be specified in container status"));
   }
   return errors;
-}
-
-/** Pods have no claims at this level, so that none can match. */
-function claimErrors(statuses: NonNullable<ReportedResources["resourceClaimStatuses"]>): FieldError[] {
-  return statuses.flatMap(({ name = "", resourceClaimName }, index) => {
-    const at = `status.resourceClaimStatuses[${index}].name`;
-    const isRepeated = statuses.slice(0, index).some((each) => (each.name ?? "") === name);
-    const wrongName = resourceClaimName === undefined ? [] : dnsSubdomainErrors(resourceClaimName);
-    return [
-      invalid(at, name, "must match the name of an entry in `spec.resourceClaims`"),
-      ...(isRepeated ? [duplicate(at, name)] : []),
-      ...wrongName.map((each) => invalid(at, resourceClaimName, each)),
-    ];
-  });
 }
 
 function userErrors({ user }: ContainerStatus, path: string, { os }: PodSpec): FieldError[] {
@@ -80,13 +64,19 @@ function allocationErrors(
   const container = containers.find((each) => each.name === name);
   return allocated.flatMap((resource, index) => {
     const at = `${path}.allocatedResourcesStatus[${index}]`;
-    const isKnown =
-      container === undefined || Object.hasOwn(container.resources?.requests ?? {}, resource.name ?? "");
+    const isKnown = container === undefined || resourceNamesOf(container).includes(resource.name ?? "");
     return [
       ...(isKnown ? [] : [unknownResource(`${at}.name`, resource.name ?? "")]),
       ...deviceErrors(resource.resources ?? [], `${at}.resources`),
     ];
   });
+}
+
+function resourceNamesOf({ resources }: Container): string[] {
+  return [
+    ...Object.keys(resources?.requests ?? {}),
+    ...(resources?.claims ?? []).map(({ name, request }) => `claim:${name}${request ? `/${request}` : ""}`),
+  ];
 }
 
 function unknownResource(path: string, name: string): FieldError {

@@ -16,7 +16,9 @@ import { dnsLabelErrors, portNameErrors, portNumberErrors } from "../names.ts";
 import { localPathErrors } from "../paths.ts";
 import { validateResourceRequirements } from "./resource-list.ts";
 import { validateSecurityContext } from "./security-context.ts";
-import { defaultPullPolicy } from "./volumes.ts";
+import { defaultPullPolicy, pullPolicyErrors } from "./volumes.ts";
+import { restartErrors } from "./container-restart.ts";
+import { claimNamesOf } from "./pod-claims.ts";
 
 export function defaultContainer(container: Container): void {
   container.terminationMessagePath ||= "/dev/termination-log";
@@ -52,8 +54,7 @@ export function validateContainers(scope: ContainerScope, path: string): FieldEr
       ...validateLifecycle(container.lifecycle, scope.gracePeriodSeconds, `${at}.lifecycle`),
       ...probeErrors(container, scope, at),
     );
-    if (container.restartPolicy !== undefined)
-      errors.push(forbidden(`${at}.restartPolicy`, "may not be set for non-init containers"));
+    errors.push(...restartErrors(container, at));
   }
   return [...errors, ...hostPortConflicts(containers, path)];
 }
@@ -64,15 +65,12 @@ export function validateInitContainers(scope: ContainerScope, path: string): Fie
   for (const [index, container] of (scope.spec.initContainers ?? []).entries()) {
     const at = `${path}[${index}]`;
     errors.push(...validateCommon(container, scope, at));
-    const policy = container.restartPolicy;
-    const restarts = policy === "Always";
-    if (policy !== undefined && !restarts)
-      errors.push(notSupported(`${at}.restartPolicy`, policy, ["Always"]));
+    errors.push(...restartErrors(container, at));
     if (container.name && names.has(container.name)) errors.push(duplicate(`${at}.name`, container.name));
     if (container.name) names.add(container.name);
     // Each runs alone, and upstream looks at each as if it were the only one.
     errors.push(...hostPortConflicts([container], path));
-    if (restarts) {
+    if (container.restartPolicy === "Always") {
       errors.push(
         ...validateLifecycle(container.lifecycle, scope.gracePeriodSeconds, `${at}.lifecycle`),
         ...probeErrors(container, scope, at),
@@ -84,6 +82,15 @@ export function validateInitContainers(scope: ContainerScope, path: string): Fie
         errors.push(
           forbidden(`${at}.${field}`, "may not be set for init containers without restartPolicy=Always"),
         );
+    for (const [position, { restartPolicy }] of (container.resizePolicy ?? []).entries())
+      if (restartPolicy === "RestartContainer")
+        errors.push(
+          invalid(
+            `${at}.resizePolicy[${position}].restartPolicy`,
+            restartPolicy,
+            "must not be set to 'RestartContainer' for non-sidecar initContainers",
+          ),
+        );
   }
   return errors;
 }
@@ -94,6 +101,7 @@ const ephemeralForbidden = [
   "resources",
   "resizePolicy",
   "restartPolicy",
+  "restartPolicyRules",
   "livenessProbe",
   "readinessProbe",
   "startupProbe",
@@ -144,7 +152,7 @@ function isSet(container: Container, field: (typeof ephemeralForbidden)[number])
   const { resources } = container;
   return (
     field !== "resources" ||
-    (["limits", "requests"] as const).some(
+    (["limits", "requests", "claims"] as const).some(
       (each) => resources?.[each] !== undefined || isGivenEmpty(resources, each),
     )
   );
@@ -171,12 +179,9 @@ function validateCommon(container: Container, scope: ContainerScope, path: strin
     ...validateMounts(container, scope, `${path}.volumeMounts`),
     ...validateDevices(container, scope, `${path}.volumeDevices`),
   );
-  const pullPolicy = container.imagePullPolicy ?? "";
-  if (!["Always", "IfNotPresent", "Never"].includes(pullPolicy))
-    errors.push(notSupported(`${path}.imagePullPolicy`, pullPolicy, ["Always", "IfNotPresent", "Never"]));
-  const claims = new Set((scope.spec.resourceClaims ?? []).map((each) => each.name));
   errors.push(
-    ...validateResourceRequirements(container.resources, claims, `${path}.resources`),
+    ...pullPolicyErrors(container.imagePullPolicy ?? "", `${path}.imagePullPolicy`),
+    ...validateResourceRequirements(container.resources, claimNamesOf(scope.spec), `${path}.resources`),
     ...resizePolicyErrors(container, scope.spec, `${path}.resizePolicy`),
     ...validateSecurityContext(container.securityContext, `${path}.securityContext`, scope.hostUsers),
   );
@@ -186,16 +191,18 @@ function validateCommon(container: Container, scope: ContainerScope, path: strin
 function resizePolicyErrors(container: Container, spec: PodSpec, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const seen = new Set<string>();
-  for (const [index, each] of (container.resizePolicy ?? []).entries()) {
-    const at = `${path}[${index}]`;
-    if (seen.has(each.resourceName)) errors.push(duplicate(at, each.resourceName));
-    seen.add(each.resourceName);
-    if (!["cpu", "memory"].includes(each.resourceName))
-      errors.push(notSupported(at, each.resourceName ?? "", ["cpu", "memory"]));
-    if (!["NotRequired", "RestartContainer"].includes(each.restartPolicy))
-      errors.push(notSupported(at, each.restartPolicy ?? "", ["NotRequired", "RestartContainer"]));
-    if (spec.restartPolicy === "Never" && each.restartPolicy !== "NotRequired")
-      errors.push(invalid(at, each.restartPolicy, "must be 'NotRequired' when `restartPolicy` is 'Never'"));
+  // Upstream gives the index for duplicates only.
+  const check = (value: string, supported: readonly string[]): void => {
+    if (!supported.includes(value))
+      errors.push(value ? notSupported(path, value, supported) : required(path));
+  };
+  for (const [index, { resourceName, restartPolicy }] of (container.resizePolicy ?? []).entries()) {
+    if (seen.has(resourceName)) errors.push(duplicate(`${path}[${index}]`, resourceName));
+    seen.add(resourceName);
+    check(resourceName, ["cpu", "memory"]);
+    check(restartPolicy, ["NotRequired", "RestartContainer"]);
+    if (spec.restartPolicy === "Never" && restartPolicy !== "NotRequired")
+      errors.push(invalid(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"));
   }
   return errors;
 }

@@ -4,12 +4,21 @@ import type {
   EnvFromSource,
   EnvVar,
   EnvVarSource,
+  FileKeySelector,
   ObjectFieldSelector,
+  PodSpec,
   ResourceFieldSelector,
 } from "kubernetes-types/core/v1.d.ts";
-import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
-import { configKeyErrors, dnsSubdomainErrors, envVarNameErrors, qualifiedNameErrors } from "../names.ts";
+import { type FieldError, invalid, notFound, notSupported, required } from "../field-error.ts";
+import {
+  configKeyErrors,
+  dnsLabelErrors,
+  dnsSubdomainErrors,
+  envVarNameErrors,
+  qualifiedNameErrors,
+} from "../names.ts";
 import { compareQuantities } from "../quantity.ts";
+import { noBackstepsErrors } from "../paths.ts";
 
 const envFields = [
   "metadata.name",
@@ -55,6 +64,8 @@ export function defaultEnvironment(container: Pick<Container, "env">): void {
     if (fieldRef !== undefined) fieldRef.apiVersion ||= "v1";
     const resource = variable.valueFrom?.resourceFieldRef;
     if (resource !== undefined) resource.divisor ??= "0";
+    const file = variable.valueFrom?.fileKeyRef;
+    if (file !== undefined) file.optional ??= false;
   }
 }
 
@@ -95,12 +106,16 @@ function validateValueFrom(source: EnvVarSource, value: string, path: string): F
         ...configKeyErrors(reference.key).map((each) => invalid(`${path}.${field}.key`, reference.key, each)),
       );
   }
+  if (source.fileKeyRef !== undefined) {
+    count += 1;
+    errors.push(...fileKeyErrors(source.fileKeyRef, `${path}.fileKeyRef`));
+  }
   if (count === 0)
     errors.push(
       invalid(
         path,
         "",
-        "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`",
+        "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`",
       ),
     );
   else {
@@ -109,6 +124,34 @@ function validateValueFrom(source: EnvVarSource, value: string, path: string): F
       errors.push(invalid(path, "", "may not have more than one field specified at a time"));
   }
   return errors;
+}
+
+function fileKeyErrors(file: FileKeySelector, path: string): FieldError[] {
+  const check = (field: "key" | "volumeName", rule: (name: string) => string[]): FieldError[] =>
+    file[field]
+      ? rule(file[field]).map((each) => invalid(`${path}.${field}`, file[field], each))
+      : [required(`${path}.${field}`)];
+  return [
+    ...check("key", envVarNameErrors),
+    ...check("volumeName", dnsLabelErrors),
+    ...(file.path ? noBackstepsErrors(file.path, `${path}.path`) : [required(`${path}.path`)]),
+  ];
+}
+
+/** Files of variables lie in emptyDir volumes. `path` is the container's. */
+export function envFileVolumeErrors(
+  { env = [] }: Container,
+  { volumes }: PodSpec,
+  path: string,
+): FieldError[] {
+  return env.flatMap(({ valueFrom }, index) => {
+    const name = valueFrom?.fileKeyRef?.volumeName;
+    if (name === undefined) return [];
+    const at = `${path}.env[${index}].valueFrom.fileKeyRef.volumeName`;
+    const volume = volumes?.findLast((each) => each.name === name);
+    if (volume === undefined) return [notFound(at, name)];
+    return volume.emptyDir ? [] : [invalid(at, name, "referenced volume must be of type emptyDir")];
+  });
 }
 
 export function validateEnvFrom(sources: readonly EnvFromSource[] | undefined, path: string): FieldError[] {

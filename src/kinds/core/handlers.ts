@@ -124,13 +124,9 @@ function validateHttpGet(action: HTTPGetAction, path: string): FieldError[] {
 
 function validateSleep(seconds: number, gracePeriodSeconds: number | undefined, path: string): FieldError[] {
   const grace = gracePeriodSeconds ?? 0;
-  if (gracePeriodSeconds === undefined || (seconds > 0 && seconds <= grace)) return [];
+  if (gracePeriodSeconds === undefined || (seconds >= 0 && seconds <= grace)) return [];
   return [
-    invalid(
-      path,
-      seconds,
-      `must be greater than 0 and less than terminationGracePeriodSeconds (${grace}). Enable AllowPodLifecycleSleepActionZeroValue feature gate for zero sleep.`,
-    ),
+    invalid(path, seconds, `must be non-negative and less than terminationGracePeriodSeconds (${grace})`),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** The spec of a claim, which also stands in ephemeral volumes and StatefulSets. */
-import type { PersistentVolumeClaimSpec } from "kubernetes-types/core/v1.d.ts";
-import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
+import type { PersistentVolumeClaim, PersistentVolumeClaimSpec } from "kubernetes-types/core/v1.d.ts";
+import { type FieldError, forbidden, invalid, notSupported, required, tightened } from "../field-error.ts";
 import { validateLabelSelector } from "../label-selector.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { compareQuantities } from "../quantity.ts";
@@ -77,5 +77,23 @@ export function validateClaimSpec(
         ),
       );
   }
-  return errors;
+  return [...errors, ...attributesClassNameErrors(spec.volumeAttributesClassName, path)];
+}
+
+/** `path` is the spec's, of a claim or of a volume. */
+export function attributesClassNameErrors(name: string | undefined, path: string): FieldError[] {
+  const wrong = name ? dnsSubdomainErrors(name) : [];
+  return tightened(wrong.map((each) => invalid(`${path}.volumeAttributesClassName`, name, each)));
+}
+
+/** The VolumeAttributesClasses that a claim asks for, has, or is being given. */
+export function attributesClassesOf({
+  spec,
+  status,
+}: Pick<PersistentVolumeClaim, "spec" | "status">): string[] {
+  return [
+    spec?.volumeAttributesClassName,
+    status?.currentVolumeAttributesClassName,
+    status?.modifyVolumeStatus?.targetVolumeAttributesClassName,
+  ].flatMap((name) => name || []);
 }

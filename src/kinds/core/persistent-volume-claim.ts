@@ -24,8 +24,6 @@ type Amounts = Record<string, string> | undefined;
 
 const classKey = "volume.beta.kubernetes.io/storage-class";
 
-const status = statusSubresource<ClaimObject>({ validateUpdate: validateStatus });
-
 export const persistentVolumeClaim = defineKind<ClaimObject>({
   group: "",
   version: "v1",
@@ -73,6 +71,8 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
     const was = (before.resources?.requests as Amounts)?.["storage"];
     if (old.status?.phase === "Bound" && munged.resources?.requests !== undefined && was !== undefined)
       munged.resources.requests = { ...munged.resources.requests, storage: was };
+    if (old.status?.phase === "Bound")
+      Object.assign(munged, { volumeAttributesClassName: before.volumeAttributesClassName });
     if (!deepEqual(munged, before))
       errors.push(
         forbidden(
@@ -85,23 +85,13 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
       errors.push(forbidden("spec.resources.requests.storage", "field can not be less than status.capacity"));
     if (object.spec.volumeMode !== before.volumeMode)
       errors.push(invalid("volumeMode", object.spec.volumeMode, "field is immutable"));
-    return errors;
+    return [...errors, ...attributesClassErrors(object, old)];
   },
   warnings: ({ metadata, spec }) => [
     ...storageAnnotationWarnings(metadata, [classKey]),
     ...claimSpecWarnings(spec, "spec"),
   ],
-  subresources: {
-    status: {
-      ...status,
-      prepareUpdate(object, old, context) {
-        status.prepareUpdate?.(object, old, context);
-        // Classes of attributes are behind a feature gate.
-        for (const field of ["currentVolumeAttributesClassName", "modifyVolumeStatus"] as const)
-          if (old.status?.[field] === undefined) delete object.status?.[field];
-      },
-    },
-  },
+  subresources: { status: statusSubresource<ClaimObject>({ validateUpdate: validateStatus }) },
   columns: [
     nameColumn,
     text("Status", fieldOf("core.v1.PersistentVolumeClaimStatus", "phase"), ({ metadata, status }) =>
@@ -137,10 +127,18 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
   resetFields: ["status"],
 });
 
-/** What Kubernetes 1.32 has behind feature gates: sources of other namespaces, classes of attributes. */
+/** A class can be taken back only as long as the volume has none. */
+function attributesClassErrors({ spec }: ClaimObject, old: ClaimObject): FieldError[] {
+  const name = spec.volumeAttributesClassName;
+  if (name || name === old.spec.volumeAttributesClassName) return [];
+  if (old.status?.currentVolumeAttributesClassName === undefined) return [];
+  const rule = `update to ${name === undefined ? "nil" : "empty string"} is forbidden when status.currentVolumeAttributesClassName is not nil`;
+  return [forbidden("spec.volumeAttributesClassName", rule)];
+}
+
+/** Sources in other namespaces are behind a feature gate. */
 function dropUnused(spec: PersistentVolumeClaimSpec, old?: PersistentVolumeClaimSpec): void {
   if (spec.dataSourceRef?.namespace && old?.dataSourceRef === undefined) delete spec.dataSourceRef;
-  if (old?.volumeAttributesClassName === undefined) delete spec.volumeAttributesClassName;
 }
 
 /** Either way of naming the source sets the other. */
@@ -176,9 +174,9 @@ function validateStatus({ status }: ClaimObject): FieldError[] {
   );
   const states = (status as { allocatedResourceStatuses?: Amounts } | undefined)?.allocatedResourceStatuses;
   for (const [name, state] of sortedEntries(states)) {
-    errors.push(...amountNameErrors(name, "status.allocatedResourceStatus"));
+    errors.push(...amountNameErrors(name, "status.allocatedResourceStatuses"));
     if (!resizeStates.includes(state))
-      errors.push(notSupported("status.allocatedResourceStatus", name, resizeStates));
+      errors.push(notSupported("status.allocatedResourceStatuses", name, resizeStates));
   }
   for (const [name, value] of sortedEntries(status?.allocatedResources as Amounts)) {
     const wrong = amountNameErrors(name, "status.allocatedResources");

@@ -4,7 +4,7 @@ import { givenMap } from "../go/go-print.ts";
 import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { noBackstepsErrors } from "../paths.ts";
-import { accessModes, mixesOncePod } from "./persistent-volume-claim-spec.ts";
+import { accessModes, attributesClassNameErrors, mixesOncePod } from "./persistent-volume-claim-spec.ts";
 import { compareQuantities } from "../quantity.ts";
 import { basicQuantityErrors } from "./resource-list.ts";
 import { validateNodeSelector } from "./scheduling.ts";
@@ -51,6 +51,7 @@ export function volumeSpecErrors(spec: PersistentVolumeSpec, path: string, name:
     ...affinityErrors(spec, path),
     ...sourceErrors(spec, path, name),
     ...classAndModeErrors(spec, path),
+    ...attributesClassErrors(spec, path),
   ];
 }
 
@@ -144,6 +145,19 @@ function classAndModeErrors(
   const modes = ["Block", "Filesystem"];
   if (volumeMode !== undefined && !modes.includes(volumeMode))
     errors.push(notSupported(`${path}.volumeMode`, volumeMode, modes));
+  return errors;
+}
+
+function attributesClassErrors(
+  { volumeAttributesClassName: name, csi }: PersistentVolumeSpec,
+  path: string,
+): FieldError[] {
+  if (name === undefined) return [];
+  const errors = attributesClassNameErrors(name, path);
+  if (name === "")
+    errors.push(required(`${path}.volumeAttributesClassName`, "an empty string is disallowed"));
+  if (csi === undefined)
+    errors.push(required(`${path}.csi`, "has to be specified when using volumeAttributesClassName"));
   return errors;
 }
 

@@ -38,12 +38,9 @@ export const persistentVolume = defineKind<PersistentVolumeObject>({
   },
   prepareCreate(object, context) {
     object.status = { phase: "Pending", lastPhaseTransitionTime: context.now };
-    delete object.spec.volumeAttributesClassName;
   },
   prepareUpdate(object, old) {
     keepField(object, old, "status");
-    // Kubernetes 1.32 has it behind a feature gate.
-    if (old.spec.volumeAttributesClassName === undefined) delete object.spec.volumeAttributesClassName;
   },
   validate: (object) => [...volumeErrors(object), ...mountOptionErrors(object)],
   validateUpdate(object, old) {
@@ -70,6 +67,13 @@ export const persistentVolume = defineKind<PersistentVolumeObject>({
           goPrinted("VolumeNodeAffinity", object.spec.nodeAffinity),
           "field is immutable, except for updating from beta label to GA",
         ),
+      );
+    if (
+      old.spec.volumeAttributesClassName !== undefined &&
+      object.spec.volumeAttributesClassName === undefined
+    )
+      errors.push(
+        forbidden("spec.volumeAttributesClassName", "update from non-nil value to nil is forbidden"),
       );
     return errors;
   },

@@ -1,5 +1,11 @@
 /** What a pod asks of a node: effective requests and limits (KEP-753 for sidecars), and the quality-of-service class. */
-import type { Container, PodSpec } from "kubernetes-types/core/v1.d.ts";
+import type {
+  Container,
+  ContainerStatus,
+  PodSpec,
+  PodStatus,
+  ResourceRequirements,
+} from "kubernetes-types/core/v1.d.ts";
 import {
   type Quantity,
   addQuantities,
@@ -11,7 +17,12 @@ import {
 export type QosClass = "Guaranteed" | "Burstable" | "BestEffort";
 export type Quantities = Map<string, Quantity>;
 
-/** Requests by resource: the larger of running containers (with sidecars) and any one init step, plus overhead. */
+/** A pod's spec, a container, or the status of either. */
+export interface Sized {
+  resources?: ResourceRequirements;
+}
+
+/** Requests by resource: the pod's own, or else its containers', plus overhead. */
 export function podRequests(spec: PodSpec): Quantities {
   return aggregate(spec, "requests");
 }
@@ -25,7 +36,8 @@ export function formatQuantities(quantities: Quantities): Record<string, string>
   return Object.fromEntries([...quantities].map(([name, quantity]) => [name, formatQuantity(quantity)]));
 }
 
-function aggregate(spec: PodSpec, field: "requests" | "limits"): Quantities {
+/** The larger of running containers (with sidecars) and any one init step. */
+export function containerTotals(spec: PodSpec, field: "requests" | "limits"): Quantities {
   const total: Quantities = new Map();
   for (const container of spec.containers ?? []) add(total, resourcesOf(container, field));
   const sidecars: Quantities = new Map();
@@ -43,6 +55,59 @@ function aggregate(spec: PodSpec, field: "requests" | "limits"): Quantities {
     }
   }
   keepLarger(total, largest);
+  return total;
+}
+
+export function isPodLevelResource(name: string): boolean {
+  return name === "cpu" || name === "memory" || name.startsWith("hugepages-");
+}
+
+export function hasPodLevelResources({ resources }: PodSpec): boolean {
+  return (
+    resources !== undefined &&
+    Object.keys({ ...resources.requests, ...resources.limits }).some(isPodLevelResource)
+  );
+}
+
+/**
+ * The spec with what the pod holds while a resize is under way: the most of what it asks for, was granted and has.
+ * What its node can never grant does not count.
+ */
+export function heldSpec(spec: PodSpec, status: PodStatus | undefined): PodSpec {
+  if (status?.containerStatuses === undefined) return spec;
+  const isInfeasible = status.conditions?.some(
+    ({ type, reason }) => type === "PodResizePending" && reason === "Infeasible",
+  );
+  const held = <T extends Sized>(owner: T, told: PodStatus | ContainerStatus | undefined): T => {
+    if (told?.resources === undefined) return owner;
+    const all = [told, { resources: { requests: told.allocatedResources ?? {} } }, isInfeasible ? {} : owner];
+    return {
+      ...owner,
+      resources: { requests: largestOf(all, "requests"), limits: largestOf(all, "limits") },
+    };
+  };
+  const statuses = [...status.containerStatuses, ...(status.initContainerStatuses ?? [])];
+  const heldBy = (each: Container) =>
+    held(
+      each,
+      statuses.find(({ name }) => name === each.name),
+    );
+  return {
+    ...(hasPodLevelResources(spec) ? held(spec, status) : spec),
+    containers: spec.containers.map(heldBy),
+    initContainers: (spec.initContainers ?? []).map(heldBy),
+  };
+}
+
+function largestOf(all: readonly Sized[], field: "requests" | "limits"): Record<string, string> {
+  const largest: Quantities = new Map();
+  for (const each of all) keepLarger(largest, resourcesOf(each, field));
+  return formatQuantities(largest);
+}
+
+function aggregate(spec: PodSpec, field: "requests" | "limits"): Quantities {
+  const total = containerTotals(spec, field);
+  for (const [name, own] of resourcesOf(spec, field)) if (isPodLevelResource(name)) total.set(name, own);
   if (spec.overhead !== undefined && (field === "requests" || total.size > 0)) {
     const overhead: Quantities = new Map();
     for (const [name, value] of Object.entries(spec.overhead as Record<string, string>))
@@ -52,8 +117,8 @@ function aggregate(spec: PodSpec, field: "requests" | "limits"): Quantities {
   return total;
 }
 
-function resourcesOf(container: Container, field: "requests" | "limits"): Quantities {
-  const list = (container.resources?.[field] ?? {}) as Record<string, string>;
+function resourcesOf({ resources }: Sized, field: "requests" | "limits"): Quantities {
+  const list = (resources?.[field] ?? {}) as Record<string, string>;
   return new Map(Object.entries(list).map(([name, value]) => [name, parseQuantity(value)]));
 }
 
@@ -71,9 +136,9 @@ function keepLarger(total: Quantities, other: Quantities): void {
   }
 }
 
-/** Guaranteed: every container has equal cpu and memory requests and limits; BestEffort: none has any. */
+/** Guaranteed: every container has equal cpu and memory requests and limits; BestEffort: none has any. A pod's own resources count instead. */
 export function qosClassOf(spec: PodSpec): QosClass {
-  const containers = [...(spec.containers ?? []), ...(spec.initContainers ?? [])];
+  const containers = spec.resources ? [spec] : [...(spec.containers ?? []), ...(spec.initContainers ?? [])];
   const requests = new Map<string, bigint>();
   const limits = new Map<string, bigint>();
   let guaranteed = true;

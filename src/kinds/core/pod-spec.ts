@@ -1,6 +1,5 @@
 /** The spec of a pod, wherever it stands: defaults and validation of everything but its containers' details. */
 import type {
-  Container,
   HostAlias,
   PodDNSConfig,
   PodSpec,
@@ -15,10 +14,15 @@ import {
   validateEphemeralContainers,
   validateInitContainers,
 } from "./container.ts";
-import { forget } from "../decode.ts";
-import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, notSupported, required, tooLong } from "../field-error.ts";
 import { validateLabels } from "../metadata.ts";
-import { dnsLabelErrors, dnsSubdomainErrors, nameRule, qualifiedNameErrors } from "../names.ts";
+import {
+  dnsLabelErrors,
+  dnsSubdomainErrors,
+  nameRule,
+  qualifiedNameErrors,
+  searchDomainErrors,
+} from "../names.ts";
 import { validateResourceRequirements } from "./resource-list.ts";
 import {
   validateAffinity,
@@ -28,6 +32,10 @@ import {
 } from "./scheduling.ts";
 import { validateOsFields, validatePodSecurityContext } from "./security-context.ts";
 import { defaultVolume, validateVolumes } from "./volumes.ts";
+import { envFileVolumeErrors } from "./environment.ts";
+import { containersOf } from "./pod-annotations.ts";
+import { podClaimErrors } from "./pod-claims.ts";
+import { podResourceErrors } from "./pod-resources.ts";
 
 export function defaultPodSpec(spec: PodSpec): void {
   spec.dnsPolicy ||= "ClusterFirst";
@@ -48,35 +56,17 @@ export function defaultPodSpec(spec: PodSpec): void {
 export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   if (spec === undefined) return;
 
-  delete spec.hostUsers;
-  delete (spec as { resources?: unknown }).resources;
-  const context = spec.securityContext as Record<string, unknown> | undefined;
-  delete context?.["supplementalGroupsPolicy"];
-  delete context?.["seLinuxChangePolicy"];
-  dropImageVolumes(spec);
+  delete spec.schedulingGroup;
   for (const volume of spec.volumes ?? [])
-    for (const source of volume.projected?.sources ?? []) delete source.clusterTrustBundle;
-  for (const container of containersOf(spec)) {
-    if (container.securityContext?.procMount !== undefined) container.securityContext.procMount = "Default";
+    for (const source of volume.projected?.sources ?? []) {
+      delete source.clusterTrustBundle;
+      delete source.podCertificate;
+    }
+  for (const { container } of containersOf(spec, "")) {
+    if (container.lifecycle?.stopSignal === undefined) continue;
+    delete container.lifecycle.stopSignal;
+    if (Object.keys(container.lifecycle).length === 0) delete container.lifecycle;
   }
-}
-
-/** Upstream builds these lists anew: empty ones are gone afterwards. */
-function dropImageVolumes(spec: PodSpec): void {
-  const volumes = spec.volumes ?? [];
-  const isImage = (each: Volume): boolean => (each as { image?: unknown }).image !== undefined;
-  const images = new Set(volumes.filter(isImage).map((each) => each.name));
-  spec.volumes = volumes.filter((each) => !images.has(each.name));
-  if (spec.volumes.length === 0) forget(spec, "volumes");
-  for (const container of containersOf(spec)) {
-    container.volumeMounts = (container.volumeMounts ?? []).filter((each) => !images.has(each.name));
-    if (container.volumeMounts.length === 0) forget(container, "volumeMounts");
-  }
-}
-
-function containersOf(spec: PodSpec): Container[] {
-  const lists = [spec.containers, spec.initContainers, spec.ephemeralContainers] as const;
-  return lists.flatMap((each) => (each ?? []) as Container[]);
 }
 
 /** In the host's network a container's port is the host's port. */
@@ -96,9 +86,11 @@ export function validatePodSpec(spec: PodSpec, podName: string, path: string): F
     hostUsers: spec.hostUsers ?? true,
   };
   errors.push(
+    ...podClaimErrors(spec, `${path}.resourceClaims`),
     ...validateContainers(scope, `${path}.containers`),
     ...validateInitContainers(scope, `${path}.initContainers`),
     ...validateEphemeralContainers(scope, `${path}.ephemeralContainers`),
+    ...podResourceErrors(spec, `${path}.resources`),
     ...hostNetworkErrors(spec, podName !== "", path),
   );
   const restart = spec.restartPolicy ?? "";
@@ -133,6 +125,7 @@ export function validatePodSpec(spec: PodSpec, podName: string, path: string): F
     ...validateTopologySpread(spec.topologySpreadConstraints, `${path}.topologySpreadConstraints`),
     ...hostProcessErrors(spec, path),
     ...hostUsersErrors(spec, path),
+    ...hostnameOverrideErrors(spec, `${path}.hostnameOverride`),
     ...nameErrors(spec.serviceAccountName, `${path}.serviceAccountName`),
     ...nameErrors(spec.nodeName, `${path}.nodeName`),
   );
@@ -171,21 +164,15 @@ export function validatePodSpec(spec: PodSpec, podName: string, path: string): F
       ),
     );
   errors.push(...osErrors(spec, path));
-  const names = new Set<string>();
-  for (const [index, claim] of (spec.resourceClaims ?? []).entries()) {
-    const at = `${path}.resourceClaims[${index}].name`;
-    if (!claim.name) errors.push(required(at));
-    else if (names.has(claim.name)) errors.push(duplicate(at, claim.name));
-    else errors.push(...dnsLabelErrors(claim.name).map((each) => invalid(at, claim.name, each)));
-    names.add(claim.name);
-  }
+  for (const { container, at } of containersOf(spec, path))
+    errors.push(...envFileVolumeErrors(container, spec, at));
   return errors;
 }
 
 function osErrors(spec: PodSpec, path: string): FieldError[] {
   if (spec.os === undefined) return [];
   const name = spec.os.name ?? "";
-  if (name === "") return [required(`${path}.os.name`, "cannot be empty")];
+  if (name === "") return [required(`${path}.os.name`)];
   if (name !== "linux" && name !== "windows") return [notSupported(`${path}.os`, name, ["linux", "windows"])];
   return validateOsFields(spec, path);
 }
@@ -253,9 +240,29 @@ function hostProcessErrors(spec: PodSpec, path: string): FieldError[] {
 
 function hostUsersErrors(spec: PodSpec, path: string): FieldError[] {
   if (spec.hostUsers !== false) return [];
-  return (["hostNetwork", "hostPID", "hostIPC"] as const)
-    .filter((field) => spec[field] === true)
-    .map((field) => forbidden(`${path}.${field}`, "when `hostUsers` is false"));
+  // Upstream writes two of them with a capital.
+  const shared = Object.entries({
+    hostNetwork: spec.hostNetwork,
+    HostPID: spec.hostPID,
+    HostIPC: spec.hostIPC,
+  });
+  const withDevices = containersOf(spec, path).filter(({ container }) => container.volumeDevices?.length);
+  return [
+    ...shared.filter(([, isShared]) => isShared).map(([field]) => `${path}.${field}`),
+    ...withDevices.map(({ at }) => `${at}.volumeDevices`),
+  ].map((at) => forbidden(at, "when `hostUsers` is false"));
+}
+
+function hostnameOverrideErrors(spec: PodSpec, path: string): FieldError[] {
+  const name = spec.hostnameOverride;
+  if (name === undefined) return [];
+  return [
+    ...(["setHostnameAsFQDN", "hostNetwork"] as const)
+      .filter((field) => spec[field])
+      .map((field) => forbidden(path, `may not be specified when ${field} is true`)),
+    ...(name.length > 64 ? [tooLong(path, 64)] : []),
+    ...dnsSubdomainErrors(name).map((each) => invalid(path, name, each)),
+  ];
 }
 
 function validateDnsConfig(config: PodDNSConfig | undefined, policy: string, path: string): FieldError[] {
@@ -285,8 +292,9 @@ function validateDnsConfig(config: PodDNSConfig | undefined, policy: string, pat
       ),
     );
   for (const [index, search] of searches.entries()) {
+    if (search === ".") continue;
     const name = search.endsWith(".") ? search.slice(0, -1) : search;
-    errors.push(...dnsSubdomainErrors(name).map((each) => invalid(`${path}.searches[${index}]`, name, each)));
+    errors.push(...searchDomainErrors(name).map((each) => invalid(`${path}.searches[${index}]`, name, each)));
   }
   for (const [index, option] of (config.options ?? []).entries())
     if (!option.name) errors.push(required(`${path}.options[${index}]`, "must not be empty"));

@@ -1,20 +1,15 @@
-/** What may change on a pod: by ordinary updates, by its status, and by adding ephemeral containers. */
+/** What may change on a pod: by ordinary updates, and by adding ephemeral containers. */
 import { givenMap, goPrinted, goPrintedList } from "../go/go-print.ts";
 import type { EphemeralContainer, PodSpec, Toleration } from "kubernetes-types/core/v1.d.ts";
-import { ipErrors } from "../strict-ip.ts";
-import { type ReportedResources, reportedResourceErrors } from "./container-status.ts";
 import { forget } from "../decode.ts";
 import { copyOf, deepEqual } from "../equality.ts";
-import { type FieldError, forbidden, internal, invalid, required } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, required } from "../field-error.ts";
 import { goDiff } from "../go/go-diff.ts";
-import { isIPv4, parseIp } from "../ip.ts";
-import { dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
 import type { PodObject } from "./pod-columns.ts";
-import { qosClassOf } from "./pod-requests.ts";
 import { mirrorKey, podAnnotationErrors, podAnnotationUpdateErrors } from "./pod-annotations.ts";
 import { validatePod } from "./pod-validation.ts";
 import { validateTolerations } from "./scheduling.ts";
-import { countGeneration, keepField } from "../strategy.ts";
+import { countGeneration, keepField, keepWrittenMetadata } from "../strategy.ts";
 
 const immutableText =
   "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
@@ -71,7 +66,7 @@ export function validatePodUpdate(object: PodObject, old: PodObject): FieldError
   return errors;
 }
 
-function annotationErrors({ metadata, spec }: PodObject, old: PodObject): FieldError[] {
+export function annotationErrors({ metadata, spec }: PodObject, old: PodObject): FieldError[] {
   return [
     ...podAnnotationUpdateErrors(metadata.annotations, old.metadata.annotations),
     ...podAnnotationErrors(metadata.annotations, spec, "metadata.annotations"),
@@ -189,123 +184,19 @@ function gatedNodeAffinityErrors(spec: PodSpec, before: PodSpec): FieldError[] {
   });
 }
 
-/** The status of a pod, written by its node: the spec and the owners stay. */
-export function preparePodStatus(object: PodObject, old: PodObject): void {
-  keepField(object, old, "spec");
-  delete object.metadata.deletionTimestamp;
-  if (old.metadata.deletionTimestamp !== undefined)
-    object.metadata.deletionTimestamp = old.metadata.deletionTimestamp;
-  if (old.metadata.ownerReferences === undefined) delete object.metadata.ownerReferences;
-  else object.metadata.ownerReferences = old.metadata.ownerReferences;
-  object.status ??= {};
-  if (!object.status.qosClass) object.status.qosClass = old.status?.qosClass ?? qosClassOf(object.spec);
-}
-
-export function validatePodStatusUpdate(object: PodObject, old: PodObject): FieldError[] {
-  const errors: FieldError[] = [];
-  const { status = {} } = object;
-  if (object.spec.nodeName !== old.spec.nodeName)
-    errors.push(forbidden("status.nodeName", "may not be changed directly"));
-  const nominated = status.nominatedNodeName;
-  if (nominated && nominated !== old.status?.nominatedNodeName)
-    errors.push(
-      ...dnsSubdomainErrors(nominated).map((each) => invalid("status.nominatedNodeName", nominated, each)),
-    );
-  const before = old.status?.qosClass;
-  if (before && status.qosClass !== before)
-    errors.push(invalid("status.qosClass", status.qosClass ?? "", "field is immutable"));
-  const policy = old.spec.restartPolicy;
-  const sidecars = new Set(
-    (old.spec.initContainers ?? [])
-      .filter((each) => each.restartPolicy === "Always")
-      .map((each) => each.name),
-  );
-  return [
-    ...annotationErrors(object, old),
-    ...conditionTypeErrors(status.conditions),
-    ...errors,
-    ...transitionErrors(object, old, "containerStatuses", policy),
-    ...transitionErrors(object, old, "initContainerStatuses", policy, sidecars),
-    ...transitionErrors(object, old, "ephemeralContainerStatuses", "Never"),
-    ...addressErrors("podIP", status.podIPs),
-    ...hostAddressErrors(status),
-    ...reportedResourceErrors(status as ReportedResources, object.spec),
-  ];
-}
-
-/** Conditions that are not the system's own have qualified names. Upstream looks for them in the metadata. */
-function conditionTypeErrors(conditions: readonly { type: string }[] | undefined): FieldError[] {
-  const own = ["PodScheduled", "Ready", "Initialized"];
-  return (conditions ?? []).flatMap(({ type }, index) =>
-    own.includes(type)
-      ? []
-      : qualifiedNameErrors(type).map((each) => invalid(`metadata.conditions[${index}].Type`, type, each)),
-  );
-}
-
-/** A container that is over stays over, unless it may be started again. */
-function transitionErrors(
-  object: PodObject,
-  old: PodObject,
-  field: "containerStatuses" | "initContainerStatuses" | "ephemeralContainerStatuses",
-  policy: string | undefined,
-  restarting: ReadonlySet<string> = new Set(),
-): FieldError[] {
-  if (policy === "Always") return [];
-  return (old.status?.[field] ?? []).flatMap((was, index) => {
-    const code = was.state?.terminated?.exitCode;
-    if (code === undefined || (code !== 0 && policy === "OnFailure") || restarting.has(was.name)) return [];
-    return (object.status?.[field] ?? [])
-      .filter((each) => each.name === was.name && each.state?.terminated === undefined)
-      .map(() =>
-        forbidden(`status.${field}[${index}].state`, "may not be transitioned to non-terminated state"),
-      );
-  });
-}
-
-function hostAddressErrors({ hostIP = "", hostIPs = [] }: NonNullable<PodObject["status"]>): FieldError[] {
-  const first = hostIPs[0]?.ip ?? "";
-  return [
-    ...(hostIPs.length === 0 || first === hostIP
-      ? []
-      : [invalid("status.hostIPs[0].ip", first, "must be equal to `hostIP`")]),
-    ...addressErrors("hostIP", hostIPs),
-  ];
-}
-
-/** At most one address of each family. */
-function addressErrors(what: "podIP" | "hostIP", list: readonly { ip?: string }[] | undefined): FieldError[] {
-  const path = `status.${what}s`;
-  const addresses = (list ?? []).map((each) => each.ip ?? "");
-  const errors = addresses.flatMap((ip, index) => ipErrors(ip, `${path}[${index}]`));
-  if (addresses.length < 2) return errors;
-  const wrong = addresses.findIndex((ip) => parseIp(ip) === undefined);
-  if (wrong >= 0)
-    errors.push(
-      internal(
-        path,
-        `failed to check for dual stack with error:invalid IP[${wrong}]: ${addresses[wrong] ?? ""}`,
-      ),
-    );
-  const shown = addresses.map((ip) => goPrinted("PodIP", { ip }));
-  const isDual =
-    wrong < 0 && addresses.length === 2 && isIPv4(addresses[0] ?? "") !== isIPv4(addresses[1] ?? "");
-  if (!isDual) errors.push(invalid(path, shown, "may specify no more than one IP for each IP family"));
-  return errors;
-}
-
-/** Only spec.ephemeralContainers may change, and nobody comes to own them. */
-export function prepareEphemeralContainers(object: PodObject, old: PodObject): void {
-  const added = object.spec.ephemeralContainers;
-  const metadata = copyOf(old.metadata);
-  if (object.metadata.resourceVersion !== undefined)
-    metadata.resourceVersion = object.metadata.resourceVersion;
-  object.metadata = metadata;
-  object.spec = copyOf(old.spec);
-  if (added === undefined) delete object.spec.ephemeralContainers;
-  else object.spec.ephemeralContainers = added;
+/** Makes `object` the stored pod with one change of its spec, for subresources that may change nothing else. */
+export function changeSpecOnly(object: PodObject, old: PodObject, change: (spec: PodSpec) => void): void {
+  keepWrittenMetadata(object, old);
   keepField(object, old, "status");
+  if (old.metadata.deletionTimestamp === undefined) delete object.metadata.deletionTimestamp;
+  object.spec = copyOf(old.spec);
+  change(object.spec);
   countGeneration(object, old);
+}
+
+export function prepareEphemeralContainers(object: PodObject, old: PodObject): void {
+  const given = object.spec;
+  changeSpecOnly(object, old, (spec) => keepSpec(spec, given, "ephemeralContainers"));
 }
 
 export function validateEphemeralContainersUpdate(object: PodObject, old: PodObject): FieldError[] {

@@ -1,8 +1,8 @@
 /** Warnings about pod specs: what is accepted and probably not meant (k8s.io/kubernetes, pkg/api/pod). */
 import type {
   Container,
-  ContainerPort,
   EnvVar,
+  NodeSelectorTerm,
   PodAffinityTerm,
   PodSpec,
   ProjectedVolumeSource,
@@ -17,10 +17,11 @@ import {
   nodeTermWarnings,
   removedSourceWarnings,
 } from "../deprecations.ts";
-import { dnsLabelErrors } from "../names.ts";
+import { dnsLabelErrors, labelValueErrors } from "../names.ts";
 import { ipWarnings } from "../strict-ip.ts";
 import { appArmorPrefix, containersOf, seccompPodKey, seccompPrefix } from "./pod-annotations.ts";
 import { appArmorOf } from "./security-context.ts";
+import { portNameWarnings, portWarnings } from "./port-warnings.ts";
 
 const removedSources = [
   "photonPersistentDisk",
@@ -71,6 +72,7 @@ export function podSpecWarnings(spec: PodSpec, annotations: Annotations, path: s
       ...containerWarnings(container, where),
     ]),
     ...portWarnings(containers),
+    ...portNameWarnings(containers),
     ...((spec.terminationGracePeriodSeconds ?? 0) < 0
       ? [
           `${at}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`,
@@ -98,13 +100,21 @@ function nodeAffinityWarnings({ affinity }: PodSpec, path: string): string[] {
         `${path}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${index}]`,
       ),
     ),
-    ...(preferred ?? []).flatMap(({ preference }, index) =>
-      nodeTermWarnings(
-        preference,
-        `${path}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`,
+    ...(preferred ?? []).flatMap(({ preference }, index) => {
+      const at = `${path}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`;
+      return [...nodeTermWarnings(preference, at), ...labelValueWarnings(preference, at)];
+    }),
+  ];
+}
+
+function labelValueWarnings({ matchExpressions = [] }: NodeSelectorTerm, path: string): string[] {
+  return matchExpressions.flatMap(({ values = [] }, index) =>
+    values.flatMap((value, position) =>
+      labelValueErrors(value).map(
+        (text) => `${path}.matchExpressions[${index}].values[${position}]: ${value} is invalid, ${text}`,
       ),
     ),
-  ];
+  );
 }
 
 function spreadWarnings(spec: PodSpec, at: string): string[] {
@@ -270,34 +280,6 @@ function hiddenVariables(variables: readonly EnvVar[], at: string): string[] {
           `${at}.env[${index}]: hides previous definition of ${JSON.stringify(name)}, which may be dropped when using apply`,
         ];
   });
-}
-
-function portWarnings(containers: readonly { container: Container; at: string }[]): string[] {
-  const warnings: string[] = [];
-  const earlier: { port: ContainerPort; path: string }[] = [];
-  for (const { container, at: owner } of containers)
-    for (const [index, port] of (container.ports ?? []).entries()) {
-      const at = `${owner}.ports[${index}]`;
-      if (port.hostIP && !port.hostPort)
-        warnings.push(
-          `${at}: hostIP set without hostPort: {Name:${port.name ?? ""} HostPort:0 ContainerPort:${port.containerPort} Protocol:${port.protocol} HostIP:${port.hostIP}}`,
-        );
-      for (const other of earlier) {
-        const problem = portProblem(port, other.port);
-        if (problem !== undefined) warnings.push(`${at}: ${problem} port definition with ${other.path}`);
-      }
-      earlier.push({ port, path: at });
-    }
-  return warnings;
-}
-
-function portProblem(port: ContainerPort, other: ContainerPort): string | undefined {
-  if (port.containerPort !== other.containerPort || port.protocol !== other.protocol) return undefined;
-  const { hostPort = 0, hostIP = "" } = port;
-  const { hostPort: otherPort = 0, hostIP: otherIp = "" } = other;
-  if (hostPort === otherPort && hostIP === otherIp) return "duplicate";
-  if (hostPort === 0 || otherPort === 0) return "overlapping";
-  return hostPort === otherPort && (hostIP === "") !== (otherIp === "") ? "dangerously ambiguous" : undefined;
 }
 
 function affinityWarnings(spec: PodSpec, at: string): string[] {

@@ -7,15 +7,16 @@ import { dropInitContainerAnnotations, syncAppArmor } from "./pod-annotations.ts
 import { defaultHostPorts, defaultPodSpec, dropDisabledPodFields } from "./pod-spec.ts";
 import {
   prepareEphemeralContainers,
-  preparePodStatus,
   validateEphemeralContainersUpdate,
-  validatePodStatusUpdate,
   validatePodUpdate,
 } from "./pod-update.ts";
+import { resizeSubresource } from "./pod-resize.ts";
+import { defaultPodResources } from "./pod-resources.ts";
+import { preparePodStatus, validatePodStatusUpdate } from "./pod-status.ts";
 import { validateNewPod } from "./pod-validation.ts";
 import { hostnameWarnings, podSpecWarnings } from "./pod-warnings.ts";
 import { defaultRequests } from "./resource-list.ts";
-import { applyLabelKeys } from "./scheduling.ts";
+import { applyLabelKeys } from "./label-keys.ts";
 import {
   allVerbs,
   countGeneration,
@@ -59,6 +60,7 @@ export const pod = defineKind<PodObject>({
     if (spec.hostNetwork === true) defaultHostPorts(spec);
     for (const container of [...(spec.containers ?? []), ...(spec.initContainers ?? [])])
       defaultRequests(container.resources);
+    defaultPodResources(spec);
   },
   dropDisabledFields({ spec }) {
     dropDisabledPodFields(spec);
@@ -110,6 +112,7 @@ export const pod = defineKind<PodObject>({
       verbs: ["create", "get"],
     },
     proxy: { speaks: { group: "", version: "v1", kind: "PodProxyOptions" }, verbs: proxyVerbs },
+    resize: resizeSubresource,
     status: {
       verbs: objectVerbs,
       resetFields: ["spec", "metadata.deletionTimestamp", "metadata.ownerReferences"],

@@ -11,13 +11,16 @@ import type {
   Service,
 } from "kubernetes-types/core/v1.d.ts";
 import type { KubeObject } from "../object.ts";
-import { podLimits, podRequests, qosClassOf } from "./pod-requests.ts";
+import { hasPodLevelResources, heldSpec, podLimits, podRequests, qosClassOf } from "./pod-requests.ts";
 import type { Quantities } from "./pod-requests.ts";
-import { parseQuantity } from "../quantity.ts";
+import { compareQuantities, parseQuantity } from "../quantity.ts";
+import { attributesClassesOf } from "./persistent-volume-claim-spec.ts";
 
 export interface QuotaEvaluator {
   /** Whether an update can change what the object uses. */
   countsUpdates: boolean;
+  /** Whether this update counts although others, or those of subresources, don't. */
+  countsChange?(subresource: string, object: KubeObject, old: KubeObject): boolean;
   /** Whether a quota's resource name concerns these objects. */
   matches(name: string): boolean;
   /** `nowMs`: pods that should have ended long ago use nothing. Default: long ago, for objects that are new. */
@@ -86,6 +89,9 @@ const nativeRequests: ReadonlySet<string> = new Set(["cpu", "memory", "ephemeral
 
 const podEvaluator: QuotaEvaluator = {
   countsUpdates: false,
+  countsChange: (subresource, object, old) =>
+    subresource === "resize" ||
+    (subresource === "" && isBounded(object["spec"] as PodSpec) !== isBounded(old["spec"] as PodSpec)),
   matches: (name) =>
     podNames.has(name) ||
     name.startsWith("hugepages-") ||
@@ -97,7 +103,8 @@ const podEvaluator: QuotaEvaluator = {
     if (spec === undefined || status?.phase === "Failed" || status?.phase === "Succeeded") return used;
     if (nowMs > chargedUntilMs(object)) return used;
     used.set("pods", one);
-    addComputeUsage(used, podRequests(spec), podLimits(spec));
+    const held = heldSpec(spec, status);
+    addComputeUsage(used, podRequests(held), podLimits(held));
     return used;
   },
   inScope: podInScope,
@@ -131,6 +138,7 @@ function isExtended(name: string): boolean {
 
 function missingInContainers(names: readonly string[], object: KubeObject): string | undefined {
   const { spec } = object as Pod;
+  if (spec !== undefined && hasPodLevelResources(spec)) return undefined;
   const stated = names.filter((name) => statedNames.has(name)).sort();
   const containers = [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
   const parts = stated.flatMap((name) => {
@@ -145,9 +153,9 @@ function missingInContainers(names: readonly string[], object: KubeObject): stri
   return parts.length === 0 ? undefined : `must specify ${parts.join("; ")}`;
 }
 
-function podInScope(object: KubeObject, { scopeName, operator, values }: ScopeRequirement): boolean {
+function podInScope(object: KubeObject, scope: ScopeRequirement): boolean {
   const spec = (object as Pod).spec ?? { containers: [] };
-  switch (scopeName) {
+  switch (scope.scopeName) {
     case "Terminating":
       return isBounded(spec);
     case "NotTerminating":
@@ -158,15 +166,24 @@ function podInScope(object: KubeObject, { scopeName, operator, values }: ScopeRe
       return qosClassOf(spec) !== "BestEffort";
     case "CrossNamespacePodAffinity":
       return reachesOtherNamespaces(spec);
-    case "PriorityClass": {
-      const name = spec.priorityClassName ?? "";
-      if (operator === "Exists") return name !== "";
-      if (operator === "DoesNotExist") return name === "";
-      return values.includes(name) === (operator === "In");
-    }
+    case "PriorityClass":
+      return selectsClass(scope, spec.priorityClassName ?? "");
     default:
       return false;
   }
+}
+
+function claimInScope(object: KubeObject, scope: ScopeRequirement): boolean {
+  if (scope.scopeName !== "VolumeAttributesClass") return false;
+  const names = attributesClassesOf(object as PersistentVolumeClaim);
+  return (names.length > 0 ? names : [""]).some((name) => selectsClass(scope, name));
+}
+
+/** `name` is empty for an object without a class. */
+function selectsClass({ operator, values }: ScopeRequirement, name: string): boolean {
+  if (operator === "Exists") return name !== "";
+  if (operator === "DoesNotExist") return name === "";
+  return values.includes(name) === (operator === "In");
 }
 
 function isBounded({ activeDeadlineSeconds }: PodSpec): boolean {
@@ -216,6 +233,7 @@ const storageClassInfix = ".storageclass.storage.k8s.io/";
 
 const claimEvaluator: QuotaEvaluator = {
   countsUpdates: true,
+  inScope: claimInScope,
   matches: (name) =>
     name === "persistentvolumeclaims" ||
     name === "count/persistentvolumeclaims" ||
@@ -223,7 +241,7 @@ const claimEvaluator: QuotaEvaluator = {
     name.endsWith(`${storageClassInfix}persistentvolumeclaims`) ||
     name.endsWith(`${storageClassInfix}requests.storage`),
   usage(object) {
-    const { spec, metadata } = object as PersistentVolumeClaim;
+    const { spec, metadata, status } = object as PersistentVolumeClaim;
     const className =
       metadata?.annotations?.["volume.beta.kubernetes.io/storage-class"] ?? spec?.storageClassName ?? "";
     const used: Quantities = new Map([
@@ -233,7 +251,9 @@ const claimEvaluator: QuotaEvaluator = {
     if (className !== "") used.set(`${className}${storageClassInfix}persistentvolumeclaims`, one);
     const asked = (spec?.resources?.requests as Record<string, string> | undefined)?.["storage"];
     if (asked === undefined) return used;
-    const size = parseQuantity(asked);
+    // Asking for less after an expansion has begun gives nothing back: it may still succeed.
+    const allocated = status?.allocatedResources?.["storage"] ?? asked;
+    const size = parseQuantity(compareQuantities(allocated, asked) > 0 ? allocated : asked);
     used.set("requests.storage", size);
     if (className !== "") used.set(`${className}${storageClassInfix}requests.storage`, size);
     return used;

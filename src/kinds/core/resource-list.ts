@@ -1,6 +1,6 @@
 /** Resource lists and requirements: which names are allowed where, and validation of their quantities. */
 import type { ResourceRequirements } from "kubernetes-types/core/v1.d.ts";
-import { type FieldError, duplicate, forbidden, invalid, notFound, required } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, required } from "../field-error.ts";
 import { sortedEntries } from "../metadata.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import {
@@ -10,6 +10,7 @@ import {
   quantityValue,
   tryParseQuantity,
 } from "../quantity.ts";
+import { claimUseErrors } from "./pod-claims.ts";
 
 export type ResourceList = Readonly<Record<string, string>>;
 
@@ -132,6 +133,7 @@ export function validateResourceRequirements(
   resources: ResourceRequirements | undefined,
   claimNames: ReadonlySet<string>,
   path: string,
+  nameErrors = containerResourceNameErrors,
 ): FieldError[] {
   const errors: FieldError[] = [];
   const limits = (resources?.limits ?? {}) as ResourceList;
@@ -140,14 +142,14 @@ export function validateResourceRequirements(
   let hasCpuOrMemory = false;
   for (const [name, value] of sortedEntries(limits)) {
     const at = `${path}.limits[${name}]`;
-    errors.push(...containerResourceNameErrors(name, at), ...resourceQuantityErrors(name, value, at));
+    errors.push(...nameErrors(name, at), ...resourceQuantityErrors(name, value, at));
     errors.push(...hugePagesErrors(name, value, at));
     hasHugePages ||= isHugePages(name);
     hasCpuOrMemory ||= name === "cpu" || name === "memory";
   }
   for (const [name, value] of sortedEntries(requests)) {
     const at = `${path}.requests[${name}]`;
-    errors.push(...containerResourceNameErrors(name, at), ...resourceQuantityErrors(name, value, at));
+    errors.push(...nameErrors(name, at), ...resourceQuantityErrors(name, value, at));
     const limit = limits[name];
     if (limit !== undefined) {
       const order = compareQuantities(value, limit);
@@ -164,14 +166,7 @@ export function validateResourceRequirements(
     hasCpuOrMemory ||= name === "cpu" || name === "memory";
   }
   if (hasHugePages && !hasCpuOrMemory) errors.push(forbidden(path, "HugePages require cpu or memory"));
-  const seen = new Set<string>();
-  for (const [index, claim] of (resources?.claims ?? []).entries()) {
-    const at = `${path}.claims[${index}]`;
-    if (!claim.name) errors.push(required(`${at}.name`));
-    else if (seen.has(claim.name)) errors.push(duplicate(at, claim.name));
-    else if (!claimNames.has(claim.name)) errors.push(notFound(`${at}.name`, claim.name));
-    seen.add(claim.name);
-  }
+  if (resources?.claims) errors.push(...claimUseErrors(resources.claims, claimNames, `${path}.claims`));
   return errors;
 }
 

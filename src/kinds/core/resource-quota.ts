@@ -28,6 +28,7 @@ const scopes = [
   "NotBestEffort",
   "PriorityClass",
   "CrossNamespacePodAffinity",
+  "VolumeAttributesClass",
 ];
 
 export const resourceQuota = defineKind<QuotaObject>({
@@ -108,9 +109,12 @@ function amountErrors(amounts: Record<string, string> | undefined, path: string)
   });
 }
 
-/** What pods of a scope can be limited by: those without requests only by their number. */
+/** What objects of a scope can be limited by: pods without requests only by their number. */
 function fits(scope: string, resource: string): boolean {
-  if (!scopes.includes(scope) || !isQuotaResource(resource) || resource === "pods") return true;
+  if (!scopes.includes(scope) || !isQuotaResource(resource)) return true;
+  if (scope === "VolumeAttributesClass")
+    return ["persistentvolumeclaims", "requests.storage"].includes(resource);
+  if (resource === "pods") return true;
   if (scope === "BestEffort") return false;
   return ["cpu", "memory"].includes(resource.replace(/^(limits|requests)\./, ""));
 }
@@ -155,7 +159,11 @@ function selectorErrors(spec: QuotaObject["spec"], resources: readonly string[])
             "unsupported scope applied to resource",
           ),
         );
-    if (scopes.includes(scopeName) && scopeName !== "PriorityClass" && operator !== "Exists")
+    if (
+      scopes.includes(scopeName) &&
+      !["PriorityClass", "VolumeAttributesClass"].includes(scopeName) &&
+      operator !== "Exists"
+    )
       errors.push(
         invalid(
           `${at}.operator`,

@@ -9,9 +9,18 @@ import type {
   Toleration,
   TopologySpreadConstraint,
 } from "kubernetes-types/core/v1.d.ts";
-import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
+import {
+  type FieldError,
+  duplicate,
+  forbidden,
+  invalid,
+  notSupported,
+  required,
+  tightened,
+} from "../field-error.ts";
 import { type LabelSelector, validateLabelSelector } from "../label-selector.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, labelValueErrors, qualifiedNameErrors } from "../names.ts";
+import { matchLabelKeysErrors } from "./label-keys.ts";
 
 export function validateAffinity(affinity: Affinity | undefined, path: string): FieldError[] {
   if (affinity === undefined) return [];
@@ -25,7 +34,9 @@ export function validateAffinity(affinity: Affinity | undefined, path: string): 
       errors.push(...validateNodeSelector(node[requiredAt], `${at}.${requiredAt}`));
     for (const [index, each] of (node[preferredAt] ?? []).entries()) {
       errors.push(...weightErrors(each.weight, `${at}.${preferredAt}[${index}].weight`));
-      errors.push(...validateNodeSelectorTerm(each.preference, `${at}.${preferredAt}[${index}].preference`));
+      errors.push(
+        ...validateNodeSelectorTerm(each.preference, `${at}.${preferredAt}[${index}].preference`, true),
+      );
     }
   }
   for (const kind of ["podAffinity", "podAntiAffinity"] as const) {
@@ -53,11 +64,17 @@ export function validateNodeSelector(selector: NodeSelector, path: string): Fiel
   );
 }
 
-export function validateNodeSelectorTerm(term: NodeSelectorTerm, path: string): FieldError[] {
+/** A term that is only preferred may have values that no label can have. */
+export function validateNodeSelectorTerm(
+  term: NodeSelectorTerm,
+  path: string,
+  isPreferred = false,
+): FieldError[] {
   return [
-    ...(term.matchExpressions ?? []).flatMap((each, index) =>
-      validateExpression(each, `${path}.matchExpressions[${index}]`),
-    ),
+    ...(term.matchExpressions ?? []).flatMap((each, index) => [
+      ...validateExpression(each, `${path}.matchExpressions[${index}]`),
+      ...(isPreferred ? [] : valueErrors(each, `${path}.matchExpressions[${index}]`)),
+    ]),
     ...(term.matchFields ?? []).flatMap((each, index) =>
       validateField(each, `${path}.matchFields[${index}]`),
     ),
@@ -96,6 +113,14 @@ function validateExpression(each: NodeSelectorRequirement, path: string): FieldE
   ];
 }
 
+function valueErrors({ values = [] }: NodeSelectorRequirement, path: string): FieldError[] {
+  return tightened(
+    values.flatMap((value, index) =>
+      labelValueErrors(value).map((text) => invalid(`${path}.values[${index}]`, value, text)),
+    ),
+  );
+}
+
 function validateField(each: NodeSelectorRequirement, path: string): FieldError[] {
   const errors: FieldError[] = [];
   if (each.operator === "In" || each.operator === "NotIn") {
@@ -116,32 +141,6 @@ function validateField(each: NodeSelectorRequirement, path: string): FieldError[
   return errors;
 }
 
-/**
- * Makes `matchLabelKeys` and `mismatchLabelKeys` of a new pod's affinity part of its label selectors: from then on they
- * mean the labels that the pod was made with.
- */
-export function applyLabelKeys(spec: PodSpec, labels: Record<string, string> | undefined): void {
-  const { podAffinity, podAntiAffinity } = spec.affinity ?? {};
-  for (const each of [podAffinity, podAntiAffinity]) {
-    const terms = [
-      ...(each?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
-      ...(each?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map((wish) => wish.podAffinityTerm),
-    ] as PodAffinityTerm[];
-    for (const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } of terms) {
-      if (labelSelector === undefined || labelSelector === null) continue;
-      const added = [
-        ...matchLabelKeys.map((key) => ({ key, operator: "In" })),
-        ...mismatchLabelKeys.map((key) => ({ key, operator: "NotIn" })),
-      ].flatMap(({ key, operator }) => {
-        const value = labels?.[key];
-        return value === undefined ? [] : [{ key, operator, values: [value] }];
-      });
-      if (added.length > 0)
-        labelSelector.matchExpressions = [...(labelSelector.matchExpressions ?? []), ...added];
-    }
-  }
-}
-
 function validatePodAffinityTerm(term: PodAffinityTerm, path: string): FieldError[] {
   const errors: FieldError[] = [
     ...validateLabelSelector(term.labelSelector as LabelSelector | undefined, `${path}.labelSelector`),
@@ -160,41 +159,6 @@ function validatePodAffinityTerm(term: PodAffinityTerm, path: string): FieldErro
       invalid(`${path}.topologyKey`, term.topologyKey ?? "", each),
     ),
   ];
-}
-
-function matchLabelKeysErrors(term: PodAffinityTerm, path: string): FieldError[] {
-  const errors: FieldError[] = [];
-  const { matchLabelKeys, mismatchLabelKeys } = term;
-  for (const [field, keys] of Object.entries({ matchLabelKeys, mismatchLabelKeys })) {
-    if (keys === undefined || keys.length === 0) continue;
-    if (term.labelSelector === undefined) {
-      errors.push(forbidden(`${path}.${field}`, "must not be specified when labelSelector is not set"));
-      continue;
-    }
-    for (const [index, key] of keys.entries())
-      errors.push(
-        ...qualifiedNameErrors(key).map((each) => invalid(`${path}.${field}[${index}]`, key, each)),
-      );
-  }
-  // A pod's own keys have become expressions by now: a second one of the same key was given.
-  const { matchLabels = {}, matchExpressions = [] } = (term.labelSelector ?? {}) as LabelSelector;
-  for (const [position, { key }] of matchExpressions.entries()) {
-    const index = matchLabelKeys?.lastIndexOf(key) ?? -1;
-    const isKnown =
-      Object.hasOwn(matchLabels, key) || matchExpressions.slice(0, position).some((each) => each.key === key);
-    if (index >= 0 && isKnown)
-      errors.push(invalid(`${path}[${index}]`, key, "exists in both matchLabelKeys and labelSelector"));
-  }
-  for (const [index, key] of (matchLabelKeys ?? []).entries())
-    if (mismatchLabelKeys?.includes(key) === true)
-      errors.push(
-        invalid(
-          `${path}.matchLabelKeys[${index}]`,
-          key,
-          "exists in both matchLabelKeys and mismatchLabelKeys",
-        ),
-      );
-  return errors;
 }
 
 function weightErrors(weight: number, path: string): FieldError[] {
@@ -228,7 +192,11 @@ export function validateTolerations(
     } else if (operator === "Exists") {
       if (value !== "")
         errors.push(invalid(`${at}.operator`, value, "value must be empty when `operator` is 'Exists'"));
-    } else errors.push(notSupported(`${at}.operator`, operator, ["Equal", "Exists"]));
+    } else {
+      // Comparisons are behind a gate. Upstream refuses them with a list that has them.
+      const gated = ["Lt", "Gt"].includes(operator) ? ["Lt", "Gt"] : [];
+      errors.push(notSupported(`${at}.operator`, operator, ["Equal", "Exists", ...gated]));
+    }
     if (effect !== "")
       errors.push(
         ...taintEffectErrors(effect, `${at}.effect`, ["NoSchedule", "PreferNoSchedule", "NoExecute"]),
@@ -276,17 +244,8 @@ export function validateTopologySpread(
       if (policy !== undefined && policy !== "Honor" && policy !== "Ignore")
         errors.push(notSupported(`${at}.${field}`, policy, ["Honor", "Ignore"]));
     }
-    const keys = each.matchLabelKeys ?? [];
-    if (keys.length > 0 && each.labelSelector === undefined)
-      errors.push(forbidden(`${at}.matchLabelKeys`, "must not be specified when labelSelector is not set"));
-    const { matchLabels = {}, matchExpressions = [] } = (each.labelSelector ?? {}) as LabelSelector;
-    for (const [position, key] of keys.entries()) {
-      const wrong = qualifiedNameErrors(key);
-      if (Object.hasOwn(matchLabels, key) || matchExpressions.some((expression) => expression.key === key))
-        wrong.push("exists in both matchLabelKeys and labelSelector");
-      errors.push(...wrong.map((text) => invalid(`${at}.matchLabelKeys[${position}]`, key, text)));
-    }
     errors.push(
+      ...matchLabelKeysErrors(each, at),
       ...validateLabelSelector(each.labelSelector as LabelSelector | undefined, `${at}.labelSelector`),
     );
   }

@@ -23,6 +23,11 @@ import { dnsSubdomainErrors, sysctlErrors } from "../names.ts";
 import { localPathErrors } from "../paths.ts";
 
 const idRange = "must be between 0 and 2147483647, inclusive";
+const policies = [
+  ["supplementalGroupsPolicy", ["Merge", "Strict"]],
+  // "MountOption" is behind the gate SELinuxMount.
+  ["seLinuxChangePolicy", ["Recursive"]],
+] as const;
 
 export function validatePodSecurityContext(
   context: PodSecurityContext | undefined,
@@ -71,6 +76,11 @@ export function validatePodSecurityContext(
     ...validateWindowsOptions(context.windowsOptions, `${path}.windowsOptions`),
     ...validateAppArmorProfile(appArmorOf(context), `${path}.appArmorProfile`),
   );
+  for (const [field, supported] of policies) {
+    const policy = context[field];
+    if (policy !== undefined && !supported.some((each) => each === policy))
+      errors.push(notSupported(`${path}.${field}`, policy, supported));
+  }
   return errors;
 }
 
@@ -275,6 +285,7 @@ export function validateOsFields(spec: PodSpec, path: string): FieldError[] {
   forbid(pod?.runAsGroup, `${at}.runAsGroup`);
   if (pod?.supplementalGroups !== undefined || isGivenEmpty(pod, "supplementalGroups"))
     errors.push(forbidden(`${at}.supplementalGroups`, detail));
+  for (const [field] of policies) forbid(pod?.[field], `${at}.${field}`);
   for (const { each, at: container } of containers) {
     const context = each.securityContext;
     for (const field of [

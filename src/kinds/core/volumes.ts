@@ -11,7 +11,7 @@ import type {
 } from "kubernetes-types/core/v1.d.ts";
 import { isGivenEmpty } from "../decode.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./environment.ts";
-import { type FieldError, duplicate, forbidden, invalid, required } from "../field-error.ts";
+import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { validateAnnotations, validateLabels } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { localNonReservedPathErrors, localPathErrors } from "../paths.ts";
@@ -48,6 +48,7 @@ export function defaultVolume(volume: Volume): void {
     defaultDownwardFiles(volume.downwardAPI.items);
   }
   defaultSharedSources(volume);
+  if (volume.image !== undefined) volume.image.pullPolicy ||= defaultPullPolicy(volume.image.reference ?? "");
   if (volume.projected !== undefined) {
     volume.projected.defaultMode ??= 0o644;
     for (const source of volume.projected.sources ?? []) {
@@ -72,6 +73,11 @@ export function defaultPullPolicy(image: string): string {
   if (match === null) return "IfNotPresent";
   const { tag, digest } = match.groups ?? {};
   return tag === "latest" || (tag === undefined && digest === undefined) ? "Always" : "IfNotPresent";
+}
+
+export function pullPolicyErrors(policy: string, path: string): FieldError[] {
+  const policies = ["Always", "IfNotPresent", "Never"];
+  return policies.includes(policy) ? [] : [notSupported(path, policy, policies)];
 }
 
 function defaultDownwardFiles(files: readonly DownwardAPIVolumeFile[] | undefined): void {
@@ -171,6 +177,10 @@ const validators: Readonly<Record<string, SourceValidator>> = {
       ? [forbidden(`${path}.sizeLimit`, "SizeLimit field must be a valid resource quantity")]
       : [];
   },
+  image: (source, path) => [
+    ...requiredFields(source, ["reference"], path),
+    ...pullPolicyErrors(textOf(source["pullPolicy"]), `${path}.pullPolicy`),
+  ],
   gitRepo: (source, path) => [
     ...requiredFields(source, ["repository"], path),
     ...localPathErrors(textOf(source["directory"]), `${path}.directory`),

@@ -81,14 +81,7 @@ export const storageClass = defineKind<StorageClassObject>({
 function validateClass(object: StorageClassObject): FieldError[] {
   const errors: FieldError[] = [];
   const { provisioner, parameters = {}, reclaimPolicy, volumeBindingMode } = object;
-  if (provisioner === "") errors.push(required("provisioner", provisioner));
-  else
-    errors.push(
-      ...qualifiedNameErrors(provisioner.toLowerCase()).map((each) =>
-        invalid("provisioner", provisioner.toLowerCase(), each),
-      ),
-    );
-  errors.push(...parameterErrors(parameters));
+  errors.push(...provisionerErrors(provisioner, "provisioner"), ...parameterErrors(parameters));
   if (reclaimPolicy && !["Delete", "Retain"].includes(reclaimPolicy))
     errors.push(notSupported("reclaimPolicy", reclaimPolicy, ["Delete", "Retain"]));
   if (volumeBindingMode === undefined) errors.push(required("volumeBindingMode"));
@@ -119,7 +112,12 @@ function validateClass(object: StorageClassObject): FieldError[] {
   return errors;
 }
 
-function parameterErrors(parameters: Record<string, string>): FieldError[] {
+export function provisionerErrors(given: string, path: string): FieldError[] {
+  const name = given.toLowerCase();
+  return name === "" ? [required(path)] : qualifiedNameErrors(name).map((each) => invalid(path, name, each));
+}
+
+export function parameterErrors(parameters: Record<string, string>): FieldError[] {
   if (Object.keys(parameters).length > 512) return [tooLong("parameters", 512)];
   return [
     ...("" in parameters ? [invalid("parameters", "", "field can not be empty.")] : []),

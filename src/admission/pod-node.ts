@@ -1,0 +1,106 @@
+/** The plugins that look at a pod's node: the pod gets its topology labels, and is not resized in a way that it can't follow. */
+import type { Node } from "kubernetes-types/core/v1.d.ts";
+import { StatusError } from "#base/errors.ts";
+import { forbiddenError } from "#base/status.ts";
+import { featuresForResize } from "#kinds/core/declared-features.ts";
+import type { PodObject } from "#kinds/core/pod-columns.ts";
+import { podRequests } from "#kinds/core/pod-requests.ts";
+import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
+import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
+import { isNewPod, isResize } from "./pod-defaults.ts";
+
+const topologyLabels = ["topology.kubernetes.io/zone", "topology.kubernetes.io/region"];
+
+/** A Binding passes its labels on to its pod. */
+export function podTopologyLabels(registry: ResourceRegistry): AdmissionPlugin {
+  return {
+    name: "PodTopologyLabels",
+    admit(request) {
+      const nodeName = assignedNode(request);
+      if (!nodeName || request.object === undefined) return;
+      const labels = findNode(registry, nodeName)?.labels;
+      for (const key of topologyLabels)
+        if (labels?.[key] !== undefined) (request.object.metadata.labels ??= {})[key] = labels[key];
+    },
+  };
+}
+
+function assignedNode(request: AdmissionRequest): string | undefined {
+  if (isNewPod(request)) return (request.object as PodObject).spec.nodeName;
+  if (request.speaks?.kind !== "Binding") return undefined;
+  return (request.object?.["target"] as { name?: string } | undefined)?.name;
+}
+
+export function nodeDeclaredFeatures(registry: ResourceRegistry): AdmissionPlugin {
+  return resizeCheck("NodeDeclaredFeatureValidator", registry, (request, { spec }, { status }) => {
+    const needed = featuresForResize(spec, (request.old as PodObject).spec);
+    const missing = needed.filter((each) => !status?.declaredFeatures?.includes(each)).join(", ");
+    if (missing === "") return;
+    throw refusal(
+      request,
+      `pod update requires features ${missing} which are not available on node "${spec.nodeName}"`,
+    );
+  });
+}
+
+export function podResize(registry: ResourceRegistry): AdmissionPlugin {
+  return resizeCheck("PodResizeValidator", registry, (request, { spec }, { metadata, status }) => {
+    const os = metadata?.labels?.["kubernetes.io/os"] ?? "linux";
+    if (os !== "linux") {
+      const why = `pod resize is only supported on linux nodes, node "${spec.nodeName}" is "${os}"`;
+      throw refusal(request, why, "UnsupportedPlatform");
+    }
+    const requests = podRequests(spec);
+    const lacking = Object.entries({ cpu: quantityMilliValue, memory: quantityValue }).flatMap(
+      ([name, valueOf]) => {
+        const requested = valueOf(requests.get(name) ?? "0");
+        const allocatable = valueOf(status?.allocatable?.[name] ?? "0");
+        return requested > allocatable
+          ? [`${name}, requested: ${requested}, allocatable: ${allocatable}`]
+          : [];
+      },
+    );
+    if (lacking.length === 0) return;
+    throw refusal(
+      request,
+      `node didn't have enough allocatable resources: ${lacking.join("; ")}`,
+      "NodeCapacity",
+    );
+  });
+}
+
+/** `check` is asked about each resize that changes a pod which has a node. */
+function resizeCheck(
+  name: string,
+  registry: ResourceRegistry,
+  check: (request: AdmissionRequest, pod: PodObject, node: Node) => void,
+): AdmissionPlugin {
+  return {
+    name,
+    validate(request) {
+      if (!isResize(request)) return;
+      const pod = request.object as PodObject;
+      if (!pod.spec.nodeName || pod.metadata.generation === request.old?.metadata.generation) return;
+      const node = findNode(registry, pod.spec.nodeName);
+      if (node === undefined) throw refusal(request, `node "${pod.spec.nodeName}" not found`);
+      check(request, pod, node.decode() as Node);
+    },
+  };
+}
+
+function findNode(registry: ResourceRegistry, name: string): Entry | undefined {
+  const { stored } = registry.builtIn("", "nodes");
+  return stored?.cache.get(objectKey(stored, "", name));
+}
+
+/** Autoscalers tell by `reason` that asking again won't help. */
+function refusal({ resource, name }: AdmissionRequest, why: string, reason?: string): StatusError {
+  const error = forbiddenError(resource.groupResource, name, why);
+  if (reason === undefined) return error;
+  return new StatusError(error.reason, error.message, {
+    details: { ...error.details, causes: [{ reason }] },
+  });
+}

@@ -1,0 +1,57 @@
+/** `matchLabelKeys` and `mismatchLabelKeys` of affinity terms and spread constraints: selectors by a pod's own labels. */
+import type { PodAffinityTerm, PodSpec } from "kubernetes-types/core/v1.d.ts";
+import { type FieldError, forbidden, invalid } from "../field-error.ts";
+import type { LabelSelector } from "../label-selector.ts";
+import { qualifiedNameErrors } from "../names.ts";
+
+type Term = Pick<PodAffinityTerm, "labelSelector" | "matchLabelKeys" | "mismatchLabelKeys">;
+
+/** Makes the keys part of a new pod's selectors: from then on they mean the labels that the pod was made with. */
+export function applyLabelKeys(spec: PodSpec, labels: Record<string, string> = {}): void {
+  const terms: Term[] = [spec.affinity?.podAffinity, spec.affinity?.podAntiAffinity].flatMap((each) => [
+    ...(each?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
+    ...(each?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map((wish) => wish.podAffinityTerm),
+  ]);
+  terms.push(...(spec.topologySpreadConstraints ?? []));
+  for (const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } of terms) {
+    if (!labelSelector) continue;
+    for (const [operator, keys] of Object.entries({ In: matchLabelKeys, NotIn: mismatchLabelKeys }))
+      for (const key of keys.filter((each) => Object.hasOwn(labels, each)))
+        (labelSelector.matchExpressions ??= []).push({ key, operator, values: [labels[key]!] });
+  }
+}
+
+export function matchLabelKeysErrors(term: Term, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  const { matchLabelKeys, mismatchLabelKeys } = term;
+  for (const [field, keys] of Object.entries({ matchLabelKeys, mismatchLabelKeys })) {
+    if (keys === undefined || keys.length === 0) continue;
+    if (term.labelSelector === undefined) {
+      errors.push(forbidden(`${path}.${field}`, "must not be specified when labelSelector is not set"));
+      continue;
+    }
+    for (const [index, key] of keys.entries())
+      errors.push(
+        ...qualifiedNameErrors(key).map((each) => invalid(`${path}.${field}[${index}]`, key, each)),
+      );
+  }
+  // A pod's own keys have become expressions by now: a second one of the same key was given.
+  const { matchLabels = {}, matchExpressions = [] } = (term.labelSelector ?? {}) as LabelSelector;
+  for (const [position, { key }] of matchExpressions.entries()) {
+    const index = matchLabelKeys?.lastIndexOf(key) ?? -1;
+    const isKnown =
+      Object.hasOwn(matchLabels, key) || matchExpressions.slice(0, position).some((each) => each.key === key);
+    if (index >= 0 && isKnown)
+      errors.push(invalid(`${path}[${index}]`, key, "exists in both matchLabelKeys and labelSelector"));
+  }
+  for (const [index, key] of (matchLabelKeys ?? []).entries())
+    if (mismatchLabelKeys?.includes(key) === true)
+      errors.push(
+        invalid(
+          `${path}.matchLabelKeys[${index}]`,
+          key,
+          "exists in both matchLabelKeys and mismatchLabelKeys",
+        ),
+      );
+  return errors;
+}

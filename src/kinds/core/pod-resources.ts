@@ -1,0 +1,67 @@
+/** Requests and limits of a pod as a whole (`spec.resources`, KEP-2837): defaults, and how they must fit its containers'. */
+import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
+import { isGivenEmpty } from "../decode.ts";
+import { type FieldError, forbidden, invalid, notSupported } from "../field-error.ts";
+import { sortedEntries } from "../metadata.ts";
+import { compareQuantities, formatQuantity } from "../quantity.ts";
+import { claimNamesOf } from "./pod-claims.ts";
+import { containerTotals, formatQuantities, isPodLevelResource } from "./pod-requests.ts";
+import { isHugePages, resourceNameErrors, validateResourceRequirements } from "./resource-list.ts";
+
+/** Of pods, not of templates. Where there are limits, a missing request is the containers' sum, or else the limit. */
+export function defaultPodResources(spec: PodSpec): void {
+  const { resources } = spec;
+  if (resources === undefined || (resources.limits ?? resources.requests) === undefined) return;
+  for (const [name, total] of containerTotals(spec, "limits"))
+    if (isHugePages(name) && resources.requests?.[name] === undefined)
+      (resources.limits ??= {})[name] ??= formatQuantity(total);
+  if (resources.limits === undefined) return;
+  const totals = Object.entries(formatQuantities(containerTotals(spec, "requests")));
+  for (const [name, amount] of [
+    ...totals.filter(([each]) => !isHugePages(each)),
+    ...Object.entries(resources.limits),
+  ])
+    if (isPodLevelResource(name)) (resources.requests ??= {})[name] ??= amount;
+}
+
+export function podResourceErrors(spec: PodSpec, path: string): FieldError[] {
+  const { resources } = spec;
+  if (resources === undefined) return [];
+  if (spec.os?.name === "windows") return [forbidden(path, "may not be set for a windows pod")];
+  const hasClaims = resources.claims !== undefined || isGivenEmpty(resources, "claims");
+  return [
+    ...(hasClaims ? [forbidden(`${path}.claims`, "claims may not be set for Resources at pod-level")] : []),
+    ...validateResourceRequirements(resources, claimNamesOf(spec), path, nameErrors),
+    ...totalErrors(spec, "requests", path),
+    ...totalErrors(spec, "limits", path),
+    ...containerLimitErrors(spec, path),
+  ];
+}
+
+function nameErrors(name: string, path: string): FieldError[] {
+  const errors = resourceNameErrors(name, path);
+  return errors.length > 0 || isPodLevelResource(name)
+    ? errors
+    : [notSupported(path, name, ["cpu", "hugepages-", "memory"])];
+}
+
+/** The containers' limits may add up to more than the pod's, but for huge pages. */
+function totalErrors(spec: PodSpec, field: "requests" | "limits", path: string): FieldError[] {
+  return sortedEntries(formatQuantities(containerTotals(spec, field))).flatMap(([name, total]) => {
+    const own = spec.resources?.[field]?.[name];
+    if (own === undefined || (field === "limits" && !isHugePages(name))) return [];
+    const rule = `must be greater than or equal to aggregate container ${field} of ${total}`;
+    return compareQuantities(total, own) > 0 ? [invalid(`${path}.${field}[${name}]`, own, rule)] : [];
+  });
+}
+
+function containerLimitErrors({ containers, resources }: PodSpec, path: string): FieldError[] {
+  return (containers ?? []).flatMap((container, index) =>
+    sortedEntries(container.resources?.limits).flatMap(([name, limit]) => {
+      const most = resources?.limits?.[name];
+      if (most === undefined || compareQuantities(limit, most) <= 0) return [];
+      const rule = `must be less than or equal to pod limits of ${most}`;
+      return [invalid(`${path}.containers[${index}][${name}].limits`, limit, rule)];
+    }),
+  );
+}

@@ -1,0 +1,146 @@
+/** `pods/status`: what a writer of it can't change, and what a status must satisfy. */
+import { goPrinted } from "../go/go-print.ts";
+import type { PodSpec, PodStatus } from "kubernetes-types/core/v1.d.ts";
+import { ipErrors } from "../strict-ip.ts";
+import { type ReportedResources, reportedResourceErrors } from "./container-status.ts";
+import { type FieldError, forbidden, internal, invalid } from "../field-error.ts";
+import { isIPv4, parseIp } from "../ip.ts";
+import { dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
+import type { PodObject } from "./pod-columns.ts";
+import { qosClassOf } from "./pod-requests.ts";
+import { keepField } from "../strategy.ts";
+import { mayRestartAll, restartsAfter } from "./container-restart.ts";
+import { claimStatusErrors } from "./pod-claims.ts";
+import { annotationErrors } from "./pod-update.ts";
+
+/** The status of a pod, written by its node: the spec and the owners stay. */
+export function preparePodStatus(object: PodObject, old: PodObject): void {
+  keepField(object, old, "spec");
+  delete object.metadata.deletionTimestamp;
+  if (old.metadata.deletionTimestamp !== undefined)
+    object.metadata.deletionTimestamp = old.metadata.deletionTimestamp;
+  if (old.metadata.ownerReferences === undefined) delete object.metadata.ownerReferences;
+  else object.metadata.ownerReferences = old.metadata.ownerReferences;
+  object.status ??= {};
+  if (!object.status.qosClass) object.status.qosClass = old.status?.qosClass ?? qosClassOf(object.spec);
+  keepObservedGenerations(object.status, old.status ?? {});
+  dropDisabledFields(object.status);
+}
+
+/** Clients that don't know these fields would clear them. Conditions of one type are paired in their order. */
+function keepObservedGenerations(status: PodStatus, old: PodStatus): void {
+  if (old.observedGeneration) status.observedGeneration ||= old.observedGeneration;
+  const earlier = Map.groupBy(old.conditions ?? [], ({ type }) => type);
+  for (const condition of status.conditions ?? []) {
+    const generation = earlier.get(condition.type)?.shift()?.observedGeneration;
+    if (generation) condition.observedGeneration ||= generation;
+  }
+}
+
+function dropDisabledFields(status: PodStatus): void {
+  delete status.nodeAllocatableResourceClaimStatuses;
+  for (const list of [
+    status.containerStatuses,
+    status.initContainerStatuses,
+    status.ephemeralContainerStatuses,
+  ])
+    for (const { volumeMounts = [] } of list ?? [])
+      for (const mount of volumeMounts) delete mount.volumeStatus;
+}
+
+export function validatePodStatusUpdate(object: PodObject, old: PodObject): FieldError[] {
+  const errors: FieldError[] = [];
+  const { status = {} } = object;
+  if (object.spec.nodeName !== old.spec.nodeName)
+    errors.push(forbidden("status.nodeName", "may not be changed directly"));
+  const nominated = status.nominatedNodeName;
+  if (nominated && nominated !== old.status?.nominatedNodeName) {
+    errors.push(
+      ...dnsSubdomainErrors(nominated).map((each) => invalid("status.nominatedNodeName", nominated, each)),
+    );
+    if (old.spec.nodeName)
+      errors.push(
+        forbidden("status.nominatedNodeName", "may not be set on pods that are already bound to a node"),
+      );
+  }
+  errors.push(...generationErrors(status.observedGeneration, "status"));
+  const before = old.status?.qosClass;
+  if (before && status.qosClass !== before)
+    errors.push(invalid("status.qosClass", status.qosClass ?? "", "field is immutable"));
+  return [
+    ...annotationErrors(object, old),
+    ...conditionErrors(status),
+    ...errors,
+    ...transitionErrors(object, old, "containerStatuses", old.spec.containers),
+    ...transitionErrors(object, old, "initContainerStatuses", old.spec.initContainers),
+    ...transitionErrors(object, old, "ephemeralContainerStatuses"),
+    ...claimStatusErrors(status, object.spec),
+    ...addressErrors("podIP", status.podIPs),
+    ...hostAddressErrors(status),
+    ...reportedResourceErrors(status as ReportedResources, object.spec),
+  ];
+}
+
+function conditionErrors({ conditions = [] }: PodStatus): FieldError[] {
+  return conditions.flatMap(({ type, observedGeneration }, index) => [
+    ...generationErrors(observedGeneration, `status.conditions[${index}]`),
+    ...qualifiedNameErrors(type).map((each) => invalid(`status.conditions[${index}].Type`, type, each)),
+  ]);
+}
+
+function generationErrors(generation: number | undefined, path: string): FieldError[] {
+  return (generation ?? 0) < 0
+    ? [invalid(`${path}.observedGeneration`, generation, "must be a non-negative integer")]
+    : [];
+}
+
+/** A container that is over stays over, unless it may be started again. */
+function transitionErrors(
+  object: PodObject,
+  old: PodObject,
+  field: "containerStatuses" | "initContainerStatuses" | "ephemeralContainerStatuses",
+  restartable: PodSpec["containers"] = [],
+): FieldError[] {
+  return (old.status?.[field] ?? []).flatMap((was, index) => {
+    const code = was.state?.terminated?.exitCode;
+    if (code === undefined) return [];
+    const container = restartable.find(({ name }) => name === was.name);
+    if (container && (restartsAfter(code, container, old.spec) || mayRestartAll(old.spec))) return [];
+    return (object.status?.[field] ?? [])
+      .filter((each) => each.name === was.name && each.state?.terminated === undefined)
+      .map(() =>
+        forbidden(`status.${field}[${index}].state`, "may not be transitioned to non-terminated state"),
+      );
+  });
+}
+
+function hostAddressErrors({ hostIP = "", hostIPs = [] }: NonNullable<PodObject["status"]>): FieldError[] {
+  const first = hostIPs[0]?.ip ?? "";
+  return [
+    ...(hostIPs.length === 0 || first === hostIP
+      ? []
+      : [invalid("status.hostIPs[0].ip", first, "must be equal to `hostIP`")]),
+    ...addressErrors("hostIP", hostIPs),
+  ];
+}
+
+/** At most one address of each family. */
+function addressErrors(what: "podIP" | "hostIP", list: readonly { ip?: string }[] | undefined): FieldError[] {
+  const path = `status.${what}s`;
+  const addresses = (list ?? []).map((each) => each.ip ?? "");
+  const errors = addresses.flatMap((ip, index) => ipErrors(ip, `${path}[${index}]`));
+  if (addresses.length < 2) return errors;
+  const wrong = addresses.findIndex((ip) => parseIp(ip) === undefined);
+  if (wrong >= 0)
+    errors.push(
+      internal(
+        path,
+        `failed to check for dual stack with error:invalid IP[${wrong}]: ${addresses[wrong] ?? ""}`,
+      ),
+    );
+  const shown = addresses.map((ip) => goPrinted("PodIP", { ip }));
+  const isDual =
+    wrong < 0 && addresses.length === 2 && isIPv4(addresses[0] ?? "") !== isIPv4(addresses[1] ?? "");
+  if (!isDual) errors.push(invalid(path, shown, "may specify no more than one IP for each IP family"));
+  return errors;
+}

@@ -1,0 +1,48 @@
+/** VolumeAttributesClass (storage.k8s.io/v1): parameters of a CSI driver that a volume can be given after it was made. */
+import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
+import { deepEqual } from "../equality.ts";
+import { type FieldError, forbidden, required } from "../field-error.ts";
+import { defineKind } from "../kind.ts";
+import type { KubeObject } from "../object.ts";
+import { allVerbs } from "../strategy.ts";
+import { parameterErrors, provisionerErrors } from "./storage-class.ts";
+
+interface AttributesClassObject extends KubeObject {
+  driverName: string;
+  parameters?: Record<string, string>;
+}
+
+export const volumeAttributesClass = defineKind<AttributesClassObject>({
+  group: "storage.k8s.io",
+  version: "v1",
+  kind: "VolumeAttributesClass",
+  plural: "volumeattributesclasses",
+  singular: "volumeattributesclass",
+  shortNames: ["vac"],
+  namespaced: false,
+  schemaName: "io.k8s.api.storage.v1.VolumeAttributesClass",
+  verbs: allVerbs,
+  validate: validateClass,
+  validateUpdate: (object, old) => [
+    ...validateClass(object),
+    ...(["driverName", "parameters"] as const)
+      .filter((field) => !deepEqual(object[field], old[field]))
+      .map((field) => forbidden(field, `updates to ${field} are forbidden.`)),
+  ],
+  columns: [
+    nameColumn,
+    text(
+      "DriverName",
+      fieldOf("storage.v1.VolumeAttributesClass", "driverName"),
+      ({ driverName }) => driverName,
+    ),
+    ageColumn,
+  ],
+});
+
+function validateClass({ driverName, parameters = {} }: AttributesClassObject): FieldError[] {
+  const errors = [...provisionerErrors(driverName, "driverName"), ...parameterErrors(parameters)];
+  if (Object.keys(parameters).length === 0)
+    errors.push(required("parameters", "must contain at least one key/value pair"));
+  return errors;
+}
