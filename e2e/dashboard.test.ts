@@ -316,7 +316,7 @@ async function withStatus(client: ApiClient, name: string): Promise<KubeObject> 
   const status = {
     addresses: [{ type: "InternalIP", address: `192.0.2.${name.slice(1)}` }],
     conditions: [{ type: "Ready", status: name === "n3" ? "False" : "True" }],
-    nodeInfo: { kubeletVersion: "v1.32.13" },
+    nodeInfo: { kubeletVersion: "v1.36.3" },
   };
   return { ...found, status };
 }

@@ -123,12 +123,11 @@ export const otherMistakes: readonly Mistake[] = rowsOf(
       "volumeattachments/status",
       { status: { attachError: { message: "m".repeat(1025) } } },
       "status.attachError.message: Too long: may not be more than 262144 bytes",
-      "status.attachError.message: Too long: may not be more than 262144 bytes",
     ],
     [
       "flowschemas/status",
       { status: { conditions: [{ type: "", status: "True" }] } },
-      "status.conditions[0].type: Required value: must not be empty",
+      "status.conditions[0].type: Required value",
     ],
   ],
 );

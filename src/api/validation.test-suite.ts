@@ -288,7 +288,7 @@ export const mistakes: readonly Mistake[] = [
     of: "networkpolicies",
     update: true,
     change: pod({ policyTypes: ["Other"] }),
-    says: twice('spec.policyTypes[0]: Unsupported value: "Other": supported values: "Ingress", "Egress"'),
+    says: ['spec.policyTypes[0]: Unsupported value: "Other": supported values: "Ingress", "Egress"'],
   },
   {
     of: "nodes",

@@ -29,13 +29,13 @@ export const scaleColumns = columnsOf([
   {
     name: "Desired",
     type: "integer" as const,
-    description: "Number of desired replicas",
+    description: "How many replicas are wanted.",
     jsonPath: ".spec.replicas",
   },
   {
     name: "Available",
     type: "integer" as const,
-    description: "Number of actual replicas",
+    description: "How many replicas there are.",
     jsonPath: ".status.replicas",
   },
   ageColumn,

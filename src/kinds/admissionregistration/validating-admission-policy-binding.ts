@@ -47,20 +47,12 @@ export const validatingAdmissionPolicyBinding = defineKind<PolicyBindingObject>(
   validateUpdate: validateBinding,
   columns: [
     nameColumn,
-    text(
-      "PolicyName",
-      "PolicyName indicates the policy definition which the policy binding binded to",
-      ({ spec }) => spec.policyName ?? "",
-    ),
-    text(
-      "ParamRef",
-      "ParamRef indicates the param resource which sets the configuration param",
-      ({ spec }) => {
-        if (spec.paramRef === undefined) return "<unset>";
-        const { name = "", namespace = "*" } = spec.paramRef;
-        return name === "" ? selectorText(spec.paramRef.selector ?? {}) : `${namespace}/${name}`;
-      },
-    ),
+    text("PolicyName", "The policy that is put into effect.", ({ spec }) => spec.policyName ?? ""),
+    text("ParamRef", "The parameters that the policy is given.", ({ spec }) => {
+      if (spec.paramRef === undefined) return "<unset>";
+      const { name = "", namespace = "*" } = spec.paramRef;
+      return name === "" ? selectorText(spec.paramRef.selector ?? {}) : `${namespace}/${name}`;
+    }),
     ageColumn,
   ],
 });

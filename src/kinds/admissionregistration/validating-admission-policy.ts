@@ -64,16 +64,9 @@ export const validatingAdmissionPolicy = defineKind<PolicyObject>({
   validateUpdate: validatePolicy,
   columns: [
     nameColumn,
-    integer(
-      "Validations",
-      "Validations indicates the number of validation rules defined in this configuration",
-      ({ spec }) => (spec.validations ?? []).length,
-    ),
-    text(
-      "ParamKind",
-      "ParamKind specifies the kind of resources used to parameterize this policy",
-      ({ spec }) =>
-        spec.paramKind === undefined ? "<unset>" : `${spec.paramKind.apiVersion}/${spec.paramKind.kind}`,
+    integer("Validations", "How many validations it has.", ({ spec }) => (spec.validations ?? []).length),
+    text("ParamKind", "The kind of its parameters.", ({ spec }) =>
+      spec.paramKind === undefined ? "<unset>" : `${spec.paramKind.apiVersion}/${spec.paramKind.kind}`,
     ),
     ageColumn,
   ],

@@ -38,11 +38,7 @@ export interface WebhookConfigurationObject extends KubeObject {
 
 export const webhookColumns: readonly Column<WebhookConfigurationObject>[] = [
   nameColumn,
-  integer(
-    "Webhooks",
-    "Webhooks indicates the number of webhooks registered in this configuration",
-    ({ webhooks }) => (webhooks ?? []).length,
-  ),
+  integer("Webhooks", "How many webhooks it has.", ({ webhooks }) => (webhooks ?? []).length),
   ageColumn,
 ];
 

@@ -65,10 +65,10 @@ export const apiService = defineKind<ApiServiceObject>({
   validateUpdate: validateService,
   columns: [
     nameColumn,
-    text("Service", "The reference to the service that hosts this API endpoint.", ({ spec }) =>
+    text("Service", "The Service behind this API, or Local.", ({ spec }) =>
       spec.service === undefined ? "Local" : `${spec.service.namespace}/${spec.service.name}`,
     ),
-    text("Available", "Whether this service is available.", ({ status }) => {
+    text("Available", "Whether the API answers, and if not, why.", ({ status }) => {
       const condition = status?.conditions?.find((each) => each.type === "Available");
       if (condition === undefined) return "Unknown";
       return condition.status === "True" || !condition.reason

@@ -29,7 +29,7 @@ export const controllerRevision = defineKind<ControllerRevisionObject>({
   ],
   columns: [
     nameColumn,
-    text("Controller", "Controller of the object", ({ metadata }) => {
+    text("Controller", "The workload whose revision this is.", ({ metadata }) => {
       const owner = metadata.ownerReferences?.find((each) => each.controller === true);
       if (owner === undefined) return "<none>";
       const [group = ""] = owner.apiVersion.includes("/") ? owner.apiVersion.split("/") : [""];
@@ -38,7 +38,7 @@ export const controllerRevision = defineKind<ControllerRevisionObject>({
     {
       name: "Revision",
       type: "string",
-      description: "revision indicates the revision of the state represented by Data.",
+      description: "Its number in the workload's history.",
       priority: 0,
       cell: ({ revision }) => revision,
     },

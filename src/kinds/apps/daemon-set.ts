@@ -49,6 +49,7 @@ export const daemonSet = defineKind<DaemonSetObject>({
   namespaced: true,
   schemaName,
   verbs: allVerbs,
+  metadataChecks: ["change"],
   ...status,
   versionAnnotations: [templateGeneration],
   dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.template?.spec),
@@ -118,11 +119,7 @@ export const daemonSet = defineKind<DaemonSetObject>({
       fieldOf("apps.v1.DaemonSetStatus", "currentNumberScheduled"),
       (object) => object.status?.currentNumberScheduled ?? 0,
     ),
-    integer(
-      "Ready",
-      "The number of nodes that should be running the daemon pod and have one or more of the daemon pod running and ready.",
-      (object) => object.status?.numberReady ?? 0,
-    ),
+    integer("Ready", "Nodes on which the pod is ready.", (object) => object.status?.numberReady ?? 0),
     integer(
       "Up-to-date",
       fieldOf("apps.v1.DaemonSetStatus", "updatedNumberScheduled"),
@@ -138,10 +135,7 @@ export const daemonSet = defineKind<DaemonSetObject>({
     ),
     ageColumn,
     ...containerColumns<DaemonSetObject>(({ spec }) => spec.template),
-    selectorColumn(
-      "A label query over pods that are managed by the daemon set. Must match in order to be controlled. If empty, defaulted to labels on Pod template. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
-      ({ spec }) => spec.selector,
-    ),
+    selectorColumn("The labels by which it finds its pods.", ({ spec }) => spec.selector),
   ],
 });
 

@@ -108,7 +108,7 @@ export const deployment = defineKind<DeploymentObject>({
     nameColumn,
     text(
       "Ready",
-      "Number of the pod with ready state",
+      "Ready pods out of those wanted.",
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
     {
@@ -127,10 +127,7 @@ export const deployment = defineKind<DeploymentObject>({
     },
     ageColumn,
     ...containerColumns<DeploymentObject>(({ spec }) => spec.template),
-    selectorColumn(
-      "Label selector for pods. Existing ReplicaSets whose pods are selected by this will be the ones affected by this deployment.",
-      ({ spec }) => spec.selector,
-    ),
+    selectorColumn("The labels by which it finds its pods.", ({ spec }) => spec.selector),
   ],
 });
 

@@ -44,6 +44,7 @@ export const replicaSet = defineKind<ReplicaSetObject>({
   namespaced: true,
   schemaName,
   verbs: allVerbs,
+  metadataChecks: ["change"],
   ...withStatus(schemaName),
   dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.template?.spec),
   applyDefaults({ spec }) {
@@ -71,17 +72,10 @@ export const replicaSet = defineKind<ReplicaSetObject>({
       fieldOf("apps.v1.ReplicaSetStatus", "replicas"),
       ({ status }) => status?.replicas ?? 0,
     ),
-    integer(
-      "Ready",
-      "The number of ready replicas for this replica set.",
-      ({ status }) => status?.readyReplicas ?? 0,
-    ),
+    integer("Ready", "How many of its pods are ready.", ({ status }) => status?.readyReplicas ?? 0),
     ageColumn,
     ...containerColumns<ReplicaSetObject>(({ spec }) => spec.template),
-    selectorColumn(
-      "Selector is a label query over pods that should match the replica count. If the selector is empty, it is defaulted to the labels present on the pod template. Label keys and values that must match in order to be controlled by this replica set. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
-      ({ spec }) => spec.selector,
-    ),
+    selectorColumn("The labels by which it finds its pods.", ({ spec }) => spec.selector),
   ],
 });
 

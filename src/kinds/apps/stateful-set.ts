@@ -133,7 +133,7 @@ export const statefulSet = defineKind<StatefulSetObject>({
     nameColumn,
     text(
       "Ready",
-      "Number of the pod with ready state",
+      "Ready pods out of those wanted.",
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
     ageColumn,

@@ -24,12 +24,8 @@ export function containerImages(template: PodTemplateSpec | undefined): string {
 /** Containers and Images, shown by `-o wide`. */
 export function containerColumns<T extends KubeObject>(templateOf: TemplateOf<T>): Column<T>[] {
   return [
-    wide("Containers", "Names of each container in the template.", (object) =>
-      containerNames(templateOf(object)),
-    ),
-    wide("Images", "Images referenced by each container in the template.", (object) =>
-      containerImages(templateOf(object)),
-    ),
+    wide("Containers", "The containers that each pod gets.", (object) => containerNames(templateOf(object))),
+    wide("Images", "The images that those containers run.", (object) => containerImages(templateOf(object))),
   ];
 }
 

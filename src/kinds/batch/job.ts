@@ -87,9 +87,9 @@ export const job = defineKind<JobObject>({
   fieldSelectors: { "status.successful": (object) => String(object.status?.succeeded ?? 0) },
   columns: [
     nameColumn,
-    text("Status", "Status of the job.", statusText),
+    text("Status", "Whether the Job runs, is suspended or has ended.", statusText),
     text("Completions", fieldOf("batch.v1.JobStatus", "succeeded"), completionsText),
-    text("Duration", "Time required to complete the job.", (object, nowMs) => {
+    text("Duration", "How long the Job ran, or has been running.", (object, nowMs) => {
       const startMs = parseTimeMs(object.status?.startTime);
       if (startMs === undefined) return "";
       return formatDuration((parseTimeMs(object.status?.completionTime) ?? nowMs) - startMs);

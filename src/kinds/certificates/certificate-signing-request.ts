@@ -149,12 +149,8 @@ export const certificateSigningRequest = defineKind<RequestObject>({
   columns: [
     nameColumn,
     ageColumn,
-    text(
-      "SignerName",
-      'Requested signer for the request. It is a qualified name in the form: `scope-hostname.io/name`. If empty, it will be defaulted:\n 1. If it\'s a kubelet client certificate, it is assigned\n    "kubernetes.io/kube-apiserver-client-kubelet".\n 2. If it\'s a kubelet serving certificate, it is assigned\n    "kubernetes.io/kubelet-serving".\n 3. Otherwise, it is assigned "kubernetes.io/legacy-unknown".\nDistribution of trust for signers happens out of band. You can select on this field using `spec.signerName`.',
-      ({ spec }) => spec.signerName || "<none>",
-    ),
-    text("Requestor", "Base64-encoded PKCS#10 CSR data", ({ spec }) => spec.username ?? ""),
+    text("SignerName", "The signer that is asked.", ({ spec }) => spec.signerName || "<none>"),
+    text("Requestor", "The user who made the request.", ({ spec }) => spec.username ?? ""),
     text(
       "RequestedDuration",
       fieldOf("certificates.v1.CertificateSigningRequestSpec", "expirationSeconds"),
@@ -163,7 +159,7 @@ export const certificateSigningRequest = defineKind<RequestObject>({
     ),
     text(
       "Condition",
-      "Conditions applied to the request, such as approval or denial.",
+      "Pending, Approved, Denied or Failed, and whether it was issued.",
       ({ status: state }) => {
         const has = (type: string): boolean => state?.conditions?.some((each) => each.type === type) ?? false;
         const words = [has("Denied") ? "Denied" : has("Approved") ? "Approved" : "Pending"];
@@ -200,7 +196,9 @@ function conditionErrors({ status: state }: RequestObject): FieldError[] {
     else if (!allowed.includes(value)) errors.push(notSupported(`${at}.status`, value, allowed));
     const other = decisions.find((each) => each !== type);
     if (decisions.includes(type) && types.includes(other ?? ""))
-      errors.push(invalid(`${at}.type`, type, "Approved and Denied conditions are mutually exclusive"));
+      errors.push(
+        invalid("status.conditions", type, "Approved and Denied conditions are mutually exclusive"),
+      );
     if (types.includes(type)) errors.push(duplicate(`${at}.type`, type));
     types.push(type);
     return errors;

@@ -22,13 +22,9 @@ export const componentStatus = defineKind<ComponentStatus>({
   deprecations: ["v1 ComponentStatus is deprecated in v1.19+"],
   columns: [
     nameColumn,
-    text(
-      "Status",
-      "Status of the component conditions",
-      (object) => statuses[health(object)?.status ?? ""] ?? "Unknown",
-    ),
-    text("Message", "Message of the component conditions", (object) => health(object)?.message ?? ""),
-    text("Error", "Error of the component conditions", (object) => health(object)?.error ?? ""),
+    text("Status", "Healthy or Unhealthy.", (object) => statuses[health(object)?.status ?? ""] ?? "Unknown"),
+    text("Message", "What the component's health check answered.", (object) => health(object)?.message ?? ""),
+    text("Error", "Why the health check failed.", (object) => health(object)?.error ?? ""),
   ],
 });
 

@@ -66,7 +66,11 @@ export const namespace = defineKind<NamespaceObject>({
   fieldSelectors: { "status.phase": ({ status }) => status?.phase ?? "" },
   columns: [
     nameColumn,
-    text("Status", "The status of the namespace", ({ status }) => status?.phase ?? ""),
+    text(
+      "Status",
+      "Active, or Terminating while its contents are deleted.",
+      ({ status }) => status?.phase ?? "",
+    ),
     ageColumn,
   ],
   resetFields: ["status"],

@@ -86,8 +86,10 @@ export const node = defineKind<NodeObject>({
   ],
   columns: [
     nameColumn,
-    text("Status", "The status of the node", statusText),
-    text("Roles", "The roles of the node", ({ metadata }) => rolesText(metadata.labels)),
+    text("Status", "Whether the node is ready, and whether it is cordoned.", statusText),
+    text("Roles", "Taken from the labels node-role.kubernetes.io/ROLE.", ({ metadata }) =>
+      rolesText(metadata.labels),
+    ),
     ageColumn,
     text(
       "Version",

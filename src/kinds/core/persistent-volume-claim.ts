@@ -110,11 +110,11 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
     ),
     text(
       "StorageClass",
-      "StorageClass of the pvc",
+      "The class of storage that the claim asks for.",
       ({ metadata, spec }) =>
         metadata.annotations?.["volume.beta.kubernetes.io/storage-class"] ?? spec.storageClassName ?? "",
     ),
-    text("VolumeAttributesClass", "VolumeAttributesClass of the pvc", ({ spec }) =>
+    text("VolumeAttributesClass", "The class of attributes that the claim asks for.", ({ spec }) =>
       orUnset(spec.volumeAttributesClassName),
     ),
     ageColumn,

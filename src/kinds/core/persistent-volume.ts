@@ -123,11 +123,11 @@ export const persistentVolume = defineKind<PersistentVolumeObject>({
     ),
     text(
       "StorageClass",
-      "StorageClass of the pv",
+      "The class of storage that the volume belongs to.",
       ({ metadata, spec }) =>
         metadata.annotations?.["volume.beta.kubernetes.io/storage-class"] ?? spec.storageClassName ?? "",
     ),
-    text("VolumeAttributesClass", "VolumeAttributesClass of the pv", ({ spec }) =>
+    text("VolumeAttributesClass", "The class of attributes that the volume has.", ({ spec }) =>
       orUnset(spec.volumeAttributesClassName),
     ),
     text("Reason", fieldOf("core.v1.PersistentVolumeStatus", "reason"), ({ status }) => status?.reason ?? ""),

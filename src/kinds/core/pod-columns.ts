@@ -12,14 +12,14 @@ export interface PodObject extends KubeObject {
 
 export const podColumns: readonly Column<PodObject>[] = [
   nameColumn,
-  text("Ready", "The aggregate readiness state of this pod for accepting traffic.", (pod) => {
+  text("Ready", "Ready containers out of all.", (pod) => {
     const { ready, total } = summary(pod, 0);
     return `${ready}/${total}`;
   }),
-  text("Status", "The aggregate status of the containers in this pod.", (pod) => summary(pod, 0).reason),
+  text("Status", "The pod's phase, or the reason why it does not run.", (pod) => summary(pod, 0).reason),
   text(
     "Restarts",
-    "The number of times the containers in this pod have been restarted and when the last container in this pod has restarted.",
+    "How often containers were restarted, and how long ago last.",
     (pod, nowMs) => summary(pod, nowMs).restarts,
   ),
   ageColumn,

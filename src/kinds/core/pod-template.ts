@@ -34,13 +34,9 @@ export const podTemplate = defineKind<PodTemplateObject>({
     old !== undefined && deepEqual(template, old.template) ? [] : podTemplateWarnings(template, "template"),
   columns: [
     nameColumn,
-    text("Containers", "Names of each container in the template.", ({ template }) =>
-      containerNames(template),
-    ),
-    text("Images", "Images referenced by each container in the template.", ({ template }) =>
-      containerImages(template),
-    ),
-    text("Pod Labels", "The labels for the pod template.", ({ template }) =>
+    text("Containers", "The containers that each pod gets.", ({ template }) => containerNames(template)),
+    text("Images", "The images that those containers run.", ({ template }) => containerImages(template)),
+    text("Pod Labels", "The labels that each pod gets.", ({ template }) =>
       formatLabels(template.metadata?.labels),
     ),
   ],

@@ -4,7 +4,7 @@ import { dnsSubdomainErrors, inBytes } from "../names.ts";
 import { dropDisabledPodFields } from "./pod-spec.ts";
 import type { ReplicationControllerSpec, ReplicationControllerStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, integer, nameColumn } from "../columns.ts";
-import { type FieldError, invalid, required, toldTwice } from "../field-error.ts";
+import { type FieldError, invalid, required } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import { defineKind } from "../kind.ts";
 import { matchesSelectorMap } from "../label-selector.ts";
@@ -38,6 +38,7 @@ export const replicationController = defineKind<ReplicationControllerObject>({
   namespaced: true,
   schemaName,
   verbs: allVerbs,
+  metadataChecks: ["change"],
   deletion: { defaultPropagation: "orphan" },
   ...withStatus(schemaName),
   // Declarative validation asks only of the name, not of the prefix that it was made from.
@@ -53,7 +54,7 @@ export const replicationController = defineKind<ReplicationControllerObject>({
     defaultPodTemplate(spec.template);
   },
   validate: ({ spec }) => validateSpec(spec),
-  validateUpdate: ({ spec }) => toldTwice(validateSpec(spec)),
+  validateUpdate: ({ spec }) => validateSpec(spec),
   warnings: workloadWarnings(({ spec }) => spec.template),
   subresources: {
     scale: scaleSubresource,

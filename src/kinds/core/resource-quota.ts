@@ -60,16 +60,10 @@ export const resourceQuota = defineKind<QuotaObject>({
   ],
   columns: [
     nameColumn,
-    text(
-      "Request",
-      "Request represents a minimum amount of cpu/memory that a container may consume.",
-      (object) => quotaText(object, false),
+    text("Request", "Used and allowed amounts of requests and of objects.", (object) =>
+      quotaText(object, false),
     ),
-    text(
-      "Limit",
-      "Limits control the maximum amount of cpu/memory that a container may use independent of contention on the node.",
-      (object) => quotaText(object, true),
-    ),
+    text("Limit", "Used and allowed amounts of limits.", (object) => quotaText(object, true)),
     ageColumn,
   ],
 });

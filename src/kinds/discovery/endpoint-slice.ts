@@ -53,7 +53,7 @@ export const endpointSlice = defineKind<EndpointSliceObject>({
   },
   validate: validateSlice,
   validateUpdate: (object, old) => [
-    ...validateSlice(object),
+    ...validateSlice(deepEqual(object.endpoints, old.endpoints) ? { ...object, endpoints: null } : object),
     ...(object.addressType === old.addressType
       ? []
       : [invalid("addressType", object.addressType, "field is immutable")]),
@@ -131,7 +131,7 @@ function addressErrors(address: string, type: "IPv4" | "IPv6", path: string): Fi
   const errors = (type === "IPv4" ? ipErrors : canonicalIpErrors)(address, path);
   if (errors.length > 0) return errors;
   if (address.includes(":") !== (type === "IPv6"))
-    errors.push(invalid(path, address, `must be an ${type} address`));
+    errors.push(invalid(path.replace(/\[\d+\]$/, ""), address, `must be an ${type} address`));
   return [...errors, ...nonSpecialIpErrors(address, path)];
 }
 

@@ -41,7 +41,7 @@ export function flowConditionErrors({
     const at = `status.conditions[${index}].type`;
     return [
       ...(types.indexOf(type) < index ? [duplicate(at, type)] : []),
-      ...(type === "" ? [required(at, "must not be empty")] : []),
+      ...(type === "" ? [required(at)] : []),
     ];
   });
 }

@@ -70,7 +70,7 @@ export const flowSchema = defineKind<FlowSchemaObject>({
     ageColumn,
     text(
       "MissingPL",
-      "references a broken or non-existent PriorityLevelConfiguration",
+      "True if its priority level does not exist.",
       ({ status }) => status?.conditions?.find((each) => each.type === "Dangling")?.status ?? "?",
     ),
   ],

@@ -38,7 +38,7 @@ export function zeroOf(definition: string): Record<string, unknown> {
 export function zeroItem(items: Schema): unknown {
   const reference = referencedName(items);
   if (reference === quantityName) return "0";
-  if (reference === anyJson) return null;
+  if (reference === anyJson || Object.hasOwn(timeNames, reference ?? "")) return null;
   if (reference !== undefined) return zeroOf(reference);
   if (items.type === "string") return "";
   return items.type === "integer" ? 0 : items.type === "boolean" ? false : null;

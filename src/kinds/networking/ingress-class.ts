@@ -38,12 +38,8 @@ export const ingressClass = defineKind<IngressClassObject>({
   ],
   columns: [
     nameColumn,
-    text(
-      "Controller",
-      "Controller that is responsible for handling this class",
-      ({ spec }) => spec.controller ?? "",
-    ),
-    text("Parameters", "A reference to a resource with additional parameters", ({ spec }) => {
+    text("Controller", "The ingress controller that serves the class.", ({ spec }) => spec.controller ?? ""),
+    text("Parameters", "The object that holds the controller's settings.", ({ spec }) => {
       const { parameters } = spec;
       if (parameters === undefined) return "<none>";
       return `${parameters.kind}${parameters.apiGroup === undefined ? "" : `.${parameters.apiGroup}`}/${parameters.name}`;

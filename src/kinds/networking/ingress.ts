@@ -65,12 +65,8 @@ export const ingress = defineKind<IngressObject>({
       : [],
   columns: [
     nameColumn,
-    text(
-      "Class",
-      "The name of the IngressClass resource that should be used for additional configuration",
-      ({ spec }) => spec.ingressClassName ?? "<none>",
-    ),
-    text("Hosts", "Hosts that incoming requests are matched against before the ingress rule", ({ spec }) => {
+    text("Class", "The IngressClass that serves it.", ({ spec }) => spec.ingressClassName ?? "<none>"),
+    text("Hosts", "The host names of its rules.", ({ spec }) => {
       const rules = spec.rules ?? [];
       const shown = rules.filter(({ host }) => host).slice(0, 3);
       const hosts = shown.map(({ host }) => host).join(",") || "*";
@@ -79,10 +75,10 @@ export const ingress = defineKind<IngressObject>({
         ? `${hosts} + ${rules.length - 3} more...`
         : hosts;
     }),
-    text("Address", "Address is a list containing ingress points for the load-balancer", ({ status }) =>
+    text("Address", "Where it is reached from outside.", ({ status }) =>
       balancerAddresses(status?.loadBalancer?.ingress).join(","),
     ),
-    text("Ports", "Ports of TLS configurations that open", ({ spec }) =>
+    text("Ports", "80, and 443 if it has TLS.", ({ spec }) =>
       (spec.tls ?? []).length > 0 ? "80, 443" : "80",
     ),
     ageColumn,

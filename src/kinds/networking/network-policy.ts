@@ -6,7 +6,7 @@ import type {
   NetworkPolicySpec,
 } from "kubernetes-types/networking/v1.d.ts";
 import { ageColumn, nameColumn, text } from "../columns.ts";
-import { type FieldError, forbidden, invalid, notSupported, required, toldTwice } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { portErrors } from "../core/handlers.ts";
 import { cidrContains, parseCidr } from "../ip.ts";
 import { defineKind } from "../kind.ts";
@@ -30,6 +30,7 @@ export const networkPolicy = defineKind<NetworkPolicyObject>({
   namespaced: true,
   schemaName: "io.k8s.api.networking.v1.NetworkPolicy",
   verbs: allVerbs,
+  metadataChecks: ["change"],
   ...withGeneration<NetworkPolicyObject>(["spec"]),
   applyDefaults({ spec }) {
     for (const rule of [...(spec.ingress ?? []), ...(spec.egress ?? [])])
@@ -38,17 +39,15 @@ export const networkPolicy = defineKind<NetworkPolicyObject>({
       spec.policyTypes = (spec.egress ?? []).length === 0 ? ["Ingress"] : ["Ingress", "Egress"];
   },
   validate: ({ spec }) => validateSpec(spec),
-  validateUpdate: ({ spec }) => toldTwice(validateSpec(spec)),
+  validateUpdate: ({ spec }) => validateSpec(spec),
   warnings: ({ spec: { ingress = [], egress = [] } }) => [
     ...ingress.flatMap(({ from = [] }, index) => peerWarnings(from, `spec.ingress[${index}].from`)),
     ...egress.flatMap(({ to = [] }, index) => peerWarnings(to, `spec.egress[${index}].to`)),
   ],
   columns: [
     nameColumn,
-    text(
-      "Pod-Selector",
-      "Selects the pods to which this NetworkPolicy object applies.  The array of ingress rules is applied to any pods selected by this field. Multiple network policies can select the same set of pods.  In this case, the ingress rules for each are combined additively. This field is NOT optional and follows standard label selector semantics. An empty podSelector matches all pods in this namespace.",
-      ({ spec }) => formatLabelSelector(spec.podSelector),
+    text("Pod-Selector", "The pods that the policy applies to.", ({ spec }) =>
+      formatLabelSelector(spec.podSelector),
     ),
     ageColumn,
   ],

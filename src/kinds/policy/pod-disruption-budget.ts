@@ -53,15 +53,15 @@ export const podDisruptionBudget = defineKind<BudgetObject>({
   },
   columns: [
     nameColumn,
-    text("Min Available", "The minimum number of pods that must be available.", ({ spec }) =>
+    text("Min Available", "How many pods evictions must leave available.", ({ spec }) =>
       String(spec.minAvailable ?? "N/A"),
     ),
-    text("Max Unavailable", "The maximum number of pods that may be unavailable.", ({ spec }) =>
+    text("Max Unavailable", "How many pods evictions may make unavailable.", ({ spec }) =>
       String(spec.maxUnavailable ?? "N/A"),
     ),
     integer(
       "Allowed Disruptions",
-      "Calculated number of pods that may be disrupted at this time.",
+      "How many pods can be evicted now.",
       ({ status }) => status?.disruptionsAllowed ?? 0,
     ),
     ageColumn,

@@ -1,5 +1,4 @@
 /** ClusterRoleBinding (rbac.authorization.k8s.io/v1). */
-import { toldTwice } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
 import { pathSegmentErrors } from "../names.ts";
 import {
@@ -20,15 +19,12 @@ export const clusterRoleBinding = defineKind<BindingObject>({
   singular: "clusterrolebinding",
   namespaced: false,
   schemaName: "io.k8s.api.rbac.v1.ClusterRoleBinding",
-  metadataChecks: ["new", "new", "change"],
+  metadataChecks: ["new", "change"],
   verbs: allVerbs,
   createOnUpdate: true,
   validateName: pathSegmentErrors,
   applyDefaults: defaultBinding,
   validate: (object) => validateBinding(object, false),
-  validateUpdate: (object, old) => [
-    ...toldTwice(validateBinding(object, false)),
-    ...roleRefUpdateErrors(object, old),
-  ],
-  columns: bindingColumns("ClusterRoleBinding"),
+  validateUpdate: (object, old) => [...validateBinding(object, false), ...roleRefUpdateErrors(object, old)],
+  columns: bindingColumns,
 });

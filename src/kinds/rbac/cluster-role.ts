@@ -1,7 +1,7 @@
 /** ClusterRole (rbac.authorization.k8s.io/v1). */
 import type { AggregationRule, PolicyRule } from "kubernetes-types/rbac/v1.d.ts";
 import { createdAtColumn, nameColumn } from "../columns.ts";
-import { type FieldError, invalid, required, toldTwice } from "../field-error.ts";
+import { type FieldError, invalid, required } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
 import { validateLabelSelector } from "../label-selector.ts";
 import { pathSegmentErrors } from "../names.ts";
@@ -22,7 +22,7 @@ export const clusterRole = defineKind<ClusterRoleObject>({
   singular: "clusterrole",
   namespaced: false,
   schemaName: "io.k8s.api.rbac.v1.ClusterRole",
-  metadataChecks: ["new", "new", "change"],
+  metadataChecks: ["new", "change"],
   verbs: allVerbs,
   createOnUpdate: true,
   validateName: pathSegmentErrors,
@@ -30,8 +30,10 @@ export const clusterRole = defineKind<ClusterRoleObject>({
     ...validateRules(rules, false),
     ...aggregationErrors(aggregationRule),
   ],
-  validateUpdate: ({ rules, aggregationRule }) =>
-    toldTwice([...validateRules(rules, false), ...aggregationErrors(aggregationRule)]),
+  validateUpdate: ({ rules, aggregationRule }) => [
+    ...validateRules(rules, false),
+    ...aggregationErrors(aggregationRule),
+  ],
   columns: [nameColumn, createdAtColumn],
 });
 

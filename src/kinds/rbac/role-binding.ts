@@ -1,5 +1,4 @@
 /** RoleBinding (rbac.authorization.k8s.io/v1). */
-import { toldTwice } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
 import { pathSegmentErrors } from "../names.ts";
 import {
@@ -20,15 +19,12 @@ export const roleBinding = defineKind<BindingObject>({
   singular: "rolebinding",
   namespaced: true,
   schemaName: "io.k8s.api.rbac.v1.RoleBinding",
-  metadataChecks: ["new", "new", "change"],
+  metadataChecks: ["new", "change"],
   verbs: allVerbs,
   createOnUpdate: true,
   validateName: pathSegmentErrors,
   applyDefaults: defaultBinding,
   validate: (object) => validateBinding(object, true),
-  validateUpdate: (object, old) => [
-    ...toldTwice(validateBinding(object, true)),
-    ...roleRefUpdateErrors(object, old),
-  ],
-  columns: bindingColumns("RoleBinding"),
+  validateUpdate: (object, old) => [...validateBinding(object, true), ...roleRefUpdateErrors(object, old)],
+  columns: bindingColumns,
 });

@@ -100,26 +100,16 @@ export function roleRefUpdateErrors(object: BindingObject, old: BindingObject): 
   return [invalid("roleRef", goPrinted("RoleRef", { apiGroup, kind, name }), "cannot change roleRef")];
 }
 
-const roleDescriptions = {
-  RoleBinding:
-    "RoleRef can reference a Role in the current namespace or a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
-  ClusterRoleBinding:
-    "RoleRef can only reference a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
-};
-
-export function bindingColumns(kind: "RoleBinding" | "ClusterRoleBinding"): readonly Column<BindingObject>[] {
-  const called = `${kind.charAt(0).toLowerCase()}${kind.slice(1)}`;
-  const ofSort = (name: string, sort: string): Column<BindingObject> =>
-    wide(name, `${name} in the ${called}`, ({ subjects }) => subjectsOf(subjects, sort));
-  return [
-    nameColumn,
-    text("Role", roleDescriptions[kind], ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`),
-    ageColumn,
-    ofSort("Users", "User"),
-    ofSort("Groups", "Group"),
-    ofSort("ServiceAccounts", "ServiceAccount"),
-  ];
-}
+export const bindingColumns: readonly Column<BindingObject>[] = [
+  nameColumn,
+  text("Role", "The role that is granted.", ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`),
+  ageColumn,
+  ...["User", "Group", "ServiceAccount"].map((kind) =>
+    wide<BindingObject>(`${kind}s`, `The subjects of kind ${kind}.`, ({ subjects }) =>
+      subjectsOf(subjects, kind),
+    ),
+  ),
+];
 
 function subjectsOf(subjects: readonly Subject[] | undefined, kind: string): string {
   return (subjects ?? [])

@@ -1,5 +1,4 @@
 /** Role (rbac.authorization.k8s.io/v1). */
-import { toldTwice } from "../field-error.ts";
 import type { PolicyRule } from "kubernetes-types/rbac/v1.d.ts";
 import { createdAtColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
@@ -20,11 +19,11 @@ export const role = defineKind<RoleObject>({
   singular: "role",
   namespaced: true,
   schemaName: "io.k8s.api.rbac.v1.Role",
-  metadataChecks: ["new", "new", "change"],
+  metadataChecks: ["new", "change"],
   verbs: allVerbs,
   createOnUpdate: true,
   validateName: pathSegmentErrors,
   validate: ({ rules }) => validateRules(rules, true),
-  validateUpdate: ({ rules }) => toldTwice(validateRules(rules, true)),
+  validateUpdate: ({ rules }) => validateRules(rules, true),
   columns: [nameColumn, createdAtColumn],
 });

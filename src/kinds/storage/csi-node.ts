@@ -34,11 +34,7 @@ export const csiNode = defineKind<CsiNodeObject>({
   validateUpdate: (object, old) => [...validateNode(object), ...changedDrivers(object, old)],
   columns: [
     nameColumn,
-    integer(
-      "Drivers",
-      "Drivers indicates the number of CSI drivers registered on the node",
-      ({ spec }) => (spec.drivers ?? []).length,
-    ),
+    integer("Drivers", "How many CSI drivers the node has.", ({ spec }) => (spec.drivers ?? []).length),
     ageColumn,
   ],
 });

@@ -3,7 +3,7 @@ import type { PersistentVolumeSpec } from "kubernetes-types/core/v1.d.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { ageColumn, boolean, fieldOf, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
-import { type FieldError, forbidden, invalid, required, toldTwice, tooLong } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, required, tooLong } from "../field-error.ts";
 import { byteLength } from "../metadata.ts";
 import { dnsSubdomainErrors } from "../names.ts";
 import { inlineVolumeErrors } from "../core/persistent-volume-spec.ts";
@@ -48,19 +48,19 @@ export const volumeAttachment = defineKind<AttachmentObject>({
   namespaced: false,
   schemaName,
   verbs: allVerbs,
-  metadataChecks: ["new", "new"],
+  metadataChecks: ["new"],
   unconditionalUpdate: false,
   ...withStatus(schemaName, { generation: false }),
   subresources: {
     status: statusSubresource<AttachmentObject>({
       keepMetadata: "written",
-      metadataChecks: ["new", "new"],
-      validateUpdate: (object) => toldTwice(validateAttachment(object)),
+      metadataChecks: ["new"],
+      validateUpdate: validateAttachment,
     }),
   },
-  validate: (object) => [...validateAttachment(object), ...nameErrors(object)],
+  validate: validateAttachment,
   validateUpdate: (object, old) => [
-    ...toldTwice(validateAttachment(object)),
+    ...validateAttachment(object),
     ...(deepEqual(object.spec, old.spec)
       ? []
       : [invalid("spec", goPrinted("VolumeAttachmentSpec", object.spec), "field is immutable")]),
@@ -92,21 +92,15 @@ export const volumeAttachment = defineKind<AttachmentObject>({
 
 function validateAttachment({ spec, status }: AttachmentObject): FieldError[] {
   const { attacher, source, nodeName } = spec;
+  const volume = source.persistentVolumeName;
   return [
-    ...(attacher === "" ? [required("spec.attacher")] : []),
+    ...driverNameErrors(attacher, "spec.attacher"),
     ...sourceErrors(source),
     ...dnsSubdomainErrors(nodeName).map((each): FieldError => invalid("spec.nodeName", nodeName, each)),
     ...statusErrors(status),
-  ];
-}
-
-/** What this version adds for new objects. */
-function nameErrors({ spec: { attacher, source } }: AttachmentObject): FieldError[] {
-  const { persistentVolumeName: volume } = source;
-  const at = "spec.source.persistentVolumeName";
-  return [
-    ...(attacher === "" ? [] : driverNameErrors(attacher, "spec.attacher")),
-    ...(volume === undefined ? [] : dnsSubdomainErrors(volume).map((each) => invalid(at, volume, each))),
+    ...(volume === undefined ? [] : dnsSubdomainErrors(volume)).map((each) =>
+      invalid("spec.source.persistentVolumeName", volume, each),
+    ),
   ];
 }
 
