@@ -283,7 +283,6 @@ export const mistakes: readonly Mistake[] = [
     }),
     says: [],
   },
-  // Upstream checks these twice when they are updated.
   {
     of: "networkpolicies",
     update: true,

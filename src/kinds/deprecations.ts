@@ -4,19 +4,26 @@ import type { LabelSelector } from "./label-selector.ts";
 import type { ObjectMeta } from "./object.ts";
 import { isWholeQuantity, tryParseQuantity } from "./quantity.ts";
 
-const nodeLabels = new Map(
-  Object.entries({
-    "beta.kubernetes.io/arch": `deprecated since v1.14; use "kubernetes.io/arch" instead`,
-    "beta.kubernetes.io/os": `deprecated since v1.14; use "kubernetes.io/os" instead`,
-    "failure-domain.beta.kubernetes.io/region": `deprecated since v1.17; use "topology.kubernetes.io/region" instead`,
-    "failure-domain.beta.kubernetes.io/zone": `deprecated since v1.17; use "topology.kubernetes.io/zone" instead`,
-    "beta.kubernetes.io/instance-type": `deprecated since v1.17; use "node.kubernetes.io/instance-type" instead`,
+/** Beta labels of nodes, and the stable ones that replace them. */
+export const renamedNodeLabels = new Map([
+  ["beta.kubernetes.io/arch", { since: "v1.14", to: "kubernetes.io/arch" }],
+  ["beta.kubernetes.io/os", { since: "v1.14", to: "kubernetes.io/os" }],
+  ["failure-domain.beta.kubernetes.io/region", { since: "v1.17", to: "topology.kubernetes.io/region" }],
+  ["failure-domain.beta.kubernetes.io/zone", { since: "v1.17", to: "topology.kubernetes.io/zone" }],
+  ["beta.kubernetes.io/instance-type", { since: "v1.17", to: "node.kubernetes.io/instance-type" }],
+]);
+
+const nodeLabels = new Map([
+  ...[...renamedNodeLabels].map(
+    ([label, { since, to }]) => [label, `deprecated since ${since}; use "${to}" instead`] as const,
+  ),
+  ...Object.entries({
     "app.kubernetes.io/created-by": "deprecated since v1.9",
     "scheduler.alpha.kubernetes.io/preferAvoidPods":
       "deprecated since v1.22; use Taints and Tolerations instead",
     "node-role.kubernetes.io/master": `use "node-role.kubernetes.io/control-plane" instead`,
   }),
-);
+]);
 
 export function nodeLabelWarnings(labels: Iterable<string>, pathOf: (label: string) => string): string[] {
   return [...labels].flatMap((each) =>

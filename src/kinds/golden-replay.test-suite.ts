@@ -264,11 +264,9 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
   return differences(prune(recorded), prune(outcome.object), "", target.kind);
 }
 
-/** Without what Go prints of pointers and of object differences. */
+/** Without the difference between objects. */
 function causeText(cause: { reason?: unknown; message?: unknown; field?: unknown }): string {
-  const message = String(cause.message)
-    .replace(/\(<pointer>\)|\(0xc[0-9a-f]+\)/g, "(pointer)")
-    .split("\n")[0];
+  const message = String(cause.message).split("\n")[0];
   return `${String(cause.field)} | ${String(cause.reason)} | ${message}`;
 }
 

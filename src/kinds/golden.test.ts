@@ -1,6 +1,6 @@
 /** The recorded conversations against the kinds, with a ratchet: what passed once must keep passing. */
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { recordings } from "#base/golden.test-suite.ts";
@@ -21,6 +21,10 @@ test("writes are answered as recorded, at least as many as before", { skip }, ()
   }
   for (const [folder, least] of Object.entries(ratchet as Record<string, number>))
     assert.ok((passed[folder] ?? 0) >= least, `${folder}: ${passed[folder]} steps pass, ${least} did before`);
+  if (process.env["UPDATE_GOLDEN"] === "1") {
+    const sorted = JSON.stringify(passed, Object.keys(passed).sort(), 2);
+    writeFileSync(join(import.meta.dirname, "golden-ratchet.json"), `${sorted}\n`);
+  }
 });
 
 test("columns have the recorded names, types, formats and priorities", { skip }, async () => {

@@ -229,7 +229,7 @@ const legacyScheme = "pkg/api/legacyscheme/scheme.go:30";
 
 /** Upstream's servers of definitions and of API services have type registries of their own. */
 function schemeOf(group: string): string {
-  if (group === "apiextensions.k8s.io") return "pkg/apiserver/apiserver.go:53";
+  if (group === "apiextensions.k8s.io") return "pkg/apiserver/apiserver.go:55";
   return group === "apiregistration.k8s.io" ? "pkg/apiserver/scheme/scheme.go:28" : legacyScheme;
 }
 

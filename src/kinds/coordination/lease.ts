@@ -1,6 +1,7 @@
 /** Lease (coordination.k8s.io/v1). */
 import type { LeaseSpec } from "kubernetes-types/coordination/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, invalid } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import { defineKind } from "../kind.ts";
@@ -8,7 +9,7 @@ import type { KubeObject } from "../object.ts";
 import { allVerbs } from "../strategy.ts";
 
 interface LeaseObject extends KubeObject {
-  spec: LeaseSpec & { strategy?: string; preferredHolder?: string };
+  spec: LeaseSpec;
 }
 
 export const lease = defineKind<LeaseObject>({
@@ -23,8 +24,7 @@ export const lease = defineKind<LeaseObject>({
   verbs: allVerbs,
   createOnUpdate: true,
   unconditionalUpdate: false,
-  prepareCreate: dropDisabled,
-  prepareUpdate: dropDisabled,
+  dropDisabledFields: ({ spec }) => dropGated("CoordinatedLeaderElection", spec),
   validate: validateLease,
   validateUpdate: validateLease,
   columns: [
@@ -37,12 +37,6 @@ export const lease = defineKind<LeaseObject>({
     ageColumn,
   ],
 });
-
-/** Fields of coordinated leader election, which is off by default upstream. */
-function dropDisabled({ spec }: LeaseObject): void {
-  delete spec.strategy;
-  delete spec.preferredHolder;
-}
 
 function validateLease({ spec }: LeaseObject): FieldError[] {
   const errors: FieldError[] = [];

@@ -1,4 +1,5 @@
 /** PersistentVolumeClaim (v1). */
+import { dropGated } from "../feature-gates.ts";
 import { goDiff } from "../go/go-diff.ts";
 import type { PersistentVolumeClaimSpec, PersistentVolumeClaimStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orUnset, text, wide } from "../columns.ts";
@@ -138,7 +139,8 @@ function attributesClassErrors({ spec }: ClaimObject, old: ClaimObject): FieldEr
 
 /** Sources in other namespaces are behind a feature gate. */
 function dropUnused(spec: PersistentVolumeClaimSpec, old?: PersistentVolumeClaimSpec): void {
-  if (spec.dataSourceRef?.namespace && old?.dataSourceRef === undefined) delete spec.dataSourceRef;
+  if (spec.dataSourceRef?.namespace && old?.dataSourceRef === undefined)
+    dropGated("CrossNamespaceVolumeDataSource", spec);
 }
 
 /** Either way of naming the source sets the other. */

@@ -3,7 +3,12 @@ import { goPrinted } from "../go/go-print.ts";
 import { goDiff } from "../go/go-diff.ts";
 import type { PersistentVolumeSpec, PersistentVolumeStatus } from "kubernetes-types/core/v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orUnset, text, wide } from "../columns.ts";
-import { nodeTermWarnings, removedSourceWarnings, storageAnnotationWarnings } from "../deprecations.ts";
+import {
+  nodeTermWarnings,
+  removedSourceWarnings,
+  storageAnnotationWarnings,
+  renamedNodeLabels,
+} from "../deprecations.ts";
 import { copyOf, deepEqual } from "../equality.ts";
 import { type FieldError, forbidden, invalid } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
@@ -60,7 +65,7 @@ export const persistentVolume = defineKind<PersistentVolumeObject>({
       );
     if (object.spec.volumeMode !== old.spec.volumeMode)
       errors.push(invalid("volumeMode", object.spec.volumeMode, "field is immutable"));
-    if (old.spec.nodeAffinity !== undefined && !deepEqual(object.spec.nodeAffinity, old.spec.nodeAffinity))
+    if (old.spec.nodeAffinity !== undefined && !keepsAffinity(object.spec, old.spec))
       errors.push(
         invalid(
           "nodeAffinity",
@@ -191,4 +196,15 @@ function mountOptionErrors({ metadata, spec }: PersistentVolumeObject): FieldErr
   if (metadata.annotations?.[key] === undefined) return [];
   if (withMountOptions.some((each) => spec[each] !== undefined)) return [];
   return [forbidden(`metadata.annotations.${key}`, "may not specify mount options for this volume type")];
+}
+
+/** A beta label may become the stable one that replaces it. */
+function keepsAffinity({ nodeAffinity }: PersistentVolumeSpec, old: PersistentVolumeSpec): boolean {
+  const allowed = copyOf(old.nodeAffinity);
+  for (const [index, term] of (allowed?.required?.nodeSelectorTerms ?? []).entries())
+    for (const [position, expression] of (term.matchExpressions ?? []).entries()) {
+      const given = nodeAffinity?.required?.nodeSelectorTerms?.[index]?.matchExpressions?.[position]?.key;
+      if (given !== undefined && given === renamedNodeLabels.get(expression.key)?.to) expression.key = given;
+    }
+  return deepEqual(nodeAffinity, allowed);
 }

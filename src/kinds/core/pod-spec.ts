@@ -6,6 +6,7 @@ import type {
   ResourceRequirements,
   Volume,
 } from "kubernetes-types/core/v1.d.ts";
+import { dropGated } from "../feature-gates.ts";
 import { ipErrors } from "../strict-ip.ts";
 import {
   type ContainerScope,
@@ -56,15 +57,15 @@ export function defaultPodSpec(spec: PodSpec): void {
 export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   if (spec === undefined) return;
 
-  delete spec.schedulingGroup;
+  dropGated("GenericWorkload", spec);
   for (const volume of spec.volumes ?? [])
     for (const source of volume.projected?.sources ?? []) {
-      delete source.clusterTrustBundle;
-      delete source.podCertificate;
+      dropGated("ClusterTrustBundleProjection", source);
+      dropGated("PodCertificateRequest", source);
     }
   for (const { container } of containersOf(spec, "")) {
     if (container.lifecycle?.stopSignal === undefined) continue;
-    delete container.lifecycle.stopSignal;
+    dropGated("ContainerStopSignals", container.lifecycle);
     if (Object.keys(container.lifecycle).length === 0) delete container.lifecycle;
   }
 }

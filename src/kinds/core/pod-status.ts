@@ -1,4 +1,5 @@
 /** `pods/status`: what a writer of it can't change, and what a status must satisfy. */
+import { dropGated } from "../feature-gates.ts";
 import { goPrinted } from "../go/go-print.ts";
 import type { PodSpec, PodStatus } from "kubernetes-types/core/v1.d.ts";
 import { ipErrors } from "../strict-ip.ts";
@@ -38,14 +39,14 @@ function keepObservedGenerations(status: PodStatus, old: PodStatus): void {
 }
 
 function dropDisabledFields(status: PodStatus): void {
-  delete status.nodeAllocatableResourceClaimStatuses;
+  dropGated("DRANodeAllocatableResources", status);
   for (const list of [
     status.containerStatuses,
     status.initContainerStatuses,
     status.ephemeralContainerStatuses,
   ])
     for (const { volumeMounts = [] } of list ?? [])
-      for (const mount of volumeMounts) delete mount.volumeStatus;
+      for (const mount of volumeMounts) dropGated("ImageVolumeWithDigest", mount);
 }
 
 export function validatePodStatusUpdate(object: PodObject, old: PodObject): FieldError[] {

@@ -1,6 +1,7 @@
 /** CSIDriver (storage.k8s.io/v1). */
 import { ageColumn, boolean, fieldOf, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, duplicate, invalid, notSupported } from "../field-error.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
@@ -20,7 +21,6 @@ interface CsiDriverObject extends KubeObject {
     volumeLifecycleModes?: string[];
     nodeAllocatableUpdatePeriodSeconds?: number;
     serviceAccountTokenInSecrets?: boolean;
-    preventPodSchedulingIfMissing?: boolean;
   };
 }
 
@@ -47,9 +47,7 @@ export const csiDriver = defineKind<CsiDriverObject>({
     spec.seLinuxMount ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
-  dropDisabledFields({ spec }) {
-    delete spec.preventPodSchedulingIfMissing;
-  },
+  dropDisabledFields: ({ spec }) => dropGated("VolumeLimitScaling", spec),
   validate: validateDriver,
   validateUpdate(object, old) {
     const errors: FieldError[] = [];
