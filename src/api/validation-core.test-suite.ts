@@ -80,8 +80,8 @@ const updated: readonly Row[] = [
   [
     "persistentvolumeclaims/status",
     { status: { allocatedResourceStatuses: { storage: "Other", cpu: "NodeResizePending" } } },
-    'status.allocatedResourceStatus: Unsupported value: "cpu": supported values: "storage"',
-    'status.allocatedResourceStatus: Unsupported value: "storage": supported values: "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible", "NodeResizePending"',
+    'status.allocatedResourceStatuses: Unsupported value: "cpu": supported values: "storage"',
+    'status.allocatedResourceStatuses: Unsupported value: "storage": supported values: "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible", "NodeResizePending"',
   ],
   [
     "persistentvolumeclaims",

@@ -172,8 +172,8 @@ const specs: readonly [spec: object, ...says: string[]][] = [
     'spec.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].matchLabelKeys[1]: Invalid value: "x": exists in both matchLabelKeys and mismatchLabelKeys',
   ],
   [
-    { dnsConfig: { searches: ["a_b."] } },
-    "spec.dnsConfig.searches[0]: Invalid value: \"a_b\": a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')",
+    { dnsConfig: { searches: ["a_b.", ".", `${"a".repeat(254)}.`] } },
+    `spec.dnsConfig.searches[2]: Invalid value: "${"a".repeat(254)}": must be no more than 253 characters`,
   ],
 ];
 
