@@ -31,6 +31,8 @@ import {
   root,
 } from "./harness.ts";
 import { run, skipUnlessCurrentKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
+import { checkHardening } from "./hardening.ts";
+import { checkSignOn } from "./sign-on/single-sign-on.ts";
 import { intoPodFromJavaScript } from "./javascript-streams.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
@@ -80,10 +82,7 @@ describe("one node", { skip }, () => {
     assert.match(again.stderr, /already up and Ready: nothing to do/);
   });
 
-  test("secrets are readable by root only", () => {
-    for (const file of ["node.json", "kubeconfig", "pki/ca.key", "pki/service-account.key"])
-      assert.equal(statSync(join(dataDir, file)).mode & 0o777, 0o600, file);
-  });
+  test("it is hardened as it comes", current, (t) => checkHardening(t, dataDir));
 
   test("kubectl finds the cluster without flags", current, async () => {
     const output = await must(kubectlPath(), ["get", "nodes", "-o", "wide"], { env: { HOME: home } });
@@ -576,6 +575,8 @@ describe("one node", { skip }, () => {
     assert.equal(await kubectl.ok(["exec", "survivor", "--", "echo", "alive"]), "alive\n");
     await kubectl.ok(["delete", "pod", "survivor"]);
   });
+
+  test("users log in at an identity provider", current, (t) => checkSignOn(t, kubectl, home, trivet));
 
   test("up refuses bad circumstances with one line", async () => {
     const other = { ...environment, TRIVET_DATA_DIR: join(home, "other") };

@@ -5,6 +5,7 @@ import type { Backend } from "#base/backend.ts";
 import type { HttpRoute, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { AnyKind } from "#kinds/kind.ts";
+import type { SignOn } from "#auth/access.ts";
 import type { ServiceAccountKeys } from "#auth/service-account-tokens.ts";
 
 /** How to reach the agent of a node, for logs, exec, attach, port-forward and proxying. */
@@ -38,6 +39,8 @@ export interface ApiServerOptions {
   nodePorts?: { first: number; last: number };
   /** Where other machines reach this API server: the endpoint of the `kubernetes` Service. Absent: the listener's own. */
   advertise?: { address: string; port: number };
+  /** Default: certificates and service account tokens, authorized as nodes or by RBAC. */
+  signOn?: SignOn | undefined;
   /** The first routes, such as the cluster's management; more may come with `ApiServer.addRoute`. */
   extraRoutes?: readonly HttpRoute[];
   /** Default: none, and what needs an agent answers that it can't be reached. */

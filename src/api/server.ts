@@ -17,12 +17,9 @@ import { Watchman } from "./aggregation/watchman.ts";
 import { AdmissionChain } from "#admission/admission.ts";
 import { admissionPlugins } from "#admission/chain.ts";
 import type { ApiCore } from "./api-core.ts";
-import { mastersAuthorizer, unionAuthorizer } from "#auth/authorizer.ts";
-import type { Authorizer } from "#auth/authorizer.ts";
-import { Authenticator } from "#auth/authenticate.ts";
+import { createAuthenticator, createAuthorizer } from "#auth/access.ts";
 import { Impersonator } from "#auth/impersonation.ts";
 import { LegacyTokenUse, dayOf } from "#auth/legacy-token-use.ts";
-import { NodeAuthorizer } from "#auth/node-authorizer.ts";
 import { RbacAuthorizer } from "#auth/rbac.ts";
 import { ServiceAccountTokens } from "#auth/service-account-tokens.ts";
 import { Bootstrap } from "./bootstrap/bootstrap.ts";
@@ -84,7 +81,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const registry = new ResourceRegistry(hub);
   addKinds(registry, options.kinds);
   const rbac = new RbacAuthorizer(registry);
-  const authorizer: Authorizer = unionAuthorizer([mastersAuthorizer, new NodeAuthorizer(registry), rbac]);
+  const authorizer = createAuthorizer(registry, rbac, options.signOn);
   const secretTokens = new LegacyTokenUse({
     registry,
     handler: (request) => dispatcher.handle(request),
@@ -126,11 +123,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     balancer,
     meter: new RequestMeter(),
   };
-  const authenticator = new Authenticator({
-    tokens: [tokens],
-    audiences: tokens.defaultAudiences,
-    allowsAnonymous: () => true,
-  });
+  const authenticator = createAuthenticator(registry, tokens, options.signOn);
   const agents = new AgentProxy(options.agentDialer);
   let listener: Listener | undefined;
   const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: kubernetesLevel, clock });
@@ -153,7 +146,10 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     metrics: async () => {
       const { inFlight } = dispatcher;
       const own = serverFamilies({ meter: core.meter, registry, inFlight, revision: hub.revision });
-      return exposition([...own, ...admissionMeter.families()]) + ((await options.moreMetrics?.()) ?? "");
+      return (
+        exposition([...own, ...admissionMeter.families(), ...(options.signOn?.families() ?? [])]) +
+        ((await options.moreMetrics?.()) ?? "")
+      );
     },
     openApi: (request) => serveAllOpenApi(openApi, { services: remotes, aggregator }, request),
     remote: () => watchman.versions(),

@@ -50,7 +50,7 @@ export async function withRetries<T>(clock: Clock, backoff: Backoff, call: () =>
   }
 }
 
-function pause(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       timer.cancel();

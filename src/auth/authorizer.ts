@@ -32,6 +32,8 @@ export interface Decision {
 export interface Authorizer {
   /** A promise, which never rejects, only where a webhook has to be called. */
   authorize(attributes: Attributes): Decision | Promise<Decision>;
+  /** Then no list of rules tells all that a user may do. */
+  hasWebhooks?(): boolean;
 }
 
 export interface LocalAuthorizer {

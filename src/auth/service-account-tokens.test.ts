@@ -1,10 +1,16 @@
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { decodeJwt } from "jose";
 import { jsonClient, testServer } from "#api/server.test-suite.ts";
 
-test("only the token that a pod mounts by itself holds for a year", async (t) => {
-  const api = testServer();
+async function withPod(t: TestContext, extendsExpiration?: boolean) {
+  const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const pem = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+  const api = testServer({
+    serviceAccounts: { issuer: "https://kubernetes", privateKey: pem, extendsExpiration },
+  });
   t.after(() => api.close());
   const send = jsonClient(api);
   const namespace = "/api/v1/namespaces/default";
@@ -28,6 +34,16 @@ test("only the token that a pod mounts by itself holds for a year", async (t) =>
       ...(warnafter && { warns: warnafter - iat }),
     };
   };
+  return { seconds, mounted, expirationSeconds };
+}
+
+test("the extension can be switched off", async (t) => {
+  const { seconds, mounted } = await withPod(t, false);
+  assert.deepEqual(await seconds(mounted), { told: 3607, holds: 3607 });
+});
+
+test("only the token that a pod mounts by itself holds for a year", async (t) => {
+  const { seconds, mounted, expirationSeconds } = await withPod(t);
   assert.deepEqual(await seconds(mounted), { told: 3607, holds: 31_536_000, warns: 3607 });
   assert.deepEqual(await seconds({ ...mounted, expirationSeconds: 3600 }), { told: 3600, holds: 3600 });
   assert.deepEqual(await seconds({ ...mounted, audiences: ["vault"] }), { told: 3607, holds: 3607 });

@@ -22,6 +22,8 @@ export interface ServiceAccountKeys {
   privateKey: string;
   /** PEM of further keys whose signatures are accepted (rotation). */
   publicKeys?: readonly string[];
+  /** False: the token that a pod mounts by itself ends after its hour. */
+  extendsExpiration?: boolean | undefined;
 }
 
 export interface BoundObject {
@@ -123,6 +125,7 @@ export class ServiceAccountTokens {
     const key = this.#publicKeys[0];
     const expiresSeconds = nowSeconds + claims.expirationSeconds;
     const isExtended =
+      this.#keys.extendsExpiration !== false &&
       claims.bound?.kind === "Pod" &&
       claims.expirationSeconds === mountedTokenSeconds &&
       claims.audiences.every((each) => this.defaultAudiences.includes(each));

@@ -8,6 +8,8 @@ import type { ClusterSettings } from "./identity.ts";
 import type { NodeTaint, TaintedNodes } from "./node-taints.ts";
 import { checkTaints, noteOwnTaints } from "./node-taints.ts";
 import type { Authorities } from "./pki.ts";
+import type { HostDirectory } from "./taken-hosts.ts";
+import { freeHosts } from "./taken-hosts.ts";
 import type { NodeRole } from "./token.ts";
 import { signWitness } from "./witness-certificates.ts";
 
@@ -35,7 +37,7 @@ export interface Membership {
 }
 
 /** The cluster's Node objects. */
-export interface NodeDirectory extends TaintedNodes {
+export interface NodeDirectory extends TaintedNodes, HostDirectory {
   exists(name: string): Promise<boolean>;
   /** Removes the Node object; nothing happens where there is none. */
   remove(name: string): Promise<void>;
@@ -90,7 +92,19 @@ export async function admit(options: AdmissionOptions, request: JoinRequest): Pr
   const { name, address, certificateRequest = "" } = request;
   const wanted = { address, certificateRequest };
   if (request.role === "worker") {
-    const agentCertificate = await signAgent(authorities.cluster, name, wanted, options.nowMs());
+    // A taken address is only left out: a dead node may still hold it, and Trivet knows a node by its name.
+    const hosts = await freeHosts(options, name, address);
+    if (!hosts.includes(name))
+      throw new StatusError(
+        "Forbidden",
+        `"${name}" is a name of the API server, a Service or another node: choose another with --name`,
+      );
+    const agentCertificate = await signAgent(
+      authorities.cluster,
+      name,
+      { hosts, certificateRequest },
+      options.nowMs(),
+    );
     await noteOwnTaints(options.backend, name, request.taints ?? []);
     // The key to an external etcd opens the whole cluster.
     const { datastore: _, ...forWorkers } = settings;

@@ -8,6 +8,8 @@ import type { HttpUser } from "#base/http.ts";
 import { signRequest } from "./certificates.ts";
 import { leafDays } from "./pki.ts";
 import type { KeyAndCertificate } from "./signing.ts";
+import type { HostDirectory, HostSources } from "./taken-hosts.ts";
+import { freeHosts } from "./taken-hosts.ts";
 
 export interface AgentCertificateRequest {
   /** IP address of the worker. */
@@ -21,17 +23,17 @@ export interface AgentCertificateAnswer {
 }
 
 /** What signing again needs of the node that is asked. */
-export interface AgentRenewalOptions {
+export interface AgentRenewalOptions extends HostSources {
   authorities: { cluster: KeyAndCertificate };
-  nodes: { exists(name: string): Promise<boolean> };
+  nodes: HostDirectory & { exists(name: string): Promise<boolean> };
   nowMs(): number;
 }
 
-/** The certificate (PEM) of the agent of the node of this name. */
+/** The certificate (PEM) of the agent of the node of this name, to serve as `hosts`. */
 export async function signAgent(
   authority: KeyAndCertificate,
   name: string,
-  { address, certificateRequest }: AgentCertificateRequest,
+  { hosts, certificateRequest }: { hosts: string[]; certificateRequest: string },
   nowMs: number,
 ): Promise<string> {
   return signRequest(
@@ -40,7 +42,7 @@ export async function signAgent(
     {
       commonName: `system:node:${name}`,
       organizations: ["system:nodes"],
-      hosts: [name, address],
+      hosts,
       usages: ["server", "client"],
       validDays: leafDays,
     },
@@ -61,5 +63,6 @@ export async function renewAgent(
     throw new StatusError("Forbidden", `there is no node "${name}" in this cluster any more`);
   if (isIP(request.address ?? "") === 0)
     throw new StatusError("BadRequest", "the request for a certificate has no address of the node");
-  return { agentCertificate: await signAgent(options.authorities.cluster, name, request, options.nowMs()) };
+  const wanted = { ...request, hosts: await freeHosts(options, name, request.address) };
+  return { agentCertificate: await signAgent(options.authorities.cluster, name, wanted, options.nowMs()) };
 }

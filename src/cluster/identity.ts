@@ -116,3 +116,8 @@ function broken(path: string, why: string, cause?: unknown): FatalError {
     { cause },
   );
 }
+
+/** The `iss` of service account tokens. */
+export function tokenIssuer({ clusterDomain }: ClusterSettings): string {
+  return `https://kubernetes.default.svc.${clusterDomain}`;
+}

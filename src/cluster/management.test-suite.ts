@@ -14,8 +14,9 @@ export const admin: HttpUser = { name: "kubernetes-admin", groups: ["system:mast
 export async function cluster(settings = defaultSettings): Promise<Cluster> {
   const members: Member[] = [{ id: "1", name: "n1", address: "10.0.0.1:19001", online: true }];
   const state = { nowMs: 1000, members, failAdd: false, voters: 3, taints: [] as NodeTaint[] };
+  const backend = new MemoryBackend();
   const handler = createManagement({
-    backend: new MemoryBackend(),
+    backend,
     authorities,
     settings,
     version: "1",
@@ -23,6 +24,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
     status: () => Promise.resolve({ ready: true }),
     nodes: {
       exists: (name) => Promise.resolve(name === "object-only"),
+      hostsExcept: async (name) => (name === "object-only" ? [] : ["object-only", "10.0.0.7"]),
       remove: () => Promise.resolve(),
       editTaints: async (_, edit) => {
         state.taints = await edit(state.taints);
@@ -94,7 +96,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
       version: "1",
     };
   }
-  return { call, invite, handler, state, members, authorities };
+  return { call, invite, handler, state, members, authorities, backend };
 }
 
 interface Cluster {
@@ -102,6 +104,7 @@ interface Cluster {
   invite(role?: string): Promise<JoinRequest>;
   state: { nowMs: number; failAdd: boolean; voters: number; taints: NodeTaint[] };
   handler: HttpHandler;
+  backend: MemoryBackend;
   members: Member[];
   authorities: Awaited<ReturnType<typeof createAuthorities>>;
 }

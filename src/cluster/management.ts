@@ -14,6 +14,7 @@ import { admitInvited, issueToken } from "./invitations.ts";
 import { changeTaints, noteOwnTaints } from "./node-taints.ts";
 import { admitBySharedToken, isClaimed, proveCluster, releaseName } from "./shared-admission.ts";
 import { changeSharedTokens, listSharedTokens } from "./shared-token.ts";
+import { noteApiNames } from "./taken-hosts.ts";
 import type { NodeRole } from "./token.ts";
 import { renewWitness } from "./witness-certificates.ts";
 
@@ -106,6 +107,7 @@ async function removeNode(
   if (member !== undefined) await options.membership.remove(member.id);
   await options.nodes.remove(name);
   await noteOwnTaints(options.backend, name, []);
+  await noteApiNames(options.backend, name, []);
   await releaseName(options.backend, name);
   return { removed: name };
 }

@@ -24,6 +24,7 @@ export interface ApiServerFlags {
   /** Seconds. */
   "authentication-token-webhook-cache-ttl"?: number;
   "enable-bootstrap-token-auth"?: boolean;
+  "service-account-extend-token-expiration"?: boolean;
   "authorization-config"?: string;
 
   "audit-policy-file"?: string;

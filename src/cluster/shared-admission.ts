@@ -43,9 +43,6 @@ export async function admitBySharedToken(
       "Forbidden",
       `this token admits workers only, not a ${role} node: set "role: worker"`,
     );
-  // A node's name is in its serving certificate.
-  if (role === "worker" && /^(localhost|kubernetes|kubernetes\.default(\..*)?)$/.test(name))
-    throw new StatusError("Forbidden", `"${name}" is a name of the API server: choose another with --name`);
   const member = (await options.membership.members()).find((each) => each.name === name);
   if ((member !== undefined && role === "worker") || (await options.nodes.exists(name)))
     throw nameTaken(name);

@@ -30,6 +30,11 @@ export const apiServerSettings = {
     value.yesOrNo,
     "accept the bootstrap tokens in kube-system",
   ),
+  "service-account-extend-token-expiration": setting(
+    "[yes]",
+    value.yesOrNo,
+    "false: the tokens that pods mount end after an hour instead of a year",
+  ),
   "authorization-config": setting(
     "<file>",
     value.path,

@@ -14,13 +14,15 @@ import { createClient } from "#client/client.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
-import { writeIdentity } from "#cluster/identity.ts";
+import { tokenIssuer, writeIdentity } from "#cluster/identity.ts";
 import { createBackupRoute } from "#cluster/backup.ts";
 import { createFrontProxy } from "#cluster/front-proxy.ts";
 import { createManagement } from "#cluster/management.ts";
 import { createRecoveryRoute } from "#cluster/recovery.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
+import { noteApiNames } from "#cluster/taken-hosts.ts";
 import { allKinds } from "#kinds/all.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { probePort } from "#manager/probe-port.ts";
@@ -48,6 +50,7 @@ import { settleNewCluster } from "./new-cluster.ts";
 import { forgetMoves } from "./forget-moves.ts";
 import { startRoleEvents } from "./role-events.ts";
 import type { Running } from "./serve.ts";
+import { nodeSignOn } from "./sign-on.ts";
 import { version } from "#base/version.ts";
 
 const masters: HttpUser = { name: "system:trivet", groups: ["system:masters", "system:authenticated"] };
@@ -166,8 +169,15 @@ export async function startControlPlane(
       renewal.components = components;
       running.push(components);
     }
-    serving.renew = () => renewNode(renewal, systemClock.nowMs(), true);
-    const renew = (nowMs: number): Promise<string[]> => renewNode(renewal, nowMs);
+    const renew = (nowMs: number, anew = false): Promise<string[]> => {
+      // Not awaited: certificates are renewed without a quorum too.
+      noteApiNames(replica.backend, identity.name, readNodeSettings(dataDir).tlsSans).catch(
+        (error: unknown) =>
+          logger.warn("the other nodes could not be told this one's tls-sans", { error: String(error) }),
+      );
+      return renewNode(renewal, nowMs, anew);
+    };
+    serving.renew = () => renew(systemClock.nowMs(), true);
     running.push(keepCertificates({ clock: systemClock, logger, renew }));
     if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
     logger.info("node is serving", { node: identity.name, api: api.port });
@@ -205,8 +215,10 @@ async function startApi(
     clock: systemClock,
     random: systemRandom,
     logger,
+    signOn: await nodeSignOn(options.files, tokenIssuer(settings), logger),
     serviceAccounts: {
-      issuer: `https://kubernetes.default.svc.${settings.clusterDomain}`,
+      issuer: tokenIssuer(settings),
+      extendsExpiration: options.files.flags["service-account-extend-token-expiration"],
       privateKey: pki.authorities.serviceAccountKey,
     },
     serviceCidr: settings.serviceCidr,

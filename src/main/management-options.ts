@@ -21,6 +21,7 @@ const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 /** `trivet status` answers within a second, whatever the datastore is busy with. */
 const nodeAnswerMs = 700;
 
+type AddressedNode = KubeObject & { status?: { addresses?: { type: string; address: string }[] } };
 type TaintedNode = KubeObject & { spec?: { taints?: NodeTaint[] } };
 
 /** What management needs and what exists only once the API serves. */
@@ -79,6 +80,18 @@ export function managementOptions(
       exists: async (name) => (await getNode(name)) !== undefined,
       remove: async (name) => {
         if ((await getNode(name)) !== undefined) await started().delete(nodes, undefined, name);
+      },
+      hostsExcept: async (name) => {
+        const { items } = await started().list<AddressedNode>(nodes);
+        // Host names are left out: clones have the same one, and no certificate has it.
+        return items
+          .filter(({ metadata }) => metadata.name !== name)
+          .flatMap(({ metadata, status }) => [
+            metadata.name!,
+            ...(status?.addresses ?? [])
+              .filter(({ type }) => type !== "Hostname")
+              .map(({ address }) => address),
+          ]);
       },
       editTaints: async (name, edit) => {
         const { metadata, spec } = await started().get<TaintedNode>(nodes, undefined, name);

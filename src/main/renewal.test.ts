@@ -148,18 +148,22 @@ test("a worker gets its next certificate with the one that it has, for the key t
   const { authorities } = await ensureNodePki(dataDir, identity, startMs);
   const { key, request } = await createRequest("system:node:w1");
   const wanted = { address: "10.0.0.9", certificateRequest: request };
-  const certificate = await signAgent(authorities.cluster, "w1", wanted, startMs);
+  const certificate = await signAgent(authorities.cluster, "w1", { ...wanted, hosts: ["w1"] }, startMs);
   const pki = { authorityCertificate: authorities.cluster.certificate, agent: { key, certificate } };
   const laterMs = startMs + 300 * dayMs;
   const removed = { removed: false };
+  const options = {
+    authorities,
+    backend: new MemoryBackend(),
+    settings: defaultSettings,
+    membership: { members: async () => [] },
+    nodes: { exists: async (name: string) => name === "w1" && !removed.removed, hostsExcept: async () => [] },
+    nowMs: () => laterMs,
+  };
   const api = async ({ path, body }: { path: string; body?: unknown }) => {
     assert.equal(path, "/trivet/v1/certificates");
     const answer = await renewAgent(
-      {
-        authorities,
-        nodes: { exists: async (name) => name === "w1" && !removed.removed },
-        nowMs: () => laterMs,
-      },
+      options,
       { name: "system:node:w1", groups: ["system:nodes", "system:authenticated"] },
       JSON.parse(new TextDecoder().decode(body as Uint8Array)) as typeof wanted,
     );
@@ -172,7 +176,6 @@ test("a worker gets its next certificate with the one that it has, for the key t
   assert.ok(daysLeft(next.agent.certificate, laterMs) > 360);
   removed.removed = true;
   await assert.rejects(renewWorker(pki, worker, api, laterMs), /no node "w1" in this cluster any more/);
-  const options = { authorities, nodes: { exists: async () => true }, nowMs: () => laterMs };
   const admin = { name: "kubernetes-admin", groups: ["system:masters"] };
   await assert.rejects(renewAgent(options, admin, wanted), /only a node/);
 });

@@ -12,6 +12,7 @@ await Promise.all([
   import("./external-datastore.ts"),
   import("#manager/manager.ts"),
   import("#addons/custom/follower.ts"),
+  import("#auth/sign-on/sign-on.ts"),
   import("jose"),
   import("yaml"),
   import("#cluster/signing.ts"),

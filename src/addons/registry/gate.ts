@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer } from "node:https";
 import type { TLSSocket } from "node:tls";
+import { strongTls } from "#base/tls.ts";
 import { StatusError } from "#base/errors.ts";
 import { callerOf } from "./access.ts";
 import type { Accounts } from "./access.ts";
@@ -31,6 +32,7 @@ export function openGate(options: GateOptions): Promise<() => void> {
   let shown = options.certificates();
   const server = createServer({
     ...shown,
+    ...strongTls,
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: greetingMs,
@@ -40,7 +42,9 @@ export function openGate(options: GateOptions): Promise<() => void> {
   });
   server.setTimeout(silenceMs);
   server.prependListener("connection", () => {
-    if (options.certificates().cert !== shown.cert) server.setSecureContext((shown = options.certificates()));
+    if (options.certificates().cert === shown.cert) return;
+    shown = options.certificates();
+    server.setSecureContext({ ...shown, ...strongTls });
   });
   server.on("request", (request, response) => {
     handle(options, request, response).catch((error: unknown) => refuse(request, response, error));

@@ -38,7 +38,7 @@ test("who may ask the agent is known by certificate or token, and allowed by rol
   await assert.rejects(check("/metrics", {}), { message: "Unauthorized" });
   await assert.rejects(check("/metrics", { token: "unknown" }), { message: "Unauthorized" });
   await assert.rejects(check("/pods", { token: "known" }), {
-    message: "Forbidden (user=monitoring, verb=get, resource=nodes, subresource(s)=[proxy])",
+    message: "Forbidden (user=monitoring, verb=get, resource=nodes, subresource(s)=[pods proxy])",
   });
   await check("/metrics/cadvisor", { token: "known" });
   await check("/metrics", { subject: { CN: "somebody" } });

@@ -5,6 +5,7 @@
 import type { IncomingMessage } from "node:http";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { StatusError } from "#base/errors.ts";
+import { own } from "#base/member.ts";
 import type { Clock } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -32,12 +33,16 @@ const verbs: Readonly<Record<string, string>> = {
   DELETE: "delete",
 };
 
-/** Paths with rights of their own; the others need nodes/proxy. */
-const subresources: Readonly<Record<string, string>> = {
-  metrics: "metrics",
-  stats: "stats",
-  logs: "log",
-  checkpoint: "checkpoint",
+/** Paths with rights of their own, of which one is enough; the others need nodes/proxy. */
+const subresources: Readonly<Record<string, string[]>> = {
+  metrics: ["metrics"],
+  stats: ["stats"],
+  logs: ["log"],
+  checkpoint: ["checkpoint"],
+  pods: ["pods", "proxy"],
+  runningpods: ["pods", "proxy"],
+  healthz: ["healthz", "proxy"],
+  configz: ["configz", "proxy"],
 };
 
 /** How long a right lasts that has been taken away: who reads metrics asks every few seconds. */
@@ -64,19 +69,21 @@ export class AgentAuthorizer {
     // The API server is one of them, and serves logs before it can answer what others may.
     if (user.groups.includes("system:masters")) return;
     const [, first = ""] = new URL(request.url ?? "/", "https://agent").pathname.split("/");
-    const subresource = Object.hasOwn(subresources, first) ? subresources[first] : "proxy";
+    const rights = own(subresources, first) ?? ["proxy"];
     const verb = verbs[request.method ?? ""] ?? "";
     const { username, ...others } = user;
-    const { allowed } = await this.#ask("SubjectAccessReview", {
-      ...others,
-      user: username,
-      resourceAttributes: { verb, version: "v1", resource: "nodes", subresource, name: this.#nodeName },
-    });
-    if (allowed !== true)
-      throw new StatusError(
-        "Forbidden",
-        `Forbidden (user=${username}, verb=${verb}, resource=nodes, subresource(s)=[${subresource}])`,
-      );
+    for (const subresource of rights) {
+      const { allowed } = await this.#ask("SubjectAccessReview", {
+        ...others,
+        user: username,
+        resourceAttributes: { verb, version: "v1", resource: "nodes", subresource, name: this.#nodeName },
+      });
+      if (allowed === true) return;
+    }
+    throw new StatusError(
+      "Forbidden",
+      `Forbidden (user=${username}, verb=${verb}, resource=nodes, subresource(s)=[${rights.join(" ")}])`,
+    );
   }
 
   async #owner(authorization: string | undefined): Promise<User | undefined> {

@@ -6,6 +6,7 @@ import { createServer } from "node:https";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { strongTls } from "#base/tls.ts";
 import { StatusError } from "#base/errors.ts";
 import { exposition } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
@@ -59,7 +60,7 @@ export async function startAgentServer(
     ca,
     requestCert: true,
     rejectUnauthorized: false,
-    minVersion: "TLSv1.2",
+    ...strongTls,
     maxHeaderSize: maxHeadBytes,
     shouldUpgradeCallback: ({ headers }) => !announcesBody(headers),
   });
@@ -118,7 +119,8 @@ export async function startAgentServer(
   });
   return {
     port: (server.address() as AddressInfo).port,
-    setCertificate: (renewed, itsKey) => server.setSecureContext({ cert: renewed, key: itsKey, ca }),
+    setCertificate: (renewed, itsKey) =>
+      server.setSecureContext({ ...strongTls, cert: renewed, key: itsKey, ca }),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

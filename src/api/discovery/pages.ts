@@ -89,7 +89,7 @@ export class DiscoveryPages {
         if (segments.length > 1 && segments.join("/") !== "metrics/slis") return undefined;
         return async () => ({
           status: 200,
-          headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8; escaping=values" },
+          headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8; escaping=underscores" },
           body: Buffer.from(
             second === undefined
               ? await this.#options.metrics()

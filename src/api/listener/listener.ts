@@ -4,6 +4,7 @@
  */
 import tls from "node:tls";
 import type { AddressInfo, Socket } from "node:net";
+import { strongTls } from "#base/tls.ts";
 import { FatalError } from "#base/errors.ts";
 import { HeadMemory, maxHeadBytes } from "#base/request-heads.ts";
 import type { Headers } from "#http2/header-decoder.ts";
@@ -42,7 +43,7 @@ export async function listen(
     requestCert: true,
     rejectUnauthorized: false,
     ALPNProtocols: ["h2", "http/1.1"],
-    minVersion: "TLSv1.2",
+    ...strongTls,
   });
   const track = (socket: Socket): void => {
     sockets.add(socket);
@@ -85,7 +86,7 @@ export async function listen(
   return {
     address: { host: address.address, port: address.port },
     setCertificate(cert, key) {
-      server.setSecureContext({ cert, key, ca: options.clientCa });
+      server.setSecureContext({ ...strongTls, cert, key, ca: options.clientCa });
     },
     async close() {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));

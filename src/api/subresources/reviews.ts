@@ -193,13 +193,15 @@ function goNonResource(attributes: { path?: string; verb?: string }): string {
 }
 
 function rulesReview(rbac: RbacAuthorizer): SpecialHandler {
-  return async (_core: ApiCore, request) => {
+  return async (core, request) => {
     const object = readReview(request);
     const namespace = (object["spec"] as { namespace?: string } | undefined)?.namespace ?? "";
     if (namespace === "") throw badRequest("no namespace on request");
     const { rules, errors } = rbac.rulesOf(request.user, namespace);
     if (nodeNameOf(request.user) !== undefined)
       errors.unshift("node authorizer does not support user rule resolution");
+    if (core.authorizer.hasWebhooks?.())
+      errors.push("webhook authorizer does not support user rule resolution");
     return answer({
       kind: "SelfSubjectRulesReview",
       apiVersion: "authorization.k8s.io/v1",

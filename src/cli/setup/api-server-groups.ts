@@ -1,5 +1,6 @@
 /** The API server's flags. The node reads them at its start, and from then on follows the files that they name. */
 import { readConfigFile } from "#apiconfig/input-file.ts";
+import { defaultSettings, tokenIssuer } from "#cluster/identity.ts";
 import type { ApiServerFlags } from "#cluster/node-settings.ts";
 import { changeNodeSettings, readNodeSettings } from "#cluster/node-settings.ts";
 import { apiServerSettings } from "#config/api-server-settings.ts";
@@ -10,7 +11,14 @@ type Flag = keyof ApiServerFlags;
 
 /** Each throws what the node would say of the file at its start. */
 const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
-  "authentication-config": async (path) => readConfigFile(path),
+  async "authentication-config"(path) {
+    const { parseAuthenticationConfig } = await import("#auth/sign-on/authentication-config.ts");
+    parseAuthenticationConfig(readConfigFile(path), tokenIssuer(defaultSettings));
+  },
+  async "authorization-config"(path) {
+    const { parseAuthorizationConfig } = await import("#auth/sign-on/authorization-config.ts");
+    parseAuthorizationConfig(readConfigFile(path));
+  },
   "authentication-token-webhook-config-file": checkKubeconfig,
   "audit-webhook-config-file": checkKubeconfig,
 };

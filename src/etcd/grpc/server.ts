@@ -1,6 +1,7 @@
 /** A gRPC server on mutual TLS: the listener, its connections, and which method a call asks for. */
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:tls";
+import { strongTls } from "#base/tls.ts";
 import type { CallSettings, Method } from "./call.ts";
 import { refuseCall, serveCall } from "./call.ts";
 import { encodeHeader } from "#http2/header-encoder.ts";
@@ -42,6 +43,7 @@ export async function startGrpcServer(options: GrpcServerOptions): Promise<GrpcS
   const sockets = new Set<Socket>();
   const server = createServer({
     ...tls,
+    ...strongTls,
     requestCert: true,
     rejectUnauthorized: true,
     ALPNProtocols: ["h2", "http/1.1"],

@@ -1,0 +1,143 @@
+/** What the CIS Kubernetes Benchmark asks for, tried on a running node with default settings. docs/security.md has the numbers. */
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import https from "node:https";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { createAuthority, issue } from "#cluster/certificates.ts";
+import { defaultPorts } from "#cluster/identity.ts";
+import { readAuthorities } from "#cluster/pki.ts";
+import { answerTo } from "#resources/services/outgoing-answer.ts";
+import { Kubectl, must } from "./harness.ts";
+
+const { api, agent, peer } = defaultPorts;
+
+export async function checkHardening(t: TestContext, dataDir: string): Promise<void> {
+  const kubectl = new Kubectl(join(dataDir, "kubeconfig"));
+  const read = (file: string): string => readFileSync(join(dataDir, file), "utf8");
+  const holder = (name: string) => ({ cert: read(`pki/${name}.crt`), key: read(`pki/${name}.key`) });
+  const authorities = readAuthorities(dataDir);
+  const { name: node } = JSON.parse(read("node.json")) as { name: string };
+  async function status(
+    port: number,
+    path: string,
+    more: https.RequestOptions = {},
+  ): Promise<number | undefined> {
+    const { certificate: ca } = port === peer ? authorities.peer : authorities.cluster;
+    const answer = await answerTo(
+      https.get({ host: "127.0.0.1", port, path, ca, servername: node, agent: false, ...more }),
+    );
+    return answer.resume().statusCode;
+  }
+  const both = (more?: https.RequestOptions) =>
+    Promise.all([status(api, "/api/v1/pods", more), status(agent, "/pods", more)]);
+  const refusal = async (command: string) => (await kubectl.run(command.split(" "))).stderr;
+
+  await t.test("1.1, 4.1: keys, data and configuration are root's alone", () => {
+    const below = (directory: string) =>
+      readdirSync(join(dataDir, directory)).map((each) => join(directory, each));
+    for (const file of [
+      ".",
+      "node.json",
+      "kubeconfig",
+      "replica",
+      "pki",
+      ...below("pki"),
+      ...below("cni/net.d"),
+    ]) {
+      const { mode, uid, gid } = statSync(join(dataDir, file));
+      assert.deepEqual([mode & 0o077, uid, gid], [0, 0, 0], file);
+    }
+  });
+
+  await t.test(
+    "1.2.1, 1.2.24, 1.2.25, 4.2.1, 4.2.3, 4.2.9: only the cluster's CA vouches for a client",
+    async () => {
+      const subject = { commonName: "a", organizations: ["system:masters"], hosts: [], validDays: 1 };
+      const { certificate: cert, key } = await issue(await createAuthority("other", 1), {
+        ...subject,
+        usages: ["client"],
+      });
+      for (const stranger of [{}, { cert, key }, holder("peer")])
+        assert.deepEqual(await both(stranger), [403, 401]);
+      for (const path of ["/apis", "/metrics", "/trivet/v1/status"])
+        assert.equal(await status(api, path), 403, path);
+      assert.deepEqual(await both(holder("api-client")), [200, 200]);
+    },
+  );
+
+  await t.test(
+    "1.2.6, 1.2.8, 1.2.21, 1.2.22, 4.2.2: a token has its roles only, and ends with its account",
+    async () => {
+      await kubectl.ok(["create", "serviceaccount", "cis"]);
+      const headers = { authorization: `Bearer ${(await kubectl.ok(["create", "token", "cis"])).trim()}` };
+      assert.deepEqual(await both({ headers }), [403, 403]);
+      await kubectl.ok("create clusterrole cis --verb=get --resource=nodes/pods".split(" "));
+      await kubectl.ok(
+        "create clusterrolebinding cis --clusterrole=cis --serviceaccount=default:cis".split(" "),
+      );
+      assert.deepEqual(await both({ headers }), [403, 200]);
+      assert.equal(await status(agent, "/containerLogs/a/b/c", { headers }), 403);
+      await kubectl.ok(["delete", "serviceaccount,clusterrole,clusterrolebinding", "cis"]);
+      assert.equal(await status(api, "/apis", { headers }), 401);
+    },
+  );
+
+  await t.test("1.2.7, 1.2.10, 1.2.12 to 1.2.14: the node authorizer and admission", async () => {
+    assert.equal(await status(api, "/api/v1/nodes", holder("agent")), 200);
+    assert.equal(await status(api, "/api/v1/secrets", holder("agent")), 403);
+    const asNode = `--as=system:node:${node} --as-group=system:nodes --as-group=trivet:nodes`;
+    assert.match(
+      await refusal(`${asNode} label node ${node} node-restriction.kubernetes.io/a=b`),
+      /not allowed to modify labels/,
+    );
+    assert.match(await refusal("create configmap a --namespace=missing"), /"missing" not found/);
+    assert.match(
+      await refusal('run a --image=a --overrides={"spec":{"serviceAccountName":"missing"}}'),
+      /looking up service account/,
+    );
+  });
+
+  await t.test("1.2.15, 1.3.2, 1.3.7, 1.4, 4.2.4, 4.3.1: no profiling, and no further port", async () => {
+    for (const port of [api, agent]) assert.equal(await status(port, "/debug/pprof/", holder("admin")), 404);
+    const sockets = (await must("ss", ["-Hltnp"])).split("\n");
+    const [owner] = /pid=\d+,/.exec(sockets.find((line) => line.includes(`:${api} `))!)!;
+    const own = sockets.filter((line) => line.includes(owner));
+    const open = own.map((line) => line.split(/\s+/)[3]!).filter((each) => !each.startsWith("127."));
+    const [dns, proxyHealth] = [53, 10256];
+    assert.deepEqual(
+      new Set(open.map((each) => Number(each.split(":").at(-1)))),
+      new Set([api, agent, peer, dns, proxyHealth]),
+    );
+  });
+
+  await t.test("2.4 to 2.7: the datastore has a CA of its own, and demands a certificate", async () => {
+    await assert.rejects(status(peer, "/"), /certificate required/);
+    const { publicKey } = new X509Certificate(authorities.peer.certificate);
+    assert.deepEqual(
+      ["peer", "admin"].map((each) => new X509Certificate(holder(each).cert).verify(publicKey)),
+      [true, false],
+    );
+  });
+
+  await t.test("1.2.29, 4.2.10 to 4.2.12: strong ciphers only, also after a rotation", async () => {
+    const offering = (ciphers: string) => ({ ...holder("admin"), ciphers, maxVersion: "TLSv1.2" as const });
+    async function checkCiphers(): Promise<void> {
+      assert.deepEqual(await both(offering("ECDHE+AESGCM")), [200, 200]);
+      for (const port of [api, agent])
+        await assert.rejects(
+          status(port, "/", offering("ALL:!ECDHE+AESGCM:!ECDHE+CHACHA20")),
+          /handshake failure/,
+        );
+    }
+    await checkCiphers();
+    const before = holder("agent").cert;
+    assert.equal(
+      await status(api, "/trivet/v1/certificates/renew", { ...holder("admin"), method: "POST" }),
+      200,
+    );
+    assert.notEqual(holder("agent").cert, before);
+    await checkCiphers();
+  });
+}

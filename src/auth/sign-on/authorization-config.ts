@@ -1,0 +1,124 @@
+/** The format AuthorizationConfiguration, with upstream's rules and messages (k8s.io/apiserver, apis/apiserver/validation). */
+import { isAbsolute } from "node:path";
+import { choiceErrors, parseConfig } from "#apiconfig/config-file.ts";
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import type { Decoded } from "#apiconfig/layout.ts";
+import { readWebhookAccess } from "#apiconfig/webhook-kubeconfig.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { forbidden, invalid, required, tooMany } from "#kinds/field-error.ts";
+import { dnsSubdomainErrors } from "#kinds/names.ts";
+import { configVersions } from "./authentication-config.ts";
+import { conditionErrors, duplicates } from "./expressions.ts";
+
+const webhookLayout = {
+  authorizedTTL: "duration",
+  cacheAuthorizedRequests: "boolean",
+  unauthorizedTTL: "duration",
+  cacheUnauthorizedRequests: "boolean",
+  timeout: "duration",
+  subjectAccessReviewVersion: "string",
+  matchConditionSubjectAccessReviewVersion: "string",
+  failurePolicy: "string",
+  connectionInfo: { type: "string", kubeConfigFile: "string" },
+  matchConditions: [{ expression: "string" }],
+} as const;
+
+const authorizerLayout = { type: "string", name: "string", webhook: webhookLayout } as const;
+
+export type WebhookConfig = Decoded<typeof webhookLayout>;
+export type AuthorizerConfig = Decoded<typeof authorizerLayout>;
+
+const types = ["AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"];
+const conditionsMax = 64;
+
+/** `inForce`: for a reload, which changes webhooks and order alone. Throws ConfigFileError. */
+export function parseAuthorizationConfig(
+  file: ConfigFile,
+  inForce?: readonly AuthorizerConfig[],
+): AuthorizerConfig[] {
+  const config = parseConfig(file, {
+    kind: "AuthorizationConfiguration",
+    apiVersions: configVersions,
+    layout: { authorizers: [authorizerLayout] } as const,
+    validate: ({ authorizers = [] }) => [...authorizerErrors(authorizers, inForce ?? authorizers)],
+  });
+  return config.authorizers ?? [];
+}
+
+function* authorizerErrors(
+  authorizers: readonly AuthorizerConfig[],
+  inForce: readonly AuthorizerConfig[],
+): Generator<FieldError> {
+  if (authorizers.length === 0)
+    yield required("authorizers", "at least one authorization mode must be defined");
+  for (const [at, { type, name, webhook }] of authorizers.entries()) {
+    const field = `authorizers[${at}]`;
+    yield* choiceErrors(`${field}.type`, type, types);
+    if (!name) yield required(`${field}.name`);
+    else
+      for (const problem of dnsSubdomainErrors(name))
+        yield invalid(`${field}.name`, name, `authorizer name is invalid: ${problem}`);
+    if (type === "Webhook")
+      yield* webhook
+        ? webhookErrors(`${field}.webhook`, webhook)
+        : [required(`${field}.webhook`, "required when type=Webhook")];
+    else if (webhook)
+      yield invalid(`${field}.webhook`, "non-null", "may only be specified when type=Webhook");
+  }
+  yield* duplicates(authorizers.map(builtInType), (at) => `authorizers[${at}].type`);
+  yield* duplicates(
+    authorizers.map(({ name }) => name),
+    (at) => `authorizers[${at}].name`,
+  );
+  const [wanted, present] = [authorizers, inForce].map((each) =>
+    each.map(builtInType).filter(Boolean).sort().join(" "),
+  );
+  if (wanted !== present)
+    yield forbidden(
+      "authorizers",
+      `non-webhook authorizer types must not change without a restart (expected [${present}], got [${wanted}])`,
+    );
+}
+
+function builtInType({ type = "" }: AuthorizerConfig): string {
+  return type === "Webhook" ? "" : type;
+}
+
+function* webhookErrors(field: string, webhook: WebhookConfig): Generator<FieldError> {
+  const {
+    timeout,
+    matchConditions = [],
+    matchConditionSubjectAccessReviewVersion: conditionVersion,
+    connectionInfo = {},
+  } = webhook;
+  if (!timeout) yield required(`${field}.timeout`);
+  else if (timeout < 0 || timeout > 30_000)
+    yield invalid(`${field}.timeout`, `${timeout / 1000}s`, "must be > 0s and <= 30s");
+  for (const key of ["authorizedTTL", "unauthorizedTTL"] as const) {
+    const { [key]: durationMs = 0 } = webhook;
+    if (durationMs < 0) yield invalid(`${field}.${key}`, `${durationMs / 1000}s`, "must be > 0s");
+  }
+  yield* choiceErrors(`${field}.subjectAccessReviewVersion`, webhook.subjectAccessReviewVersion, [
+    "v1",
+    "v1beta1",
+  ]);
+  if (conditionVersion || matchConditions.length > 0)
+    yield* choiceErrors(`${field}.matchConditionSubjectAccessReviewVersion`, conditionVersion, ["v1"]);
+  yield* choiceErrors(`${field}.failurePolicy`, webhook.failurePolicy, ["NoOpinion", "Deny"]);
+  yield* choiceErrors(`${field}.connectionInfo.type`, connectionInfo.type, ["KubeConfigFile"]);
+  yield* kubeconfigErrors(`${field}.connectionInfo.kubeConfigFile`, connectionInfo.kubeConfigFile);
+  if (matchConditions.length > conditionsMax)
+    yield tooMany(`${field}.matchConditions`, matchConditions.length, conditionsMax);
+  yield* conditionErrors(`${field}.matchConditions`, "request", matchConditions);
+}
+
+function kubeconfigErrors(field: string, path: string | undefined): FieldError[] {
+  if (!path) return [required(field)];
+  if (!isAbsolute(path)) return [invalid(field, path, "must be an absolute path")];
+  try {
+    readWebhookAccess(path);
+    return [];
+  } catch (error) {
+    return [invalid(field, path, `error loading file: ${(error as Error).message}`)];
+  }
+}

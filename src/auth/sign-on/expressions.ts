@@ -1,0 +1,107 @@
+/** The CEL expressions of authentication and authorization configurations: their variables, checks and evaluation. Pure. */
+import { compile } from "#cel/compile.ts";
+import type { Compiled } from "#cel/compile.ts";
+import type { Outcome } from "#cel/language/steps.ts";
+import type { Node } from "#cel/language/syntax-tree.ts";
+import { childrenOf, dottedName } from "#cel/language/syntax-tree.ts";
+import { dynType, objectType, stringType, typeNamed } from "#cel/language/types.ts";
+import type { Value } from "#cel/language/values.ts";
+import { Failure } from "#cel/language/values.ts";
+import { environmentAt, storedLevel } from "#cel/levels.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { duplicate, invalid, required } from "#kinds/field-error.ts";
+
+const identity = { uid: "string", groups: "list(string)", extra: "map(string, list(string))" };
+const selector = objectType("kubernetes.SelectorAttributes", {
+  rawSelector: "string",
+  requirements: typeNamed(
+    "list",
+    objectType("kubernetes.SelectorRequirement", {
+      key: "string",
+      operator: "string",
+      values: "list(string)",
+    }),
+  ),
+});
+
+/** An expression has exactly one of them. */
+const variables = {
+  claims: typeNamed("map", stringType, dynType),
+  user: objectType("kubernetes.UserInfo", { username: "string", ...identity }),
+  request: objectType("kubernetes.SubjectAccessReviewSpec", {
+    user: "string",
+    ...identity,
+    nonResourceAttributes: objectType("kubernetes.NonResourceAttributes", { path: "string", verb: "string" }),
+    resourceAttributes: objectType("kubernetes.ResourceAttributes", {
+      namespace: "string",
+      verb: "string",
+      group: "string",
+      version: "string",
+      resource: "string",
+      subresource: "string",
+      name: "string",
+      fieldSelector: selector,
+      labelSelector: selector,
+    }),
+  }),
+};
+
+type Variable = keyof typeof variables;
+
+export type Expression = (value: Value) => Outcome;
+
+export function expressionOver(variable: Variable, text: string): Expression {
+  const compiled = compileOver(variable, text);
+  const program = compiled instanceof Failure ? compiled : compiled.program;
+  return (value) => {
+    const outcome = program instanceof Failure ? program : program({ [variable]: value }).outcome;
+    return outcome instanceof Failure
+      ? new Failure(`expression '${text}' resulted in error: ${outcome.message}`)
+      : outcome;
+  };
+}
+
+export function expressionErrors(field: string, variable: Variable, text = "", type?: "bool"): FieldError[] {
+  if (text.trim() === "") return [required(field)];
+  const compiled = compileOver(variable, text);
+  if (compiled instanceof Failure) return [invalid(field, text, `compilation failed: ${compiled.message}`)];
+  if (compiled.program instanceof Failure)
+    return [invalid(field, text, `program instantiation failed: ${compiled.program.message}`)];
+  return type === undefined || [type, dynType.name].includes(compiled.type.name)
+    ? []
+    : [invalid(field, text, `must evaluate to ${type}`)];
+}
+
+export function conditionErrors(
+  field: string,
+  variable: Variable,
+  conditions: { expression?: string }[] = [],
+): FieldError[] {
+  const texts = conditions.map(({ expression }) => expression);
+  const fieldOf = (at: number): string => `${field}[${at}].expression`;
+  return [
+    ...texts.flatMap((text, at) => expressionErrors(fieldOf(at), variable, text, "bool")),
+    ...duplicates(texts, fieldOf),
+  ];
+}
+
+export function duplicates(
+  values: readonly (string | undefined)[],
+  fieldOf: (at: number) => string,
+): FieldError[] {
+  return values.flatMap((value, at) =>
+    value && values.indexOf(value) < at ? [duplicate(fieldOf(at), value)] : [],
+  );
+}
+
+export function readsClaim(text: string | undefined, claim: string): boolean {
+  const reads = (node: Node): boolean =>
+    (node.kind === "select" && node.field === claim && dottedName(node.operand) === "claims") ||
+    childrenOf(node).some(reads);
+  const compiled = compileOver("claims", text ?? "null");
+  return !(compiled instanceof Failure) && reads(compiled.root);
+}
+
+function compileOver(variable: Variable, text: string): Compiled | Failure {
+  return compile(text, environmentAt(storedLevel, { [variable]: variables[variable] }));
+}

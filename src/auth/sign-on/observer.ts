@@ -1,0 +1,80 @@
+/** What sign-on tells of its work: metrics by upstream's names, and warnings that no client can flood the log with. */
+import type { Family } from "#base/exposition.ts";
+import { Histogram } from "#base/exposition.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+
+const metrics = {
+  authentication_jwt_authenticator_latency_seconds: ["histogram", "Time to check a JWT that was not cached."],
+  authentication_jwt_authenticator_jwks_fetch_last_timestamp_seconds: [
+    "gauge",
+    "When an issuer was last asked for its keys.",
+  ],
+  authorization_decisions_total: ["counter", "Requests that an authorizer has allowed or denied."],
+  authorization_match_condition_evaluation_errors_total: ["counter", "Match conditions that failed."],
+  authorization_match_condition_evaluation_seconds: [
+    "histogram",
+    "Time to evaluate a webhook's match conditions.",
+  ],
+  authorization_match_condition_exclusions_total: [
+    "counter",
+    "Requests that match conditions kept from a webhook.",
+  ],
+  authorization_webhook_duration_seconds: ["histogram", "Time until a webhook had answered."],
+  authorization_webhook_evaluations_total: ["counter", "Calls of a webhook."],
+  authorization_webhook_evaluations_fail_open_total: ["counter", "Failed calls that counted as no opinion."],
+} as const;
+
+type Name = keyof typeof metrics;
+type Labels = Record<string, string>;
+
+const boundsSeconds = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const quietMs = 1000;
+
+export class Observer {
+  readonly clock: Clock;
+  readonly #logger: Logger;
+  readonly #series = new Map<string, { name: Name; labels: Labels; value: number; histogram?: Histogram }>();
+  readonly #warnedMs = new Map<string, number>();
+
+  constructor(clock: Clock, logger: Logger) {
+    this.clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Adds to a counter, sets a gauge, or is one observation of a histogram. */
+  record(name: Name, labels: Labels, value = 1): void {
+    const key = `${name} ${Object.values(labels).join(" ")}`;
+    let series = this.#series.get(key);
+    if (series === undefined) this.#series.set(key, (series = { name, labels, value: 0 }));
+    const [type] = metrics[name];
+    if (type === "histogram") (series.histogram ??= new Histogram(boundsSeconds)).observe(value);
+    else series.value = type === "gauge" ? value : series.value + value;
+  }
+
+  /** The returned function tells the seconds since. */
+  stopwatch(): () => number {
+    const startedMs = this.clock.monotonicMs();
+    return () => (this.clock.monotonicMs() - startedMs) / 1000;
+  }
+
+  /** `message` is a constant. */
+  warn(message: string, error: string): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - (this.#warnedMs.get(message) ?? -Infinity) < quietMs) return;
+    this.#warnedMs.set(message, nowMs);
+    this.#logger.warn(message, { error: error.slice(0, 500) });
+  }
+
+  families(): Family[] {
+    return Array.from(
+      Map.groupBy(this.#series.values(), ({ name }) => name),
+      ([name, series]) => {
+        const [type, help] = metrics[name];
+        const samples = series.flatMap(
+          ({ labels, value, histogram }) => histogram?.samples(labels) ?? { labels, value },
+        );
+        return { name: `apiserver_${name}`, type, help, samples };
+      },
+    );
+  }
+}

@@ -1,0 +1,48 @@
+/** An API server in the process with sign-on, under a clock that tests move. */
+import type { TestContext } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { testReloader } from "#apiconfig/apiconfig.test-suite.ts";
+import type { Clock } from "#base/ports.ts";
+import type { SignOnSettings } from "./sign-on.ts";
+import { startSignOn } from "./sign-on.ts";
+
+export const ownIssuer = "https://kubernetes.default.svc.cluster.local";
+export const apiVersion = "apiserver.config.k8s.io/v1";
+
+export async function serverWith(t: TestContext, settings: SignOnSettings) {
+  const time = { nowMs: 1_900_000_000_000 };
+  const clock: Clock = {
+    nowMs: () => time.nowMs,
+    monotonicMs: () => time.nowMs,
+    setTimer(_, callback) {
+      const soon = setImmediate(callback);
+      return { cancel: () => clearImmediate(soon) };
+    },
+  };
+  const { reloader, events } = testReloader(t, { ...clock, setTimer: () => ({ cancel() {} }) });
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const api = testServer({
+    signOn: await startSignOn(settings, { issuer: ownIssuer, reloader, clock, logger }),
+    bootstrap: false,
+  });
+  t.after(() => api.close());
+  const send = jsonClient(api);
+  const review = async (token: string, audiences?: string[]) =>
+    (await send("POST", "/apis/authentication.k8s.io/v1/tokenreviews", { spec: { token, audiences } })).body
+      .status;
+  /** "STATUS BODY". */
+  async function get(target: string, more: object = {}): Promise<string> {
+    const [path = "", query = ""] = target.split("?");
+    const { status, body } = await api.handler({
+      method: "GET",
+      path,
+      query,
+      headers: {},
+      body: new Uint8Array(),
+      signal: t.signal,
+      ...more,
+    });
+    return `${status} ${Buffer.from(body as Uint8Array).toString()}`;
+  }
+  return { api, time, reloader, events, send, review, get };
+}

@@ -1,0 +1,159 @@
+/** Authorizes by SubjectAccessReviews to a webhook. What its conditions exclude or its cache knows is answered at once. */
+import { tooLate } from "#apiconfig/network-errors.ts";
+import type { JsonObject } from "#base/json.ts";
+import { isObject } from "#base/json.ts";
+import { fromJson } from "#cel/json-values.ts";
+import { Failure } from "#cel/language/values.ts";
+import { aggregate, noOpinion } from "../authorizer.ts";
+import type { Attributes, Authorizer, Decision } from "../authorizer.ts";
+import { fieldRequirements, labelRequirements } from "../selectors.ts";
+import { AnswerCache } from "./answer-cache.ts";
+import type { Answer } from "./answer-cache.ts";
+import type { WebhookConfig } from "./authorization-config.ts";
+import { expressionOver } from "./expressions.ts";
+import type { Expression } from "./expressions.ts";
+import type { Observer } from "./observer.ts";
+import { reviewWebhook, typed } from "./review-webhook.ts";
+
+const defaultTtlMs = { authorized: 300_000, unauthorized: 30_000 };
+
+export class WebhookAuthorizer implements Authorizer {
+  readonly #name: string;
+  readonly #config: WebhookConfig;
+  readonly #observer: Observer;
+  readonly #conditions: Expression[];
+  readonly #review: (spec: object) => Promise<JsonObject>;
+  readonly #decisions: AnswerCache<Decision>;
+
+  /** `config` is valid. */
+  constructor(name: string, config: WebhookConfig, observer: Observer) {
+    this.#name = name;
+    this.#config = config;
+    this.#observer = observer;
+    this.#conditions = (config.matchConditions ?? []).map(({ expression = "" }) =>
+      expressionOver("request", expression),
+    );
+    this.#decisions = new AnswerCache(observer.clock);
+    const target = {
+      kubeconfig: config.connectionInfo!.kubeConfigFile!,
+      apiVersion: `authorization.k8s.io/${config.subjectAccessReviewVersion}`,
+      kind: "SubjectAccessReview",
+      timeoutMs: config.timeout!,
+    };
+    this.#review = reviewWebhook(target, observer.clock);
+  }
+
+  authorize(attributes: Attributes): Decision | Promise<Decision> {
+    const spec = specOf(attributes);
+    return this.#byConditions(spec) ?? this.#decisions.get(JSON.stringify(spec), () => this.#ask(spec));
+  }
+
+  /** Undefined where all hold. One that is false decides, also where others fail. */
+  #byConditions(spec: JsonObject): Decision | undefined {
+    if (this.#conditions.length === 0) return undefined;
+    const labels = { type: "Webhook", name: this.#name };
+    const elapsed = this.#observer.stopwatch();
+    const request = fromJson(spec);
+    const unmet = this.#conditions.map((each) => each(request)).filter((outcome) => outcome !== true);
+    this.#observer.record("authorization_match_condition_evaluation_seconds", labels, elapsed());
+    if (unmet.length === 0) return undefined;
+    if (unmet.includes(false)) {
+      this.#observer.record("authorization_match_condition_exclusions_total", labels);
+      return noOpinion;
+    }
+    this.#observer.record("authorization_match_condition_evaluation_errors_total", labels);
+    return this.#failed(
+      aggregate(
+        unmet.map(
+          (each) =>
+            `cel evaluation error: ${each instanceof Failure ? each.message : "the result is not a bool"}`,
+        ),
+      ),
+    );
+  }
+
+  async #ask({ groups, ...spec }: JsonObject): Promise<Answer<Decision>> {
+    const elapsed = this.#observer.stopwatch();
+    const labels = { name: this.#name, result: "success" };
+    const groupsField = this.#config.subjectAccessReviewVersion === "v1" ? "groups" : "group";
+    try {
+      const value = decisionOf(await this.#review(withoutEmpty({ ...spec, [groupsField]: groups })));
+      return { value, holdsMs: this.#ttlMs(value) };
+    } catch (error) {
+      const { message } = error as Error;
+      const value = this.#failed(message);
+      labels.result = message.endsWith(tooLate) ? "timeout" : "error";
+      if (!value.denied) this.#observer.record("authorization_webhook_evaluations_fail_open_total", labels);
+      return { value, holdsMs: 0 };
+    } finally {
+      this.#observer.record("authorization_webhook_evaluations_total", labels);
+      this.#observer.record("authorization_webhook_duration_seconds", labels, elapsed());
+    }
+  }
+
+  #ttlMs({ allowed }: Decision): number {
+    const {
+      cacheAuthorizedRequests = true,
+      cacheUnauthorizedRequests = true,
+      authorizedTTL,
+      unauthorizedTTL,
+    } = this.#config;
+    if (allowed) return cacheAuthorizedRequests ? authorizedTTL || defaultTtlMs.authorized : 0;
+    return cacheUnauthorizedRequests ? unauthorizedTTL || defaultTtlMs.unauthorized : 0;
+  }
+
+  #failed(error: string): Decision {
+    this.#observer.warn("an authorization webhook has failed", `${this.#name}: ${error}`);
+    return { allowed: false, denied: this.#config.failurePolicy === "Deny", reason: "", error };
+  }
+}
+
+/** As match conditions see it: with the fields that are empty. */
+function specOf(attributes: Attributes): JsonObject {
+  const { user, namespace, verb, group, version, resource, subresource, name, path, selectors } = attributes;
+  const who = { user: user.name, groups: user.groups, extra: user.extra ?? {}, uid: user.uid ?? "" };
+  if (!attributes.isResource) return { nonResourceAttributes: { path, verb }, ...who };
+  const [fieldSelector, labelSelector] = [
+    fieldRequirements(selectors?.fieldSelector),
+    labelRequirements(selectors?.labelSelector),
+  ].map(({ requirements }) =>
+    requirements.length === 0
+      ? undefined
+      : { requirements: requirements.map((each) => ({ values: [], ...each })) },
+  );
+  return {
+    resourceAttributes: {
+      namespace,
+      verb,
+      group,
+      version,
+      resource,
+      subresource,
+      name,
+      fieldSelector,
+      labelSelector,
+    },
+    ...who,
+  };
+}
+
+/** Without empty strings, lists and maps, as Go writes JSON. */
+function withoutEmpty(object: JsonObject): JsonObject {
+  const filled = Object.entries(object).filter(([, value]) => Object.keys(value ?? {}).length > 0);
+  return Object.fromEntries(
+    filled.map(([key, value]) => [key, isObject(value) ? withoutEmpty(value) : value]),
+  );
+}
+
+function decisionOf(status: JsonObject): Decision {
+  const allowed = typed<boolean>(status, "allowed", false);
+  const denied = typed<boolean>(status, "denied", false);
+  const reason = typed<string>(status, "reason", "");
+  if (!allowed || !denied) return { allowed, denied, reason };
+  return {
+    allowed: false,
+    denied,
+    reason,
+    error: "webhook subject access review returned both allowed and denied response",
+  };
+}

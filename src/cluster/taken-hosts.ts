@@ -1,0 +1,62 @@
+/**
+ * The names and addresses that a worker's serving certificate must not have. A worker states its own, and one CA signs
+ * for workers and API servers: with another's, it could pose as that one to whoever trusts the CA.
+ */
+import { BlockList, isIP, isIPv4 } from "node:net";
+import type { Backend } from "#base/backend.ts";
+import { equalJson } from "#base/json.ts";
+import type { ClusterSettings } from "./identity.ts";
+import { changeStored, readStored } from "./stored-json.ts";
+
+export interface HostDirectory {
+  /** Names and addresses of all other Nodes. */
+  hostsExcept(name: string): Promise<string[]>;
+}
+
+export interface HostSources {
+  backend: Backend;
+  settings: ClusterSettings;
+  nodes: HostDirectory;
+  membership: { members(): Promise<{ name: string; address: string }[]> };
+}
+
+/** Each control-plane node's `tls-sans`, by its name. */
+type ApiNames = Record<string, string[]>;
+
+const apiNamesKey = "/trivet/api-names";
+
+/** So that all control-plane nodes know them. Writes only a change. */
+export async function noteApiNames(backend: Backend, node: string, names: string[]): Promise<void> {
+  const changed = (all: ApiNames = {}): ApiNames =>
+    Object.fromEntries(Object.entries({ ...all, [node]: names }).filter(([, each]) => each.length > 0));
+  const present = (await readStored<ApiNames>(backend, apiNamesKey)) ?? {};
+  if (!equalJson(present, changed(present))) await changeStored(backend, apiNamesKey, changed);
+}
+
+/** Those of a worker's name and address that are nobody else's. */
+export async function freeHosts(
+  { backend, settings, nodes, membership }: HostSources,
+  name: string,
+  address: string,
+): Promise<string[]> {
+  const taken = new Set([
+    "localhost",
+    "kubernetes",
+    "kubernetes.default",
+    ...Object.values((await readStored<ApiNames>(backend, apiNamesKey)) ?? {}).flat(),
+    ...(await membership.members()).flatMap((each) => [each.name, each.address.replace(/:\d+$/, "")]),
+    ...(await nodes.hostsExcept(name)),
+  ]);
+  const reserved = new BlockList();
+  for (const block of ["0.0.0.0/8", "127.0.0.0/8", settings.serviceCidr]) {
+    const [base = "", bits] = block.split("/");
+    reserved.addSubnet(base, Number(bits));
+  }
+  return [name, address].filter((host) => {
+    if (taken.has(host)) return false;
+    // Nodes have IPv4 addresses, and an IPv6 one can spell any of them.
+    if (isIP(host) !== 0) return isIPv4(host) && !reserved.check(host);
+    const isOfService = host.endsWith(".svc") || host.endsWith(`.svc.${settings.clusterDomain}`);
+    return !isOfService && !taken.has(host.replace(/^[^.]+/, "*"));
+  });
+}
