@@ -154,7 +154,7 @@ export class ServiceAccountTokens {
     const nowMs = this.#clock.nowMs();
     if (verified.expiresMs <= nowMs) return { error: "service account token has expired" };
     if (verified.notBeforeMs > nowMs + 10_000) return { error: "service account token is not valid yet" };
-    const accepted = verified.audiences.filter((each) => audiences.includes(each));
+    const accepted = audiences.filter((each) => verified.audiences.includes(each));
     if (accepted.length === 0)
       return {
         error: `token audiences ${goList(verified.audiences)} is invalid for the target audiences ${goList(audiences)}`,

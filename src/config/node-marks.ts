@@ -1,4 +1,5 @@
 /** The shapes of a node's labels and taints: Kubernetes' syntax, without the keys that belong to others. */
+import { isDeclarableLabel } from "#base/node-labels.ts";
 import type { NodeTaint } from "#cluster/node-taints.ts";
 import { isSystemTaint, taintId } from "#cluster/node-taints.ts";
 import { labelValueErrors, qualifiedNameErrors } from "#kinds/names.ts";
@@ -19,9 +20,9 @@ const value = scalar(
 const labelKey = checked(key, (name) => {
   if (/^((beta\.)?kubernetes\.io\/(hostname|os|arch)|node-role\.kubernetes\.io\/control-plane)$/.test(name))
     return `is refused: Trivet sets ${name} itself`;
-  return /(^|\.)node-restriction\.kubernetes\.io\//.test(name)
-    ? `is refused: no node may give itself ${name}; use "kubectl label node"`
-    : undefined;
+  return isDeclarableLabel(name)
+    ? undefined
+    : `is refused: no node may give itself ${name}; use "kubectl label node"`;
 });
 
 export const labels = map(labelKey, value, "");

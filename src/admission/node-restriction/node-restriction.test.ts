@@ -77,6 +77,8 @@ test("labels that a node may set, by what it is", async () => {
     "example.com/disk": [true, true, true],
     "node-role.kubernetes.io/ingress": [false, true, true],
     "node-role.kubernetes.io/control-plane": [false, false, true],
+    "node-role.kubernetes.io/master": [false, false, false],
+    "k8s.io/other": [false, false, false],
     "a.node-restriction.kubernetes.io/pci": [false, false, false],
   })) {
     const metadata = { name: "n1", labels: { [label]: "" } };

@@ -1,18 +1,12 @@
 /** What a node may say about itself: nothing that attracts pods which an administrator keeps away from it. */
 import type { NodeSpec } from "kubernetes-types/core/v1.d.ts";
 import type { HttpUser } from "#base/http.ts";
+import { isDeclarableLabel, isKubeletLabel } from "#base/node-labels.ts";
 import { controlPlaneGroup, trivetNodesGroup } from "#base/node-users.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import type { Caller, Objection } from "./caller.ts";
 import { changedLabels } from "./caller.ts";
-
-const kubeletLabels = [
-  /^kubernetes\.io\/(hostname|os|arch)$/,
-  /^beta\.kubernetes\.io\/(instance-type|os|arch)$/,
-  /^(topology|failure-domain\.beta)\.kubernetes\.io\/(zone|region)$/,
-  /(^|\.)(kubelet|node)\.kubernetes\.io\//,
-];
 
 export function nodeObjection(
   { name, operation, object, old, user }: AdmissionRequest,
@@ -39,9 +33,6 @@ export function nodeObjection(
 }
 
 function maySet({ groups }: HttpUser, label: string): boolean {
-  if (/(^|\.)node-restriction\.kubernetes\.io\//.test(label)) return false;
   if (label === "node-role.kubernetes.io/control-plane") return groups.includes(controlPlaneGroup);
-  // config.yaml may declare any other, node roles above all, and a worker has no other credentials to set them with.
-  if (groups.includes(trivetNodesGroup)) return true;
-  return !/(^|\.)(kubernetes|k8s)\.io\//.test(label) || kubeletLabels.some((each) => each.test(label));
+  return groups.includes(trivetNodesGroup) ? isDeclarableLabel(label) : isKubeletLabel(label);
 }
