@@ -8,10 +8,10 @@ export const clients = programsOf("clients-1", [
   "flux=2.8.8",
 ]);
 
-/** kubectl of Trivet's level, whichever the machine has, and Helm. */
-export const commandLines = programsOf("command-lines-1", [
-  "kubernetes-client=1.32.3",
-  "kubernetes-helm=3.19.0",
+/** The newest kubectl and Helm of conda-forge, whichever the machine has. */
+export const commandLines = programsOf("command-lines-2", [
+  "kubernetes-client=1.34.3",
+  "kubernetes-helm=4.2.0",
 ]);
 
 /** An S3 server that checks signatures. */

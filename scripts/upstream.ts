@@ -1,6 +1,6 @@
 /**
  * Upstream's own control plane, for comparisons and as a client of Trivet: API server, controller manager,
- * scheduler and agent of Kubernetes 1.32, and etcd, from conda-forge. Only where micromamba is installed.
+ * scheduler and agent of Kubernetes 1.34, the newest that conda-forge has, and etcd. Only where micromamba is installed.
  *
  *   node scripts/upstream.ts [--dir D] [--port P] [--controllers]
  */
@@ -18,7 +18,7 @@ import { programsOf, startProgram } from "./programs.ts";
 import type { RunningProgram } from "./programs.ts";
 import { servingFlags, servingOptions, untilReady } from "./serving.ts";
 
-const version = "1.32.3";
+const version = "1.34.3";
 /** About 150 MB. */
 export const upstreamPrograms = programsOf(`kubernetes-${version}`, [`kubernetes-server=${version}`, "etcd"]);
 export const hasUpstream = upstreamPrograms.areThere;
