@@ -165,14 +165,9 @@ async function startEtcd(directory: string, running: RunningProgram[]): Promise<
       "initial-cluster": `default=${peerUrl}`,
     }),
   );
-  // This etcd (3.4) can't be asked for the progress of watches. The API server's cache needs that for these three; else
-  // its watches fail where something else was written last. Over Trivet's etcd API it has them all.
-  const gates = [
-    "ConsistentListFromCache=false",
-    "WatchFromStorageWithoutResourceVersion=true",
-    "WatchList=false",
-  ];
-  return { "etcd-servers": clientUrl, "feature-gates": gates.join(",") };
+  // This etcd (3.4) can't be asked for the progress of watches, which streamed lists need: they would fail where
+  // something else was written last. Over Trivet's etcd API the gate stays on.
+  return { "etcd-servers": clientUrl, "feature-gates": "WatchList=false" };
 }
 
 function write(directory: string, name: string, content: string): string {
