@@ -84,10 +84,10 @@ function nodeLibraries(): NonNullable<Component["parts"]> {
     }));
 }
 
-/** Debian 13 has it at Trivet's level of Kubernetes, for both architectures. */
+/** Debian 14 has it at Trivet's level of Kubernetes, for both architectures. */
 async function fetchKubectl(build: Build, architecture: Architecture): Promise<Program> {
   const { directory, component } = await debianPackage(build, {
-    suite: "trixie",
+    suite: "forky",
     architecture,
     name: "kubectl",
   });

@@ -11,10 +11,10 @@ const publicAddresses = {
   TRIVET_CONDA_MIRROR: "https://conda.anaconda.org/conda-forge",
 };
 
-/** Without Trivet's build metadata: "v1.32.13". */
+/** Without Trivet's build metadata: "v1.36.3". */
 export const kubernetesRelease = kubernetesVersion.replace(/\+.*/, "");
-/** Supports Kubernetes 1.31 to 1.34. */
-const helmRelease = "v3.19.0";
+/** Supports Kubernetes 1.33 to 1.36. */
+const helmRelease = "v4.2.0";
 
 /** A release by the tool's own project. */
 export interface OfficialOrigin {
