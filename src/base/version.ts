@@ -6,5 +6,8 @@ export const version = "0.2.0";
 /** The level of the Kubernetes API that Trivet serves. CONTRIBUTING.md says how to move to the next. */
 export const kubernetesLevel = "1.36";
 
-/** The release of that level whose behaviour was recorded, with Trivet's version as build metadata. */
+/** The oldest level beside which this release runs during an upgrade: that of the last release, which CI mixes it with. */
+export const kubernetesMin = "1.32";
+
+/** The release of Trivet's level whose behaviour was recorded, with Trivet's version as build metadata. */
 export const kubernetesVersion = `v${kubernetesLevel}.3+trivet.${version}`;

@@ -1,7 +1,7 @@
 /** What every command is given: where it writes, which Trivet it belongs to, and what `main` lends it. */
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
-import type { ReleaseManifest } from "#release/manifest.ts";
+import type { ReleaseFacts } from "#release/manifest.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import type { ImageOverview, ShareOutcome } from "./image-texts.ts";
 import type { Progress } from "./progress.ts";
@@ -36,7 +36,7 @@ export interface Hooks {
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
   /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
   checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport>;
-  releaseFacts(): Promise<Pick<ReleaseManifest, "formats" | "kubernetesVersion" | "apis">>;
+  releaseFacts(): Promise<ReleaseFacts>;
   /** Of the node's replica; undefined where it has none. */
   storedFormat(dataDir: string): Promise<number | undefined>;
   /** Ends the pods that a node which no longer runs has promised to end, and stops its watchdog. */

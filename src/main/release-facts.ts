@@ -1,14 +1,15 @@
 /** What this release reads and serves, as its packages declare it and as an upgrade to it is checked by. */
 import { join } from "node:path";
-import { kubernetesVersion } from "#base/version.ts";
+import { kubernetesMin, kubernetesVersion } from "#base/version.ts";
 import { allKinds } from "#kinds/all.ts";
-import type { ReleaseManifest } from "#release/manifest.ts";
+import type { ReleaseFacts } from "#release/manifest.ts";
 import { supportedFormats } from "#store/format.ts";
 
-export function releaseFacts(): Pick<ReleaseManifest, "formats" | "kubernetesVersion" | "apis"> {
+export function releaseFacts(): ReleaseFacts {
   return {
     formats: supportedFormats,
     kubernetesVersion: kubernetesVersion.replaceAll(/^v|\+.*/g, ""),
+    kubernetesMin,
     apis: allKinds.map(({ group, version, plural }) => join(group, version, plural)).toSorted(),
   };
 }

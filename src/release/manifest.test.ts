@@ -12,6 +12,7 @@ const release = {
   nodeVersion: "26.10.0",
   formats: { min: 1, max: 4 },
   kubernetesVersion: "1.32.13",
+  kubernetesMin: "1.32",
   apis: ["v1/pods"],
 };
 

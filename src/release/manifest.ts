@@ -23,11 +23,16 @@ export interface ReleaseManifest {
   nodeVersion: string;
   /** The stored formats that it reads and writes, both ends included. */
   formats: { min: number; max: number };
-  /** As "1.32.13". */
+  /** As "1.36.3". */
   kubernetesVersion: string;
+  /** The oldest level of Kubernetes that it takes over from, as "1.32". */
+  kubernetesMin: string;
   /** The built-in resources that it serves, as "v1/pods" and "apps/v1/deployments". What is not here is removed. */
   apis: string[];
 }
+
+/** What follows from a release's source, whatever package it is in. */
+export type ReleaseFacts = Pick<ReleaseManifest, "formats" | "kubernetesVersion" | "kubernetesMin" | "apis">;
 
 export const manifestName = "release.json";
 
@@ -78,6 +83,7 @@ const checks: Record<keyof ReleaseManifest, (value: unknown) => boolean> = {
     return Number.isInteger(min) && Number.isInteger(max) && min <= max;
   },
   kubernetesVersion: isDotted,
+  kubernetesMin: isDotted,
   apis: (value) => Array.isArray(value) && value.every((each) => typeof each === "string"),
 };
 

@@ -11,6 +11,7 @@ function surveyOf(nodes: NodeFacts[], changes: Partial<Target["manifest"]> = {})
     version: "1.1.0",
     formats: { min: 3, max: 5 },
     kubernetesVersion: "1.33.0",
+    kubernetesMin: "1.32",
     apis: [],
     ...changes,
   };
@@ -48,13 +49,19 @@ const misfits: [Partial<NodeFacts>, Partial<Target["manifest"]>, RegExp][] = [
   [{ storedFormat: 2 }, {}, /a release in between/],
   [{ freeBytes: 300 * 2 ** 20 }, {}, /has 300 MiB free, and the upgrade needs 428 MiB/],
   [{}, { kind: "npm", nodeVersion: "28.0.0" }, /runs on Node 28.0.0, which a lacks/],
-  [{}, { kubernetesVersion: "1.34.0" }, /one minor version at a time/],
+  [{}, { kubernetesVersion: "1.34.0", kubernetesMin: "1.33" }, /is Kubernetes 1.34, .* in between first/],
+  [{}, { kubernetesVersion: "1.30.0", kubernetesMin: "1.29" }, /is Kubernetes 1.30, .* in between first/],
   [{ role: "worker" }, {}, /control-plane nodes first/],
 ];
 for (const [facts, manifest, sentence] of misfits)
   test(`refused: ${sentence.source}`, () => {
     assert.match(planUpgrade(surveyOf([factsOf("a", facts)], manifest)).refusals.join(), sentence);
   });
+
+test("a release may be several minor versions of Kubernetes ahead, if it says so", () => {
+  const ahead = { kubernetesVersion: "1.36.3", kubernetesMin: "1.32" };
+  assert.deepEqual(planUpgrade(surveyOf([factsOf("a")], ahead)).refusals, []);
+});
 
 test("a staged release needs its room only once", () => {
   assert.deepEqual(

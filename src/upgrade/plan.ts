@@ -2,6 +2,7 @@
  * Whether an upgrade may begin, and in which order nodes move. Pure, and computed from what the nodes run now, never
  * from a record of progress: that is why the same command goes on wherever the last one stopped.
  */
+import { kubernetesMin } from "#base/version.ts";
 import { compareVersions, minorOf } from "#release/versions.ts";
 import { quorumRisk } from "./health.ts";
 import type { Health } from "./health.ts";
@@ -97,12 +98,13 @@ function misfit(node: NodeFacts, { manifest, package: file }: Target): string {
   return `the disk of ${name} has ${mebibytes(node.freeBytes)} free, and the upgrade needs ${mebibytes(neededBytes)}: make room and try again`;
 }
 
-/** Kubernetes' version skew policy. */
+/** Of two releases, the newer says how old the other may be. As in Kubernetes, no kubelet is newer than its API server. */
 function skew({ kubernetesVersion, nodes }: Survey, { manifest }: Target): string {
   if (kubernetesVersion === undefined) return "";
   const [from, to] = [minorOf(kubernetesVersion), minorOf(manifest.kubernetesVersion)];
   const levels = `${manifest.version} is Kubernetes 1.${to}, and the cluster is 1.${from}`;
-  if (Math.abs(to - from) > 1) return `${levels}: go one minor version at a time`;
+  const oldest = minorOf(to > from ? manifest.kubernetesMin : kubernetesMin);
+  if (Math.min(from, to) < oldest) return `${levels}: move to a release in between first`;
   const isWorkerAlone = nodes.every(({ facts }) => facts.role === "worker");
   return to > from && isWorkerAlone ? `${levels}: upgrade the control-plane nodes first` : "";
 }

@@ -43,6 +43,7 @@ function writeTree(tree: string, version: string, kind?: string): string {
     glibcMin: "2.28",
     nodeVersion: "26.0",
     kubernetesVersion: "1.32",
+    kubernetesMin: "1.32",
     formats: { min: 1, max: 4 },
   };
   writeFileSync(

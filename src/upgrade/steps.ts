@@ -3,7 +3,7 @@
  * added. Every step can be repeated.
  */
 import type { NodeRole } from "#cluster/token.ts";
-import type { PackageKind, ReleaseManifest } from "#release/manifest.ts";
+import type { PackageKind, ReleaseFacts, ReleaseManifest } from "#release/manifest.ts";
 
 export interface NodeSteps {
   /** Waits for a move that is under way. */
@@ -66,8 +66,7 @@ export interface NodeFacts {
 
 /** The release that one node is to run. */
 export interface Target {
-  manifest: Pick<ReleaseManifest, "version" | "formats" | "kubernetesVersion" | "apis"> &
-    Partial<ReleaseManifest>;
+  manifest: ReleaseFacts & { version: string } & Partial<ReleaseManifest>;
   /** Absent: the installed one. */
   package?: { file: string; sha256: string; unpackedBytes: number };
 }
