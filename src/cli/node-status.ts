@@ -4,6 +4,9 @@ import type { Resilience } from "./resilience-status.ts";
 import type { RestartsSeen } from "./restarts.ts";
 import type { ReleaseStatus } from "./upgrade/release-status.ts";
 
+/** A Node stays Ready over a restart of its process, which is not ready before it runs pods again. */
+export const kubeletStarting = "its kubelet has not started yet";
+
 export interface NodeStatus extends ReleaseStatus {
   ready: boolean;
   node: string;

@@ -1,13 +1,13 @@
 /** `trivet recover`: a cluster that has lost the majority of its voters goes on with the newest of the survivors. */
 import { setTimeout as delay } from "node:timers/promises";
 import { existsSync } from "node:fs";
-import { connect } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { RecoveryPlan, Survey } from "#cluster/recovery.ts";
 import { planRecovery, recoverStoppedNode, surveyStoppedNode } from "#cluster/recovery.ts";
 import { confirmed } from "./ask.ts";
 import type { CommandContext } from "./context.ts";
+import { listens } from "./listens.ts";
 import { callManagement, kubeconfigPath, NotRunningError } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
 import { findNode, stopNode, stopTimeoutMs } from "./process-control.ts";
@@ -135,18 +135,9 @@ async function askOther(dataDir: string, member: Member): Promise<Survey | strin
 }
 
 /** Whether anything listens on the datastore's port there. */
-async function answers(address: string): Promise<boolean> {
+function answers(address: string): Promise<boolean> {
   const at = address.lastIndexOf(":");
-  return new Promise((resolve) => {
-    const socket = connect({ host: address.slice(0, at), port: Number(address.slice(at + 1)) });
-    const end = (answer: boolean): void => {
-      socket.destroy();
-      resolve(answer);
-    };
-    socket.setTimeout(askTimeoutMs, () => end(false));
-    socket.once("connect", () => end(true));
-    socket.once("error", () => end(false));
-  });
+  return listens(address.slice(0, at), Number(address.slice(at + 1)), askTimeoutMs);
 }
 
 async function waitUntilReady(

@@ -3,7 +3,9 @@ import { StatusError } from "#base/errors.ts";
 import type { ResourceName } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { listens } from "./listens.ts";
 import { withClient } from "./node-access.ts";
+import { kubeletStarting } from "./node-status.ts";
 
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 
@@ -18,7 +20,8 @@ export async function workerNotReadyReason(dataDir: string, identity: NodeIdenti
       client.get<NodeObject>(nodes, undefined, identity.name),
     );
     const ready = node.status?.conditions?.find((each) => each.type === "Ready");
-    return ready?.status === "True" ? "" : (ready?.message ?? "the node is not Ready");
+    if (ready?.status !== "True") return ready?.message ?? "the node is not Ready";
+    return (await listens("127.0.0.1", identity.ports.agent)) ? "" : kubeletStarting;
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     return error.reason === "NotFound" ? "the node has not registered yet" : error.message;

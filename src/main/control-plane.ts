@@ -134,7 +134,6 @@ export async function startControlPlane(
       logger,
     });
     serving.addons = addons;
-    // From here on it may call itself Ready, and commands count on all the routes above.
     serving.client = as(masters);
     running.push(addons);
     if (!options.apiOnly) {
@@ -180,6 +179,8 @@ export async function startControlPlane(
     serving.renew = () => renew(systemClock.nowMs(), true);
     running.push(keepCertificates({ clock: systemClock, logger, renew }));
     if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
+    // From here on it may call itself Ready, and commands count on all the routes above.
+    serving.hasStarted = true;
     logger.info("node is serving", { node: identity.name, api: api.port });
   } catch (error) {
     await closeAll(running);

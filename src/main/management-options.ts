@@ -29,6 +29,8 @@ export interface ServingNode {
   client?: ApiClient;
   addons?: AddonHost;
   backups?: NodeBackups;
+  /** All its parts run, the kubelet too. */
+  hasStarted?: true;
   /** Issues all its certificates anew. */
   renew?: () => Promise<string[]>;
 }
@@ -114,8 +116,11 @@ export function managementOptions(
           identity.name,
           version,
           seen,
-          // Without a datastore that answers, the question for the Node would only make the answer late.
-          seen.ready ? await within(nodeAnswerMs, getNode(identity.name)) : undefined,
+          {
+            // Without a datastore that answers, the question for the Node would only make the answer late.
+            node: seen.ready ? await within(nodeAnswerMs, getNode(identity.name)) : undefined,
+            hasStarted: serving.hasStarted === true,
+          },
           addonNames(serving.addons),
           etcdEndpoint(identity),
         ),

@@ -1,21 +1,28 @@
 /** Composes what `trivet status` shows from the replica's status and the node's own Node object. */
 import type { ReplicaStatus } from "#replica/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { kubeletStarting } from "#cli/node-status.ts";
 import type { NodeStatus } from "#cli/node-status.ts";
 
 interface NodeObject extends KubeObject {
   status?: { conditions?: { type: string; status: string; reason?: string; message?: string }[] };
 }
 
+interface Kubelet {
+  node: NodeObject | undefined;
+  /** In this process: the Node may tell of an earlier one. */
+  hasStarted: boolean;
+}
+
 export function composeStatus(
   name: string,
   version: string,
   replica: ReplicaStatus,
-  node: NodeObject | undefined,
+  kubelet: Kubelet,
   addons: NodeStatus["addons"],
   etcdApi: string | undefined,
 ): NodeStatus {
-  const status = describe(name, version, replica, notReadyReason(replica, node), addons);
+  const status = describe(name, version, replica, notReadyReason(replica, kubelet), addons);
   return etcdApi === undefined ? status : { ...status, etcdApi };
 }
 
@@ -67,12 +74,13 @@ function describe(
   };
 }
 
-function notReadyReason(replica: ReplicaStatus, node: NodeObject | undefined): string {
+function notReadyReason(replica: ReplicaStatus, { node, hasStarted }: Kubelet): string {
   const reason = replicaReason(replica);
   if (reason !== "") return reason;
   const ready = node?.status?.conditions?.find((each) => each.type === "Ready");
   if (ready === undefined) return "the node has not registered yet";
-  return ready.status === "True" ? "" : (ready.message ?? ready.reason ?? "the node is not Ready");
+  if (ready.status !== "True") return ready.message ?? ready.reason ?? "the node is not Ready";
+  return hasStarted ? "" : kubeletStarting;
 }
 
 function replicaReason(replica: ReplicaStatus): string {

@@ -1,6 +1,4 @@
 /** What the node of this machine runs and how it is, whatever its role and release. */
-import { once } from "node:events";
-import { connect } from "node:net";
 import { dirname } from "node:path";
 import { environmentOf } from "#client/host-processes.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -10,13 +8,13 @@ import { versionOfTree } from "#release/tree.ts";
 import { nodeHealth } from "#upgrade/health.ts";
 import type { Site } from "#upgrade/staging.ts";
 import type { CommandContext } from "../context.ts";
+import { listens } from "../listens.ts";
 import { requireNode } from "../node-commands.ts";
+import { kubeletStarting } from "../node-status.ts";
 import { findNode, runningVersion } from "../process-control.ts";
 import { silenceReason } from "../restarts.ts";
 import { notReadyReason } from "../status.ts";
 import { withOwnApi } from "./own-api.ts";
-
-const connectMs = 3_000;
 
 export function identityOf(dataDir: string): NodeIdentity {
   requireNode(dataDir);
@@ -41,19 +39,7 @@ export async function troubleOf(dataDir: string, version: string): Promise<strin
   const identity = identityOf(dataDir);
   const reason = await notReadyReason(dataDir);
   if (reason !== "" || identity.role === "witness") return reason;
-  // A Node stays Ready over a restart: these two are signs of the present process.
+  // A Node stays Ready over a restart, and 0.1.0 goes by that alone: these two are signs of the present process.
   const reported = nodeHealth(await withOwnApi(dataDir, identity, (api) => api.node(identity.name))).version;
-  return reported === version && (await listens(identity.ports.agent))
-    ? ""
-    : "its kubelet has not started yet";
-}
-
-function listens(port: number): Promise<boolean> {
-  const socket = connect(port, "127.0.0.1");
-  return once(socket, "connect", { signal: AbortSignal.timeout(connectMs) })
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
+  return reported === version && (await listens("127.0.0.1", identity.ports.agent)) ? "" : kubeletStarting;
 }
