@@ -143,7 +143,7 @@ test("an object gets defaults, columns and field selectors", { skip }, async () 
 test("what a schema and its rules refuse", { skip }, async () => {
   assert.equal(
     await refusal({ secretName: "other" }),
-    'spec.secretName: Invalid value: "string": secretName is immutable',
+    'spec.secretName: Invalid value: "other": secretName is immutable',
   );
   assert.equal(await refusal({ dnsNames: ["a", "a"] }), 'spec.dnsNames[1]: Duplicate value: "a"');
   assert.equal(
@@ -152,11 +152,11 @@ test("what a schema and its rules refuse", { skip }, async () => {
   );
   assert.equal(
     await refusal({ dnsNames: ["*.*.x"] }),
-    'spec: Invalid value: "object": a wildcard stands alone in web-tls',
+    "spec: Invalid value: a wildcard stands alone in web-tls",
   );
   assert.equal(
     await refusal({ privateKey: { algorithm: "Ed25519" }, usages: ["signing"] }),
-    'spec: Invalid value: "object": Ed25519 does not sign',
+    "spec: Invalid value: Ed25519 does not sign",
   );
   assert.equal(
     await refusal({ issuerRef: { name: "x", kind: "Nope" } }),

@@ -7,7 +7,7 @@ import { verdictsOf } from "#admission/policy-evaluation.ts";
 import { withDefinitionDefaults } from "#crd/definition-strategy.ts";
 import { validateDefinitionUpdate } from "#crd/validate-definition.ts";
 
-const later = "[1].all(i, v, v > i)";
+const storedOnly = "cel.bind(x, true, x)";
 
 test("a CRD keeps its rules when its schema changes", () => {
   const crd = (rule: string, description: string) =>
@@ -31,7 +31,7 @@ test("a CRD keeps its rules when its schema changes", () => {
         ],
       },
     });
-  for (const rule of [later, "cel.bind(x, true, x)"]) {
+  for (const rule of [storedOnly, "b'a'.hex() == '61'"]) {
     assert.deepEqual(validateDefinitionUpdate(crd(rule, "new"), crd(rule, "old")), []);
     assert.match(
       validateDefinitionUpdate(crd(rule, "new"), crd("true", "old"))[0]?.message ?? "",
@@ -48,7 +48,7 @@ test("a policy keeps its expressions, unless the update takes away what they nee
   });
   const isRefused = (now: object, before: object) =>
     kind.validateUpdate!(now as never, before as never).some(({ field }) => field.endsWith(".expression"));
-  for (const expression of [later, "object.a in ['a', object.b]"]) {
+  for (const expression of [storedOnly, "object.a in ['a', object.b]"]) {
     assert.equal(isRefused(policy(expression), policy(expression)), false);
     assert.equal(isRefused(policy(expression), policy("true")), true);
   }

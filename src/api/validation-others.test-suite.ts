@@ -86,7 +86,7 @@ export const otherMistakes: readonly Mistake[] = rowsOf(
       },
       `spec.paramKind.apiVersion: Invalid value: "A": ${subdomain}`,
       'spec.paramKind.apiVersion: Invalid value: "A/": version must be specified',
-      'spec.variables[0].name: Invalid value: "if": name is not a valid CEL identifier',
+      'spec.variables[0].name: Invalid value: "if": must be a valid CEL identifier',
       'spec.validations[0].messageExpression: Invalid value: " ": must be non-empty if specified',
     ],
     [

@@ -91,7 +91,7 @@ test("a rule looks into an optional oldSelf", () => {
   });
   const texts = (value: unknown, old?: unknown) => rules.validate(value, old).map(({ message }) => message);
   assert.deepEqual(texts({ max: 1 }), []);
-  assert.deepEqual(texts({ max: 1 }, { max: 2 }), ['Invalid value: "object": may not shrink']);
+  assert.deepEqual(texts({ max: 1 }, { max: 2 }), ["Invalid value: may not shrink"]);
 });
 
 test("rules: messages, field paths, transitions, lists by key", () => {
@@ -119,11 +119,11 @@ test("rules: messages, field paths, transitions, lists by key", () => {
   const texts = (value: unknown, old?: unknown) =>
     rules.validate(value, old).map((each) => `${each.field}: ${each.message}`);
   assert.deepEqual(texts({ spec: { min: 1, max: 2, fixed: "a" } }), []);
-  assert.deepEqual(texts({ spec: { min: 3, max: 2 } }), ['spec: Invalid value: "object": min is 3']);
-  assert.deepEqual(texts({ spec: { min: -1, max: 2 } }), ['spec.min: Invalid value: "object": not negative']);
+  assert.deepEqual(texts({ spec: { min: 3, max: 2 } }), ["spec: Invalid value: min is 3"]);
+  assert.deepEqual(texts({ spec: { min: -1, max: 2 } }), ["spec.min: Invalid value: not negative"]);
   assert.deepEqual(
     texts({ spec: { min: 1, max: 2, fixed: "b" } }, { spec: { min: 1, max: 2, fixed: "a" } }),
-    ['spec.fixed: Invalid value: "string": immutable'],
+    ['spec.fixed: Invalid value: "b": immutable'],
   );
   assert.deepEqual(texts({ spec: { max: 2 } }), [
     'spec: Invalid value: "object": no such key: min evaluating rule: self.min <= self.max',

@@ -50,6 +50,7 @@ test("what Trivet 0.1 stored and Kubernetes refuses is still evaluated", () => {
     "quantity('-1').sign() == -1",
     `b'a'.hex() + b'a'.base64() + b'a'.string() == '61YQ==a' && b'a'.at(0) == 97 && b'{"a": 1}'.json().a == 1`,
     "1 in ['a', dyn(1)]",
+    String.raw`[1].all(__result__, '\ud800' == '\ufffd')`,
     "{'a': 1} != null",
     "true || int('a') == 1",
     "true ? false ? false : true : false",

@@ -26,7 +26,7 @@ import { twoVariables } from "./library/two-variables.ts";
 import { urls } from "./library/urls.ts";
 
 /** A level is a minor version of Kubernetes. This is one less than the one that is served. */
-export const newLevel = 31;
+export const newLevel = 35;
 export const storedLevel = Infinity;
 
 const introduced: readonly [level: number, ...libraries: (() => Library)[]][] = [

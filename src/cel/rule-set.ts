@@ -3,7 +3,7 @@
  * they run only where there is an old value. The others only warn of a value that an update leaves as it was.
  */
 import { own } from "#base/member.ts";
-import { duplicate, forbidden, invalid, required } from "#kinds/field-error.ts";
+import { duplicate, forbidden, invalid, omittedValue, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { declaredType } from "./declared-type.ts";
@@ -126,14 +126,14 @@ export class RuleSet {
   }
 }
 
-function refusal({ fieldPath, reason }: SchemaRule, { schema, path }: Place, detail: string): FieldError {
+function refusal({ fieldPath, reason }: SchemaRule, place: Place, detail: string): FieldError {
+  const { schema, path } = place;
   const below = resolveFieldPath(fieldPath?.trim() ?? "", schema)?.replace(/^\./, "");
   const field = (below === undefined ? path : joined(path, below)) || "<nil>";
   if (reason === "FieldValueForbidden") return forbidden(field, detail);
   if (reason === "FieldValueRequired") return required(field, detail);
-  return reason === "FieldValueDuplicate"
-    ? duplicate(field, schema.type ?? "")
-    : invalid(field, schema.type ?? "", detail);
+  const value = schema.type === "object" || schema.type === "array" ? omittedValue : place.value;
+  return reason === "FieldValueDuplicate" ? duplicate(field, value) : invalid(field, value, detail);
 }
 
 /** A part without a counterpart is unchanged if what it lies in is. The whole object never is, as upstream has it. */

@@ -98,7 +98,7 @@ test("a wrong rule is shown as upstream shows it", () => {
 test("texts, reasons and paths of rules", () => {
   assert.deepEqual(texts(withRule({ rule: " " })), [`${at}.rule: Required value: rule is not specified`]);
   assert.deepEqual(texts(withRule({ rule: "true", message: "a\nb" })), [
-    `${at}.message: Invalid value: "a\\nb": message must not contain line breaks`,
+    `${at}.message: Invalid value: "a\\nb": must not contain line breaks`,
   ]);
   assert.deepEqual(texts(withRule({ rule: "true &&\ntrue" })), [
     `${at}.message: Required value: message must be specified if rule contains line breaks`,
@@ -107,7 +107,7 @@ test("texts, reasons and paths of rules", () => {
     `${at}.reason: Unsupported value: "Because": supported values: "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"`,
   ]);
   assert.deepEqual(texts(withRule({ rule: "true", fieldPath: ".none" })), [
-    `${at}.fieldPath: Invalid value: ".none": fieldPath must be a valid path`,
+    `${at}.fieldPath: Invalid value: ".none": must be a valid path`,
   ]);
   assert.deepEqual(texts(withRule({ rule: "true", fieldPath: ".labels['a.b']" })), []);
   assert.match(
@@ -175,7 +175,7 @@ test("the default of a field has to hold its rules", () => {
     "x-kubernetes-validations": [rule],
   };
   assert.deepEqual(texts(withSpec(spec)), [
-    'schema.properties[spec].default: Invalid value: "object": must be positive',
+    "schema.properties[spec].default: Invalid value: must be positive",
   ]);
 });
 
@@ -220,9 +220,9 @@ test("optional oldSelf, atomic maps, durations", () => {
       { rule: "oldSelf.orValue(0) <= self", optionalOldSelf: true, message: "may not shrink" },
     ],
   });
-  assert.deepEqual(optional(-1), ['<nil>: Invalid value: "integer": may not shrink']);
+  assert.deepEqual(optional(-1), ["<nil>: Invalid value: -1: may not shrink"]);
   assert.deepEqual(optional(5, 3), []);
-  assert.deepEqual(optional(2, 3), ['<nil>: Invalid value: "integer": may not shrink']);
+  assert.deepEqual(optional(2, 3), ["<nil>: Invalid value: 2: may not shrink"]);
   const fixed: Schema = {
     type: "string",
     "x-kubernetes-validations": [{ rule: "self == oldSelf", message: "fixed" }],
@@ -237,5 +237,5 @@ test("optional oldSelf, atomic maps, durations", () => {
     "x-kubernetes-validations": [{ rule: "self >= duration('1m')", message: "too short" }],
   });
   assert.deepEqual(duration("90s"), []);
-  assert.deepEqual(duration("30s"), ['<nil>: Invalid value: "string": too short']);
+  assert.deepEqual(duration("30s"), ['<nil>: Invalid value: "30s": too short']);
 });

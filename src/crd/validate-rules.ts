@@ -31,9 +31,9 @@ export function validateRuleTexts(schema: Schema, path: string): FieldError[] {
     const message = rule.message ?? "";
     if ((rule.rule ?? "").trim() === "") errors.push(required(`${at}.rule`, "rule is not specified"));
     else if (message !== "" && message.trim() === "")
-      errors.push(invalid(`${at}.message`, message, "message must be non-empty if specified"));
+      errors.push(invalid(`${at}.message`, message, "must be non-empty if specified"));
     else if (hasNewline(message.trim()))
-      errors.push(invalid(`${at}.message`, message, "message must not contain line breaks"));
+      errors.push(invalid(`${at}.message`, message, "must not contain line breaks"));
     else if (hasNewline(rule.rule.trim()) && message.trim() === "")
       errors.push(required(`${at}.message`, "message must be specified if rule contains line breaks"));
     if (
@@ -52,11 +52,10 @@ export function validateRuleTexts(schema: Schema, path: string): FieldError[] {
 function validateFieldPath(fieldPath: string, schema: Schema, at: string): FieldError[] {
   if (fieldPath === "") return [];
   const errors: FieldError[] = [];
-  if (fieldPath.trim() === "")
-    errors.push(invalid(at, fieldPath, "fieldPath must be non-empty if specified"));
-  if (hasNewline(fieldPath)) errors.push(invalid(at, fieldPath, "fieldPath must not contain line breaks"));
+  if (fieldPath.trim() === "") errors.push(invalid(at, fieldPath, "must be non-empty if specified"));
+  if (hasNewline(fieldPath)) errors.push(invalid(at, fieldPath, "must not contain line breaks"));
   if (resolveFieldPath(fieldPath, schema) === undefined)
-    errors.push(invalid(at, fieldPath, "fieldPath must be a valid path"));
+    errors.push(invalid(at, fieldPath, "must be a valid path"));
   return errors;
 }
 

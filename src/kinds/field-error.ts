@@ -70,7 +70,7 @@ export function duplicate(field: string, value: unknown, detail = ""): FieldErro
   return {
     reason: "FieldValueDuplicate",
     field,
-    message: withDetail(`Duplicate value: ${quoteValue(value)}`, detail),
+    message: withDetail(`Duplicate value${value === omittedValue ? "" : `: ${quoteValue(value)}`}`, detail),
   };
 }
 

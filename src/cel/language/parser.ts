@@ -20,6 +20,7 @@ const depthMax = 250;
 const nodesMax = 500_000;
 
 const identifier = "IDENTIFIER";
+const fieldNames = [identifier, "ESC_IDENTIFIER"];
 const signed = ["NUM_FLOAT", "NUM_INT"];
 const keywords = ["true", "false", "null"];
 const literals = [...signed, ...keywords, "NUM_UINT", "STRING", "BYTES"];
@@ -144,14 +145,24 @@ class Parser {
 
   #select(operand: Node): Node {
     const tokens = this.#tokens;
-    if (!tokens.sees([identifier, "?", ...keywords], 1)) tokens.deadEnd();
+    if (!tokens.sees([...fieldNames, "?", ...keywords], 1)) tokens.deadEnd();
     const { at } = tokens.take();
     const mode = tokens.takeIf("?") ? "optional" : "value";
-    const field = tokens.expect(identifier).text;
+    const field = this.#fieldName();
     if (mode === "value" && tokens.sees(["("])) return this.#call(field, operand);
     const node: Node = { kind: "select", at, operand, field, mode };
     const name = dottedName(node)?.replace(/^\./, "");
     return name !== undefined && this.#environment.declares(name) ? { kind: "name", at, name } : node;
+  }
+
+  /** The grammar has names in backquotes, which Kubernetes does not switch on. */
+  #fieldName(): string {
+    const tokens = this.#tokens;
+    tokens.anticipate(fieldNames);
+    if (!tokens.sees(fieldNames)) tokens.mismatch(fieldNames);
+    const { kind, text, at } = tokens.take();
+    if (kind !== identifier) this.#refuse({ at, what: "unsupported syntax: '`'" });
+    return text;
   }
 
   #index(operand: Node): Node {
@@ -220,15 +231,19 @@ class Parser {
         : { ...node, isMember: true, args: [target, ...args] };
     }
     const expanded = this.#environment.macroFor(node)?.(node) ?? node;
-    return "what" in expanded ? this.#refuse(expanded) : expanded;
+    if ("what" in expanded) return this.#refuse(expanded);
+    const hiding = expanded.kind === "loop" ? args[expanded.variables.indexOf("__result__")] : undefined;
+    return hiding === undefined || this.#isLenient
+      ? expanded
+      : this.#refuse({ at: hiding.at, what: "iteration variable overwrites accumulator variable" });
   }
 
   #message(name: string): Node {
     const tokens = this.#tokens;
     const { at } = tokens.take();
-    const elements = this.#sequence(["?", identifier], "}", () => {
+    const elements = this.#sequence(["?", ...fieldNames], "}", () => {
       const isOptional = tokens.takeIf("?");
-      const field = tokens.rule([":"], () => tokens.expect(identifier, [":"]).text) ?? "";
+      const field = tokens.rule([":"], () => this.#fieldName()) ?? "";
       return { field, isOptional, at: tokens.expect(":", starts).at, value: this.#expression() };
     });
     return { kind: "message", at, name, elements };

@@ -13,7 +13,9 @@ class Misfit extends Error {}
 
 /** In which expected tokens are listed. */
 const order =
-  "[ ] { } ( ) . , - ! ? : true false null NUM_FLOAT NUM_INT NUM_UINT STRING BYTES IDENTIFIER".split(" ");
+  "[ ] { } ( ) . , - ! ? : true false null NUM_FLOAT NUM_INT NUM_UINT STRING BYTES IDENTIFIER ESC_IDENTIFIER".split(
+    " ",
+  );
 const recoveriesMax = 30;
 
 export class TokenReader {

@@ -33,8 +33,9 @@ const patterns: readonly [kind: string, pattern: RegExp][] = [
   ["NUM_INT", /0x[0-9a-fA-F]+|\d+/y],
   ["sign", /[=!<>]=|&&|\|\||[-<>[\]{}().,!?:+*/%]|(?:in|true|false|null)\b/y],
   ["IDENTIFIER", /\w+/y],
+  ["ESC_IDENTIFIER", /`[\w./ -]+`/y],
   // The beginning of a token, with the character at which it turned out to be none.
-  ["unknown", new RegExp(`(?:${eitherQuote(opened)}(?:${begunEscape})?|[=&|])?[^]?`, "uy")],
+  ["unknown", new RegExp(`(?:${eitherQuote(opened)}(?:${begunEscape})?|[=&|]|\x60[\\w./ -]*)?[^]?`, "uy")],
 ];
 
 const capitalHex: typeof patterns = [
@@ -84,10 +85,8 @@ export function literalValue(
       return Number.isFinite(value) ? { value } : { problem: "invalid double literal" };
     }
     case "STRING":
-    case "BYTES": {
-      const value = unquote(text, kind === "BYTES");
-      return value === undefined ? { problem: "unable to unescape string" } : { value };
-    }
+    case "BYTES":
+      return unquote(text, kind === "BYTES", isLenient);
     default:
       return { value: kind === "null" ? null : kind === "true" };
   }
@@ -95,20 +94,23 @@ export function literalValue(
 
 const escapes = new RegExp(`(${escape})`);
 
-function unquote(token: string, isBytes: boolean): Value | undefined {
+function unquote(token: string, isBytes: boolean, isLenient: boolean): ReturnType<typeof literalValue> {
   const [, prefix = "", , body = ""] =
     /^(\w*)('''|"""|'|")([^]*)\2$/.exec(token.replaceAll(/\r\n?/g, "\n")) ?? [];
   // Escapes are at the odd places.
   const parts = /r/i.test(prefix) ? [body] : body.split(escapes);
-  const isWrong = (part: string) => (isBytes ? /^\\u/i.test(part) : escapedCode(part) > 0x10ffff);
-  if (parts.some((part, index) => index % 2 === 1 && isWrong(part))) return undefined;
-  if (isBytes)
-    return Uint8Array.from(
-      parts.flatMap((part, index) => (index % 2 === 0 ? [...utf8(part)] : escapedCode(part))),
-    );
-  return parts
-    .map((part, index) => (index % 2 === 0 ? part : String.fromCodePoint(escapedCode(part)).toWellFormed()))
-    .join("");
+  const escaped = parts.filter((_part, index) => index % 2 === 1);
+  if (isBytes) {
+    if (escaped.some((part) => /^\\u/i.test(part))) return { problem: "unable to unescape string" };
+    const bytes = parts.flatMap((part, index) => (index % 2 === 0 ? [...utf8(part)] : escapedCode(part)));
+    return { value: Uint8Array.from(bytes) };
+  }
+  const isWrong = (code: number) => code > 0x10ffff || (!isLenient && code >= 0xd800 && code <= 0xdfff);
+  if (escaped.map(escapedCode).some(isWrong)) return { problem: "invalid unicode code point" };
+  const texts = parts.map((part, index) =>
+    index % 2 === 0 ? part : String.fromCodePoint(escapedCode(part)).toWellFormed(),
+  );
+  return { value: texts.join("") };
 }
 
 function escapedCode(text: string): number {

@@ -13,6 +13,7 @@ export function macros(): Library {
       ".all/2": looping(1, all),
       ".exists/2": looping(1, exists),
       ".exists_one/2": looping(1, existsOne),
+      ".existsOne/2": looping(1, existsOne),
       ".map/2": looping(1, collect, notIdentifier),
       ".map/3": looping(1, collect, notIdentifier),
       ".filter/2": looping(
@@ -24,7 +25,7 @@ export function macros(): Library {
   };
 }
 
-const notIdentifier = "argument is not an identifier";
+export const notIdentifier = "argument is not an identifier";
 
 /** Of `range.macro(variable, filter, body)`. */
 export interface Parts {

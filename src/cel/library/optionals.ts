@@ -1,7 +1,7 @@
 /** Optional values: `self.?a.orValue(1)`, `list[?0]`, `optional.of(1).optMap(x, x + 1)`. */
 import { typeConstants } from "../language/environment.ts";
 import type { Library, Macro } from "../language/environment.ts";
-import { overload, special } from "../language/functions.ts";
+import { noSuchOverload, overload, special } from "../language/functions.ts";
 import { call } from "../language/syntax-tree.ts";
 import {
   Duration,
@@ -13,7 +13,7 @@ import {
   sizeOf,
   wholeNumber,
 } from "../language/values.ts";
-import type { Value } from "../language/values.ts";
+import type { List, Value } from "../language/values.ts";
 import { binding } from "./macros.ts";
 
 export function optionals(): Library {
@@ -33,6 +33,11 @@ export function optionals(): Library {
         value === undefined ? fail("optional.none() dereference") : value,
       ),
       overload(".hasValue", `${optional} -> bool`, ({ value }: Optional) => value !== undefined),
+      overload(".first", `list(V) -> ${optional}`, (list: List) => new Optional(list.at(0))),
+      overload(".last", `list(V) -> ${optional}`, (list: List) => new Optional(list.at(-1))),
+      ...["optional.unwrap", ".unwrapOpt"].map((name) =>
+        overload(name, `list(${optional}) -> list(V)`, present),
+      ),
       special(".or", `${optional}, ${optional} -> ${optional}`),
       special(".orValue", `${optional}, V -> V`),
       special("_[?_]", `list(V), int -> ${optional}`),
@@ -43,6 +48,13 @@ export function optionals(): Library {
       ]),
     ],
   };
+}
+
+function present(list: List): List {
+  return list.flatMap((each) => {
+    if (!(each instanceof Optional)) return fail(noSuchOverload);
+    return each.value === undefined ? [] : [each.value];
+  });
 }
 
 function mapping(wraps: boolean): Macro {

@@ -172,7 +172,7 @@ function variableErrors(variables: readonly { name?: string; expression?: string
     const at = `spec.variables[${index}]`;
     if (name.trim() === "") errors.push(required(`${at}.name`, "name is not specified"));
     else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name) || reserved.has(name))
-      errors.push(invalid(`${at}.name`, name, "name is not a valid CEL identifier"));
+      errors.push(invalid(`${at}.name`, name, "must be a valid CEL identifier"));
     if (expression.trim() === "") errors.push(required(`${at}.expression`, "expression is not specified"));
   }
   return errors;
@@ -189,9 +189,9 @@ function validationErrors(validations: readonly Validation[]): FieldError[] {
     if (messageExpression !== "" && messageExpression.trim() === "")
       errors.push(invalid(`${at}.messageExpression`, messageExpression, "must be non-empty if specified"));
     if (message !== "" && message.trim() === "")
-      errors.push(invalid(`${at}.message`, message, "message must be non-empty if specified"));
+      errors.push(invalid(`${at}.message`, message, "must be non-empty if specified"));
     else if (/[\r\n]/.test(message.trim()))
-      errors.push(invalid(`${at}.message`, message, "message must not contain line breaks"));
+      errors.push(invalid(`${at}.message`, message, "must not contain line breaks"));
     if (reason !== undefined && !reasons.includes(reason))
       errors.push(notSupported(`${at}.reason`, reason, reasons));
   }
