@@ -2,9 +2,10 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 
-const recorded = new URL("../../shared/golden/outcomes/", import.meta.url).pathname;
+const recorded = join(recordings, "outcomes");
 const runner = join(recorded, "outcomes.mjs");
 export const missingStories = existsSync(runner) ? false : needs.golden;
 

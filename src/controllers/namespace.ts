@@ -5,8 +5,8 @@ import type { Controller, DiscoveredResource, Discovery, Plan, View } from "./co
 import { setCondition } from "./conditions.ts";
 import type { Condition } from "./conditions.ts";
 import { equal } from "./equality.ts";
-import { namespaces } from "./kubernetes.ts";
-import type { Namespace } from "./kubernetes.ts";
+import { namespaces, pods } from "./kubernetes.ts";
+import type { Namespace, Pod } from "./kubernetes.ts";
 import { messageOf } from "./workloads/pod-control.ts";
 
 /** How soon a namespace that isn't empty yet is looked at again: a tenth of the time that it has taken so far. */
@@ -21,9 +21,14 @@ interface Remains {
   failures: string[];
 }
 
+/** Upstream's pause before it begins. Operators that are deleted together with their objects let go of them in it. */
+const podsGraceMs = 5000;
+const podsKey = "pods.";
+
 export const namespaceController: Controller = {
   name: "namespace-controller",
   triggers: [on(namespaces, self, (namespace) => namespace?.metadata.deletionTimestamp !== undefined)],
+  reads: [pods],
   writes: [namespaces],
   concurrency: 5,
   plan: planNamespace,
@@ -33,18 +38,22 @@ export function* planNamespace(view: View, key: string, nowMs: number): Plan {
   let namespace = view.get(namespaces, undefined, key);
   if (namespace?.metadata.deletionTimestamp === undefined) return;
   if (!(namespace.spec.finalizers ?? []).includes("kubernetes")) return;
+  const takenMs = nowMs - Date.parse(namespace.metadata.deletionTimestamp);
+  const isEarly = takenMs >= 0 && takenMs < podsGraceMs;
+  if (isEarly && view.list(pods, key).some(isRunning)) return yield* requeueAfter(podsGraceMs - takenMs);
   const { remains, discoveryFailure } = yield* deleteContent(key);
+  // As upstream's, the conditions count nothing while pods hold up the rest.
+  const told = remains.resources.has(podsKey) ? { ...nothingRemains(), failures: remains.failures } : remains;
   const status = {
     ...namespace.status,
     phase: "Terminating",
-    conditions: conditions(namespace, remains, discoveryFailure, nowMs),
+    conditions: conditions(namespace, told, discoveryFailure, nowMs),
   };
   if (!equal(status, namespace.status)) {
     namespace = yield* updateStatus(namespaces, { ...namespace, status } as Namespace);
   }
   const { resources, failures } = remains;
   if (discoveryFailure !== undefined || failures.length > 0 || resources.size > 0) {
-    const takenMs = nowMs - Date.parse(namespace.metadata.deletionTimestamp ?? "");
     yield* requeueAfter(Math.min(Math.max(takenMs * recheckShare, recheckFirstMs), recheckMostMs));
     return;
   }
@@ -58,7 +67,7 @@ export function* planNamespace(view: View, key: string, nowMs: number): Plan {
 }
 
 function* deleteContent(name: string): Plan<{ remains: Remains; discoveryFailure: string | undefined }> {
-  const remains: Remains = { resources: new Map(), finalizers: new Map(), failures: [] };
+  const remains = nothingRemains();
   let served: Discovery;
   try {
     served = yield* discover();
@@ -68,10 +77,10 @@ function* deleteContent(name: string): Plan<{ remains: Remains; discoveryFailure
   const deletable = served.resources.filter(
     ({ namespaced, verbs }) => namespaced && verbs.includes("delete") && verbs.includes("list"),
   );
-  // NetworkPolicies and whatever else the pods rely on outlast them (as upstream from 1.33 on).
+  // NetworkPolicies and whatever else the pods rely on outlast them.
   const podsFirst = [...deletable.filter(isPods), ...deletable.filter((each) => !isPods(each))];
   for (const resource of podsFirst) {
-    if (remains.resources.has("pods.")) break;
+    if (remains.resources.has(podsKey)) break;
     try {
       yield* deleteAllOf(resource, name, remains);
     } catch (error) {
@@ -85,6 +94,14 @@ function* deleteContent(name: string): Plan<{ remains: Remains; discoveryFailure
     }
   }
   return { remains, discoveryFailure: incompleteness(served) };
+}
+
+function nothingRemains(): Remains {
+  return { resources: new Map(), finalizers: new Map(), failures: [] };
+}
+
+function isRunning({ metadata, status }: Pod): boolean {
+  return status.phase === "Running" && metadata.deletionTimestamp === undefined;
 }
 
 function isPods({ group, plural }: DiscoveredResource): boolean {

@@ -7,10 +7,23 @@ export interface Condition {
   reason?: string;
   message?: string;
   lastTransitionTime?: string;
+  observedGeneration?: number | undefined;
 }
 
 export function podCondition(pod: Pod, type: string): Condition | undefined {
   return (pod.status.conditions as Condition[] | undefined)?.find((each) => each.type === type);
+}
+
+/** The condition that says why a pod is about to be ended. */
+export function disruptionTarget(pod: Pod, reason: string, message: string, nowMs: number): Condition {
+  return {
+    type: "DisruptionTarget",
+    observedGeneration: pod.metadata.generation,
+    status: "True",
+    reason,
+    message,
+    lastTransitionTime: timestamp(nowMs),
+  };
 }
 
 export function isPodReady(pod: Pod): boolean {

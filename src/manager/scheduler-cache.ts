@@ -108,7 +108,7 @@ export class SchedulerCache {
       if (pod === undefined || nodeOf(pod) !== "") this.#unassume(uid);
     }
     const holds = pod !== undefined && nodeOf(pod) === "" && (pod.status.nominatedNodeName ?? "") !== "";
-    if (holds) this.#nominated.set(uid, pod);
+    if (holds && !this.#assumed.has(uid)) this.#nominated.set(uid, pod);
     else this.#nominated.delete(uid);
   }
 
@@ -128,6 +128,7 @@ export class SchedulerCache {
   assume(pod: Pod, nodeName: string): void {
     const assumed = assignedTo(pod, nodeName);
     this.#assumed.set(pod.metadata.uid ?? "", assumed);
+    this.#nominated.delete(pod.metadata.uid ?? "");
     const there = this.#assumedByNode.get(nodeName);
     if (there === undefined) this.#assumedByNode.set(nodeName, new Set([assumed]));
     else there.add(assumed);

@@ -16,11 +16,11 @@ import {
 } from "#controllers/kubernetes.ts";
 import type { Node, PersistentVolumeClaim, Pod, Resource } from "#controllers/kubernetes.ts";
 import { equal } from "#controllers/equality.ts";
-import { isPodFinished, podCondition, timestamp } from "#controllers/pod.ts";
+import { disruptionTarget, isPodFinished, podCondition, timestamp } from "#controllers/pod.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { asNote } from "#scheduler/failure-message.ts";
 import { nodeChanges, nodeCouldHelp } from "#scheduler/queueing-hints.ts";
-import { makeNodeInfo } from "#scheduler/node-info.ts";
+import { hasShrunk, makeNodeInfo } from "#scheduler/node-info.ts";
 import { schedule } from "#scheduler/schedule.ts";
 import type { Decision } from "#scheduler/schedule.ts";
 import { priorityOf } from "#scheduler/types.ts";
@@ -152,9 +152,9 @@ export class SchedulerLoop {
       // Who waits for its volumes may be this one.
       this.#wakeClaimWaiters();
     }
-    // A pod that left its node, that stopped counting or that others may like or dislike now can make room.
+    // A pod that left its node, that shrank, that stopped counting or that others may like or dislike now can make room.
     const wasOnNode = (old?.spec.nodeName ?? "") !== "" && !isPodFinished(old!);
-    const freed = wasOnNode && (pod === undefined || isPodFinished(pod));
+    const freed = wasOnNode && (pod === undefined || isPodFinished(pod) || hasShrunk(old!, pod));
     const arrived =
       pod !== undefined && (pod.spec.nodeName ?? "") !== "" && !wasOnNode && !isPodFinished(pod);
     const relabeled = wasOnNode && pod !== undefined && !equal(pod.metadata.labels, old!.metadata.labels);
@@ -223,7 +223,7 @@ export class SchedulerLoop {
       this.#queue.changed("podRemoved");
       this.#tellFailure(pod, message);
       if (!this.#waiting.has(uid)) return;
-      await this.#tellCondition(pod, "SchedulerError", message, undefined);
+      await this.#tellCondition(pod, "SchedulerError", message, "");
       this.#queue.failed(uid, "error");
       return;
     }
@@ -240,6 +240,8 @@ export class SchedulerLoop {
     const { client, fenceTerm, view } = this.#options;
     const waitFor = [...volumes.bind.map((each) => each.claim), ...volumes.provision];
     if (waitFor.length === 0) return;
+    // This may take minutes: meanwhile autoscalers and the next leader see where the pod is going.
+    await this.#patchStatus(pod, { nominatedNodeName: nodeName });
     for (const { claim, volume } of volumes.bind) {
       const { namespace, name, uid, resourceVersion } = claim.metadata;
       if (volume.spec.claimRef?.uid === uid) continue;
@@ -361,11 +363,17 @@ export class SchedulerLoop {
     nominated: string | undefined,
   ): Promise<void> {
     const current = podCondition(pod, "PodScheduled");
-    const isOld = current?.status === "False" && current.reason === reason && current.message === message;
+    const { generation } = pod.metadata;
+    const isOld =
+      current?.status === "False" &&
+      current.reason === reason &&
+      current.message === message &&
+      current.observedGeneration === generation;
     if (isOld && nominated === undefined) return;
     const at = timestamp(this.#options.clock.nowMs());
     const condition = {
       type: "PodScheduled",
+      observedGeneration: generation,
       status: "False",
       reason,
       message,
@@ -404,6 +412,7 @@ export class SchedulerLoop {
   async #evict(victim: Pod, pod: Pod, nodeName: string): Promise<void> {
     const { client, fenceTerm, clock } = this.#options;
     const { namespace, name = "", uid } = victim.metadata;
+    const why = `${schedulerName}: preempting to accommodate a higher priority pod`;
     try {
       await client.patch(
         pods,
@@ -413,15 +422,7 @@ export class SchedulerLoop {
         {
           metadata: { uid },
           status: {
-            conditions: [
-              {
-                type: "DisruptionTarget",
-                status: "True",
-                reason: "PreemptionByScheduler",
-                message: `${schedulerName}: preempting to accommodate a higher priority pod`,
-                lastTransitionTime: timestamp(clock.nowMs()),
-              },
-            ],
+            conditions: [disruptionTarget(victim, "PreemptionByScheduler", why, clock.nowMs())],
           },
         },
         { subresource: "status", fenceTerm, fieldManager },

@@ -129,8 +129,7 @@ test("too little room is told in the scheduler's words, of the pod with the lowe
       namespace: "default",
       name: "low",
       nodes: ["n1"],
-      message:
-        "no room for its pod if n1 fails (1 Insufficient cpu, 1 node(s) had untolerated taint {gpu: })",
+      message: "no room for its pod if n1 fails (1 Insufficient cpu, 1 node(s) had untolerated taint(s))",
       advice: "lower resource requests, or add a node",
     },
   ]);

@@ -1,15 +1,16 @@
 /** The message of a pod that fits nowhere, to the letter as users and tools know it. */
 import type { NodeInfo, Rejection } from "./types.ts";
 
+/** `remedies`: what those who could have made room say, in their order; none where one of them has. */
 export function failureMessage(
   nodeCount: number,
   everywhere: string | undefined,
   rejections: ReadonlyMap<NodeInfo, Rejection>,
-  preemption: string,
+  remedies: readonly string[],
 ): string {
   const reasons = everywhere ?? countReasons([...rejections.values()].flatMap((each) => each.reasons));
   const message = `0/${nodeCount} nodes are available: ${reasons}.`;
-  return preemption === "" ? message : `${message} preemption: ${preemption}`;
+  return remedies.length === 0 ? message : `${message} ${remedies.join(", ")}`;
 }
 
 /** For an event, whose note has its limit; the pod's condition tells all. */

@@ -1,4 +1,5 @@
-/** The rules that look at the node itself: cordon, name, taints, node affinity. */
+/** The rules that look at the node itself: cordon, name, taints, node affinity, declared features. */
+import { featuresToRun } from "#kinds/core/declared-features.ts";
 import { podWantsNode, tolerates, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import type { NodeRule, Pod, Rejection } from "./types.ts";
 
@@ -29,11 +30,10 @@ export const nodeName: NodeRule = {
 export const taintToleration: NodeRule = {
   name: "TaintToleration",
   prepare: (pod) => ({
-    filter({ node }) {
-      const taint = untoleratedTaint(pod, node, ["NoSchedule", "NoExecute"]);
-      if (taint === undefined) return undefined;
-      return never(`node(s) had untolerated taint {${taint.key}: ${taint.value ?? ""}}`);
-    },
+    filter: ({ node }) =>
+      untoleratedTaint(pod, node, ["NoSchedule", "NoExecute"]) === undefined
+        ? undefined
+        : never("node(s) had untolerated taint(s)"),
   }),
 };
 
@@ -47,6 +47,20 @@ export const nodeAffinity: NodeRule = {
     return {
       filter: ({ node }) =>
         podWantsNode(pod, node) ? undefined : never("node(s) didn't match Pod's node affinity/selector"),
+    };
+  },
+};
+
+export const nodeDeclaredFeatures: NodeRule = {
+  name: "NodeDeclaredFeatures",
+  prepare(pod) {
+    const needed = featuresToRun(pod.spec);
+    if (needed.length === 0) return undefined;
+    return {
+      filter: ({ node }) =>
+        needed.every((each) => node.status.declaredFeatures?.includes(each))
+          ? undefined
+          : never("node(s) didn't match Pod's required features"),
     };
   },
 };

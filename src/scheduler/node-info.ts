@@ -1,5 +1,6 @@
 /** What pods ask for, and nodes with their sums. */
 import type * as core from "kubernetes-types/core/v1.d.ts";
+import { heldSpec, isPodLevelResource, isResizing } from "#kinds/core/pod-requests.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
 import type { Amounts, Node, NodeInfo, Pod } from "./types.ts";
@@ -67,8 +68,15 @@ export function isAlike(before: Pod, after: Pod): boolean {
     before.metadata.deletionTimestamp === after.metadata.deletionTimestamp &&
     isOver(before) === isOver(after) &&
     deepEqual(before.metadata.labels, after.metadata.labels) &&
-    deepEqual(before.spec, after.spec)
+    deepEqual(before.spec, after.spec) &&
+    ((!isResizing(before) && !isResizing(after)) || deepEqual(askedBy(before), askedBy(after)))
   );
+}
+
+/** Whether a pod on a node has given up some of what it held. */
+export function hasShrunk(before: Pod, after: Pod): boolean {
+  const [was, is] = [requestsOfPod(before), requestsOfPod(after)];
+  return was !== is && Object.entries(was).some(([name, amount]) => (is[name] ?? 0) < amount);
 }
 
 /** Puts a newer state of a pod, which is alike, in the place of the one before. */
@@ -96,14 +104,13 @@ export function withPods(info: NodeInfo, pods: readonly Pod[]): NodeInfo {
   return makeNodeInfo(info.node, pods);
 }
 
-/** Containers run together, init containers one after the other beside the sidecars started before them. */
+/** A pod that is being resized counts with the larger of its sizes, until its agent says that it is done. */
 export function askedBy(pod: Pod): Asked {
   const known = askedByPod.get(pod);
   if (known !== undefined) return known;
-  const asked = {
-    requests: podTotal(pod, requestsOf),
-    assumed: assumedOf(pod),
-  };
+  const spec = isResizing(pod) ? heldSpec(pod.spec, pod.status) : pod.spec;
+  const requests = podTotal(spec, requestsOf);
+  const asked = { requests, assumed: assumedOf(spec, requests) };
   askedByPod.set(pod, asked);
   return asked;
 }
@@ -134,15 +141,19 @@ function hasWishes({ spec: { affinity } }: Pod): boolean {
   return (affinity?.podAntiAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? []).length > 0;
 }
 
+/**
+ * Containers run together, init containers one after the other beside the sidecars started before them. What the
+ * pod asks for as a whole counts instead.
+ */
 function podTotal(
-  pod: Pod,
+  spec: core.PodSpec,
   requests: (container: core.Container) => Record<string, number>,
 ): Record<string, number> {
   const total: Record<string, number> = {};
-  for (const container of pod.spec.containers) add(total, requests(container));
+  for (const container of spec.containers) add(total, requests(container));
   const sidecars: Record<string, number> = {};
   const initial: Record<string, number> = {};
-  for (const container of pod.spec.initContainers ?? []) {
+  for (const container of spec.initContainers ?? []) {
     const needs = requests(container);
     if ((container as { restartPolicy?: string }).restartPolicy === "Always") {
       add(total, needs);
@@ -155,7 +166,9 @@ function podTotal(
     }
   }
   raise(total, initial);
-  add(total, amounts(pod.spec.overhead));
+  for (const [name, amount] of Object.entries(amounts(spec.resources?.requests)))
+    if (isPodLevelResource(name)) total[name] = amount;
+  add(total, amounts(spec.overhead));
   return total;
 }
 
@@ -163,11 +176,14 @@ function requestsOf(container: core.Container): Record<string, number> {
   return amounts(container.resources?.requests);
 }
 
-function assumedOf(pod: Pod): { milliCpu: number; memory: number } {
-  const total = podTotal(pod, (container) => {
-    const requests = requestsOf(container);
-    return { cpu: requests["cpu"] ?? guessedMilliCpu, memory: requests["memory"] ?? guessedMemory };
-  });
+function assumedOf(spec: core.PodSpec, requests: Amounts): Asked["assumed"] {
+  const guessed = podTotal(spec, (container) => ({
+    cpu: guessedMilliCpu,
+    memory: guessedMemory,
+    ...requestsOf(container),
+  }));
+  // For a pod with requests of its own, only what nobody in it asks for is guessed.
+  const total = spec.resources?.requests === undefined ? guessed : { ...guessed, ...requests };
   return { milliCpu: total["cpu"] ?? 0, memory: total["memory"] ?? 0 };
 }
 

@@ -8,14 +8,14 @@ import { tolerates } from "#kinds/core/node-selector.ts";
 import { nodeAffinity, nodeName, nodeUnschedulable, taintToleration } from "./node-filters.ts";
 import { askedBy } from "./node-info.ts";
 import { nodePorts, nodeResourcesFit } from "./resource-filters.ts";
-import type { Filter, NodeInfo, NodeRule, Objection, Pod, Refusal, Taint } from "./types.ts";
+import type { Amounts, Filter, NodeInfo, NodeRule, Objection, Pod, Refusal, Taint } from "./types.ts";
 
 export interface Merits {
   /** The first objection in upstream's order. */
   objection: Objection | undefined;
   /** 0 to 100: how much of the node would be free. */
   free: number;
-  /** 0 to 100: how evenly its resources would be used. */
+  /** 50 to 100: how much more evenly its resources would be used than now; 75 is as evenly. */
   balance: number;
   /** PreferNoSchedule taints that the pod does not tolerate. */
   taints: number;
@@ -130,8 +130,13 @@ function freeShare(used: number, capacity: number): number | undefined {
   return used > capacity ? 0 : Math.trunc(((capacity - used) * 100) / capacity);
 }
 
-function balanceOf(pod: Pod, { allocatable, requested }: NodeInfo): number {
-  const { requests } = askedBy(pod);
+function balanceOf(pod: Pod, info: NodeInfo): number {
+  const gain = evenness(info, askedBy(pod).requests) - evenness(info, {});
+  return 50 + Math.trunc((50 + gain) / 2);
+}
+
+/** 50 to 100: how evenly cpu and memory would be used with these requests added. */
+function evenness({ allocatable, requested }: NodeInfo, requests: Amounts): number {
   const share = (name: string): number | undefined => {
     const capacity = allocatable[name] ?? 0;
     if (capacity === 0) return undefined;

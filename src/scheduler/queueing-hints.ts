@@ -14,9 +14,10 @@ export type Change =
   /** Taints, and whether it is cordoned. */
   | "nodeTaints"
   | "nodeAllocatable"
+  | "nodeFeatures"
   /** A pod has come to a node. */
   | "podAdded"
-  /** A pod has left its node, ended or stops. */
+  /** A pod has left its node, ended, shrunk or stops. */
   | "podRemoved"
   | "podLabels"
   | "namespaceLabels"
@@ -30,6 +31,7 @@ const helpful: Readonly<Record<string, readonly Change[]>> = {
   NodeAffinity: ["nodeAdded", "nodeLabels"],
   NodePorts: ["nodeAdded", "podRemoved"],
   NodeResourcesFit: ["nodeAdded", "nodeAllocatable", "podRemoved"],
+  NodeDeclaredFeatures: ["nodeAdded", "nodeFeatures"],
   VolumeRestrictions: ["nodeAdded", "podRemoved", "storage"],
   NodeVolumeLimits: ["nodeAdded", "podRemoved", "storage"],
   VolumeBinding: ["nodeAdded", "nodeLabels", "storage"],
@@ -80,5 +82,6 @@ export function* nodeChanges(node: Node | undefined, old: Node | undefined): Ite
     if (!deepEqual(node.metadata.labels, old.metadata.labels)) yield "nodeLabels";
     if (!deepEqual(node.spec, old.spec)) yield "nodeTaints";
     if (!deepEqual(node.status.allocatable, old.status.allocatable)) yield "nodeAllocatable";
+    if (!deepEqual(node.status.declaredFeatures, old.status.declaredFeatures)) yield "nodeFeatures";
   }
 }

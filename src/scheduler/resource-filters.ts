@@ -27,11 +27,13 @@ export const nodeResourcesFit: NodeRule = {
       filter({ allocatable, requested }) {
         let reasons: string[] | undefined;
         if ((requested["pods"] ?? 0) + 1 > (allocatable["pods"] ?? 0)) reasons = ["Too many pods"];
+        let resolvable = true;
         for (const [name, amount] of wanted) {
-          const free = (allocatable[name] ?? 0) - (requested[name] ?? 0);
-          if (amount > free) (reasons ??= []).push(`Insufficient ${name}`);
+          const whole = allocatable[name] ?? 0;
+          if (amount > whole - (requested[name] ?? 0)) (reasons ??= []).push(`Insufficient ${name}`);
+          if (amount > whole) resolvable = false;
         }
-        return reasons === undefined ? undefined : { reasons, resolvable: true };
+        return reasons === undefined ? undefined : { reasons, resolvable };
       },
     };
   },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { asNote } from "./failure-message.ts";
-import { makeNodeInfo } from "./node-info.ts";
+import { hasShrunk, isAlike, makeNodeInfo } from "./node-info.ts";
 import { schedule } from "./schedule.ts";
 import type { Node, Pod, Snapshot } from "./types.ts";
 
@@ -67,13 +67,13 @@ const cases: [name: string, pod: Pod, snapshot: Snapshot, expected: string][] = 
     "each node's first objection is counted",
     pod("p", { cpu: "5" }),
     snapshot([node("a")], [node("b", { spec: taint })], [node("c", { spec: { unschedulable: true } })]),
-    "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint {k: v}, 1 node(s) were unschedulable. preemption: 0/3 nodes are available: 1 No preemption victims found for incoming pod, 2 Preemption is not helpful for scheduling.",
+    "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s), 1 node(s) were unschedulable. no new claims to deallocate, preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.",
   ],
   [
     "a missing claim fails everywhere",
     pod("p", { spec: { volumes: [{ name: "v", persistentVolumeClaim: { claimName: "nope" } }] } }),
     snapshot([node("a")]),
-    '0/1 nodes are available: persistentvolumeclaim "nope" not found. preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling.',
+    '0/1 nodes are available: persistentvolumeclaim "nope" not found. not found',
   ],
   [
     "the least important victims go, and only as many as needed",
@@ -85,7 +85,7 @@ const cases: [name: string, pod: Pod, snapshot: Snapshot, expected: string][] = 
     "whoever never preempts waits",
     pod("p", { cpu: "4", priority: 10, spec: { preemptionPolicy: "Never" } }),
     snapshot([node("a"), pod("x", { cpu: "2" })]),
-    "0/1 nodes are available: 1 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never.",
+    "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: not eligible due to preemptionPolicy=Never.",
   ],
   [
     "anti-affinity keeps apart",
@@ -131,16 +131,39 @@ for (const [name, each, where, expected] of cases) {
   test(name, () => assert.equal(decide(each, where), expected));
 }
 
-test("a reason for each of many nodes doesn't fit into an event: its end is cut off", () => {
-  const nodes = Array.from({ length: 50 }, (_, at): [Node] => [
-    node(`node-${at}`, { spec: { taints: [{ key: "rack", value: String(at), effect: "NoSchedule" }] } }),
-  ]);
-  const decision = schedule(pod("web"), snapshot(...nodes), () => 0);
+test("a reason for each of many resources doesn't fit into an event: its end is cut off", () => {
+  const requests = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`example.com/part-${at}`, "1"]));
+  const greedy = pod("web", { spec: { containers: [{ name: "c", resources: { requests } }] } });
+  const decision = schedule(greedy, snapshot([node("a")]), () => 0);
   assert(decision.type === "unschedulable");
-  assert(decision.message.endsWith("50 Preemption is not helpful for scheduling."));
+  assert(decision.message.endsWith("1 Preemption is not helpful for scheduling."));
   const note = asNote(decision.message);
   assert.equal(note.length, 1024);
-  assert(note.startsWith("0/50 nodes are available: 1 node(s) had untolerated taint {rack: 0}"));
+  assert(note.startsWith("0/1 nodes are available: 1 Insufficient example.com/part-0"));
   assert(note.endsWith(" ..."));
   assert.equal(asNote("0/1 nodes are available"), "0/1 nodes are available");
+});
+
+test("a pod that is being resized counts with its larger size, unless that is infeasible", () => {
+  const resized = (asked: string, has: string, conditions: object[] = []): Pod => {
+    const containerStatuses = [{ name: "c", resources: { requests: { cpu: has } } }];
+    return { ...pod("x", { cpu: asked }), status: { containerStatuses, conditions } } as unknown as Pod;
+  };
+  const fitsBeside = (other: Pod): boolean =>
+    decide(pod("p", { cpu: "2" }), snapshot([node("a"), other])) === "a";
+  assert.equal(fitsBeside(resized("1", "3")), false);
+  assert.equal(fitsBeside(resized("3", "1")), false);
+  assert.equal(fitsBeside(resized("1", "1")), true);
+  assert.equal(fitsBeside(resized("9", "1", [{ type: "PodResizePending", reason: "Infeasible" }])), true);
+  assert.equal(isAlike(resized("1", "3"), resized("1", "1")), false);
+  assert.equal(hasShrunk(resized("1", "3"), resized("1", "1")), true);
+});
+
+test("a pod goes only to a node that declares the features that it needs", () => {
+  const containers = [{ name: "c", restartPolicyRules: [{ action: "RestartAllContainers" }] }];
+  const needy = pod("p", { spec: { containers } });
+  const able = node("b");
+  able.status.declaredFeatures = ["RestartAllContainersOnContainerExits"];
+  assert.equal(decide(needy, snapshot([node("a")], [able, pod("x")])), "b");
+  assert.match(decide(needy, snapshot([node("a")])), /1 node\(s\) didn't match Pod's required features\./);
 });

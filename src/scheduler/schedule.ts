@@ -1,7 +1,7 @@
 /** The decision for one pod: which node, or why none, and whom to send away for it. */
 import { failureMessage } from "./failure-message.ts";
 import { interPodAffinity, interPodAffinityScore } from "./pod-affinity.ts";
-import { namedNodes } from "./node-filters.ts";
+import { namedNodes, nodeDeclaredFeatures } from "./node-filters.ts";
 import { firstObjection, meritsFor, ownScores } from "./own-merits.ts";
 import type { Judge, Merits, Rule } from "./own-merits.ts";
 import { preempt } from "./preempt.ts";
@@ -29,6 +29,7 @@ const filters: readonly FilterPlugin[] = [
   volumeZone,
   podTopologySpread,
   interPodAffinity,
+  nodeDeclaredFeatures,
 ];
 
 /** Besides `ownScores`. */
@@ -111,16 +112,29 @@ function decide(
     const info = winners[found.feasible.length === 1 ? 0 : choose(winners.length)]!;
     return { type: "bind", nodeName: info.name, volumes: bindingsFor(pod, info, snapshot) };
   }
-  const { preemption, message, keepsPlace } = preempt(pod, snapshot, found.rejections, (changed, node) =>
-    checkNode(pod, changed, node),
-  );
+  const { preemption, remedies, keepsPlace } = makeRoom(pod, snapshot, found);
   return {
     type: "unschedulable",
-    message: failureMessage(snapshot.nodes.length, found.everywhere, found.rejections, message),
+    message: failureMessage(snapshot.nodes.length, found.everywhere, found.rejections, remedies),
     preemption,
     keepsPlace,
     refusedBy: new Set([...found.rejections.values()].map((each) => each.rule)),
   };
+}
+
+/** Upstream's PostFilter: devices have their say, then preemption. */
+function makeRoom(
+  pod: Pod,
+  snapshot: Snapshot,
+  { everywhere, rejections }: Feasibility,
+): { preemption: Preemption | undefined; remedies: string[]; keepsPlace: boolean } {
+  // Upstream's plugin for devices misses its state where an earlier rule has refused the pod outright, and ends the search.
+  if (everywhere !== undefined) return { preemption: undefined, remedies: ["not found"], keepsPlace: true };
+  const { preemption, message, keepsPlace } = preempt(pod, snapshot, rejections, (changed, node) =>
+    checkNode(pod, changed, node),
+  );
+  const remedies = preemption === undefined ? ["no new claims to deallocate", `preemption: ${message}`] : [];
+  return { preemption, remedies, keepsPlace };
 }
 
 interface Feasibility {

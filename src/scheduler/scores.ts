@@ -27,9 +27,11 @@ export const imageLocality: ScorePlugin = {
   name: "ImageLocality",
   weight: 1,
   score(pod, nodes, snapshot) {
-    const wanted = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].map((each) =>
-      withTag(each.image ?? ""),
-    );
+    const { initContainers = [], containers, volumes = [] } = pod.spec;
+    const wanted = [
+      ...[...initContainers, ...containers].map(({ image }) => image ?? ""),
+      ...volumes.flatMap(({ image }) => image?.reference ?? []),
+    ].map(withTag);
     const holders = tallyOf(snapshot, "images", ({ node }) => imagesOf(node).held);
     if (!wanted.some((each) => holders.has("image", each))) return undefined;
     const limit = maxImageBytesPerContainer * wanted.length;

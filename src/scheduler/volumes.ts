@@ -54,7 +54,7 @@ export const volumeRestrictions: FilterPlugin = {
         }
         if (!usedElsewhere) return undefined;
         const reason =
-          "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode";
+          "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod";
         return { reasons: [reason], resolvable: true };
       },
     };
@@ -108,7 +108,8 @@ export const volumeBinding: FilterPlugin = {
               resolvable: false,
             };
           }
-          if (!isReachable(volume, info)) reasons.push("node(s) had volume node affinity conflict");
+          if (!isReachable(volume, info))
+            reasons.push("node(s) didn't match PersistentVolume's node affinity");
         }
         const found = bindDelayed(sorted.delayed, info, snapshot);
         if (typeof found === "string") reasons.push(found);

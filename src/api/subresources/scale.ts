@@ -2,7 +2,6 @@
  * The scale subresource: an autoscaling/v1 Scale made from the paths that a kind names, and writes of
  * its replicas back into the object.
  */
-import type { StatusError } from "#base/errors.ts";
 import { setMember } from "#base/member.ts";
 import { decode } from "#kinds/decode.ts";
 import { invalid, invalidError } from "#kinds/field-error.ts";
@@ -49,7 +48,7 @@ export const scaleHandlers: MethodHandlers = {
   async GET(core, request) {
     const place = placeOf(request.resource, request.namespace, request.info.name);
     const entry = await core.store.readNewest(place);
-    if (entry === undefined) throw scaleNotFound(request);
+    if (entry === undefined) throw notFoundError(request.resource.groupResource, request.info.name);
     const object = await servedObject(request.resource, entry);
     const path = descriptionOf(request.resource).specReplicasPath;
     if (request.resource.custom && getPath(object, path) === undefined)
@@ -253,14 +252,6 @@ function copyIfGiven(live: KubeObject, scale: Scale): void {
   if (resourceVersion === undefined) delete live.metadata.resourceVersion;
   else live.metadata.resourceVersion = resourceVersion;
   if (uid !== undefined) live.metadata.uid = uid;
-}
-
-/** Upstream's older kinds name the subresource when it is read. */
-function scaleNotFound({ resource, info }: ResourceRequest): StatusError {
-  const { group, plural } = resource.kind;
-  if (resource.custom || !["deployments", "replicasets", "replicationcontrollers"].includes(plural))
-    return notFoundError(resource.groupResource, info.name);
-  return notFoundError({ group: group || "autoscaling", resource: `${plural}/scale` }, info.name);
 }
 
 function descriptionOf(resource: Resource): ScaleDescription {

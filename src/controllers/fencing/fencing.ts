@@ -20,7 +20,7 @@ import type { Node, Pod } from "../kubernetes.ts";
 import { readiness } from "../nodes/node-conditions.ts";
 import type { NodeSigns } from "../nodes/node-signs.ts";
 import { failAndRemove } from "../nodes/pod-gc.ts";
-import { podCondition, timestamp } from "../pod.ts";
+import { disruptionTarget, podCondition, timestamp } from "../pod.ts";
 import { isMovedByFencing, podOwners } from "./movable.ts";
 import { Renewals } from "./renewals.ts";
 import { isFencingEnabled, nodeOfUniquePod } from "./request.ts";
@@ -99,9 +99,7 @@ function* deleteEnded(pod: Pod, nowMs: number): Plan {
   const message = `Node ${pod.spec.nodeName} is fenced: deleting the pod`;
   const reason = "DeletionByFencing";
   yield* record(pod, "Warning", reason, message);
-  yield* failAndRemove(pod, [
-    { type: "DisruptionTarget", status: "True", reason, message, lastTransitionTime: timestamp(nowMs) },
-  ]);
+  yield* failAndRemove(pod, [disruptionTarget(pod, reason, message, nowMs)]);
 }
 
 function* addTaint(view: View, node: Node, { spared }: FencingPromise, nowMs: number): Plan {

@@ -8,7 +8,7 @@ import { comesOrGoes, get, keyOf, on, patch, remove, requeueAfter, splitKey } fr
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
-import { isPodFinished, timestamp } from "../pod.ts";
+import { disruptionTarget, isPodFinished } from "../pod.ts";
 
 /** A node that comes back within this time (registered anew) keeps its pods. */
 const quarantineMs = 20_000;
@@ -71,13 +71,7 @@ function* planPod(view: View, key: string, nowMs: number, missingSince: Map<stri
   if (yield* nodeExists(nodeName)) return;
   missingSince.delete(uid);
   yield* failAndRemove(pod, [
-    {
-      type: "DisruptionTarget",
-      status: "True",
-      reason: "DeletionByPodGC",
-      message: "PodGC: node no longer exists",
-      lastTransitionTime: timestamp(nowMs),
-    },
+    disruptionTarget(pod, "DeletionByPodGC", "PodGC: node no longer exists", nowMs),
   ]);
 }
 
@@ -94,7 +88,11 @@ function* nodeExists(name: string): Plan<boolean> {
 /** Nobody else will tell how it ended; a finalizer may keep it until that is known, as a Job's does. */
 export function* failAndRemove(pod: Pod, conditions?: readonly object[]): Plan {
   if (!isPodFinished(pod)) {
-    const status = { phase: "Failed", ...(conditions === undefined ? {} : { conditions }) };
+    const status = {
+      phase: "Failed",
+      observedGeneration: pod.metadata.generation,
+      ...(conditions === undefined ? {} : { conditions }),
+    };
     yield* ignoringGone(
       patch(pods, pod, "strategic", { metadata: { uid: pod.metadata.uid }, status }, "status"),
     );

@@ -9,7 +9,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Pod, Taint, Toleration } from "../kubernetes.ts";
-import { timestamp } from "../pod.ts";
+import { disruptionTarget } from "../pod.ts";
 
 /** A pod that tolerates its node's taints for a while. Times are monotonic. */
 interface Wait {
@@ -101,13 +101,8 @@ function* evict(pod: Pod, nowMs: number): Plan {
   const { namespace, name } = pod.metadata;
   yield* record(pod, "Normal", "TaintManagerEviction", `Marking for deletion Pod ${namespace}/${name}`);
   try {
-    const condition = {
-      type: "DisruptionTarget",
-      status: "True",
-      reason: "DeletionByTaintManager",
-      message: "Taint manager: deleting due to NoExecute taint",
-      lastTransitionTime: timestamp(nowMs),
-    };
+    const message = "Taint manager: deleting due to NoExecute taint";
+    const condition = disruptionTarget(pod, "DeletionByTaintManager", message, nowMs);
     yield* patch(
       pods,
       pod,

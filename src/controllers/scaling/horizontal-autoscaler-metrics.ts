@@ -8,7 +8,9 @@ import type { LabelSelector } from "#kinds/label-selector.ts";
 import { formatQuantity, quantityMilliValue } from "#kinds/quantity.ts";
 import { discover, list } from "../controller.ts";
 import type { Plan } from "../controller.ts";
-import { isClose, replicasForMean } from "./horizontal-autoscaler-usage.ts";
+import { isWithin } from "./horizontal-autoscaler-tolerance.ts";
+import { replicasForMean } from "./horizontal-autoscaler-usage.ts";
+import type { Size } from "./horizontal-autoscaler-usage.ts";
 import { pods } from "../kubernetes.ts";
 import type { HorizontalPodAutoscaler, Pod } from "../kubernetes.ts";
 import { isPodReady } from "../pod.ts";
@@ -28,11 +30,10 @@ export class MetricError extends Error {
   }
 }
 
-export interface Target {
+export interface Target extends Size {
   namespace: string | undefined;
   /** Of the target's pods, in its string form. */
   selector: string;
-  specReplicas: number;
   statusReplicas: number;
 }
 
@@ -82,7 +83,7 @@ function* askPods(identifier: Identifier, goal: Goal, target: Target): Plan<Aske
     const items = yield* customValues(path, identifier, { labelSelector: target.selector });
     const usage = new Map(items.map((each) => [each.describedObject?.name ?? "", milli(each.value)]));
     const selected = yield* list(pods, target.namespace, target.selector);
-    const verdict = replicasForMean(milli(goal.averageValue), target.specReplicas, selected, usage);
+    const verdict = replicasForMean(milli(goal.averageValue), target, selected, usage);
     return {
       replicas: verdict.replicas,
       metric: `pods metric ${identifier.name}`,
@@ -121,7 +122,7 @@ function* askObject(
   try {
     const usage = yield* objectValue(identifier, described, target.namespace);
     if (isMean) {
-      const verdict = perPod(usage, milli(goal.averageValue), target.statusReplicas);
+      const verdict = perPod(usage, milli(goal.averageValue), target);
       // Upstream calls it so.
       const metric = `external metric ${identifier.name}(${printedSelector(identifier.selector)})`;
       return {
@@ -165,7 +166,7 @@ function* askExternal(identifier: Identifier, goal: Goal, target: Target): Plan<
   try {
     const usage = yield* externalValue(identifier, target.namespace);
     if (goal.averageValue !== undefined) {
-      const verdict = perPod(usage, milli(goal.averageValue), target.statusReplicas);
+      const verdict = perPod(usage, milli(goal.averageValue), target);
       return {
         replicas: verdict.replicas,
         metric,
@@ -280,9 +281,9 @@ function* values(
 }
 
 /** So many times the ready pods, where that is far enough from what there is. */
-function* byRatio(ratio: number, { namespace, selector, specReplicas }: Target): Plan<number> {
+function* byRatio(ratio: number, { namespace, selector, specReplicas, tolerance }: Target): Plan<number> {
   if (specReplicas === 0) return Math.ceil(ratio);
-  if (isClose(ratio)) return specReplicas;
+  if (isWithin(tolerance, ratio)) return specReplicas;
   const selected: Pod[] = yield* list(pods, namespace, selector);
   if (selected.length === 0)
     throw new Error(
@@ -292,9 +293,13 @@ function* byRatio(ratio: number, { namespace, selector, specReplicas }: Target):
   return Math.ceil(ratio * ready);
 }
 
-function perPod(usage: number, mean: number, replicas: number): { replicas: number; averageMilli: number } {
+function perPod(
+  usage: number,
+  mean: number,
+  { statusReplicas: replicas, tolerance }: Target,
+): { replicas: number; averageMilli: number } {
   return {
-    replicas: isClose(usage / (mean * replicas)) ? replicas : Math.ceil(usage / mean),
+    replicas: isWithin(tolerance, usage / (mean * replicas)) ? replicas : Math.ceil(usage / mean),
     averageMilli: Math.ceil(usage / replicas),
   };
 }

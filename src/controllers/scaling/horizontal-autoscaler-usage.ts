@@ -2,10 +2,13 @@
  * How many replicas the use of cpu or memory asks for (upstream's documented algorithm): pods that are
  * starting or not measured are counted so that they can only make a change smaller.
  */
+import { formatQuantities, isPodLevelResource, podRequests } from "#kinds/core/pod-requests.ts";
 import { quantityMilliValue } from "#kinds/quantity.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Pod } from "../kubernetes.ts";
 import { podCondition, sidecarsOf } from "../pod.ts";
+import { isWithin } from "./horizontal-autoscaler-tolerance.ts";
+import type { Tolerance } from "./horizontal-autoscaler-tolerance.ts";
 
 export interface PodMetrics extends KubeObject {
   timestamp: string;
@@ -22,13 +25,18 @@ export interface UsageTarget {
   averageMilli: number | undefined;
 }
 
+/** The replicas that there are, and how far a metric must be off to change that. */
+export interface Size {
+  specReplicas: number;
+  tolerance: Tolerance;
+}
+
 export interface UsageVerdict {
   replicas: number;
   utilization: number | undefined;
   averageMilli: number;
 }
 
-const tolerance = 0.1;
 const initializationMs = 300_000;
 const firstReadinessMs = 30_000;
 
@@ -38,7 +46,7 @@ type Goal = { requests: ReadonlyMap<string, number>; utilization: number } | { a
 /** Throws an Error with upstream's text when nothing can be said. */
 export function replicasForUsage(
   target: UsageTarget,
-  current: number,
+  size: Size,
   pods: readonly Pod[],
   metrics: readonly PodMetrics[],
   nowMs: number,
@@ -60,22 +68,22 @@ export function replicasForUsage(
   const { utilization, averageMilli = 0 } = target;
   const goal =
     utilization === undefined ? { averageMilli } : { requests: requestsOf(target, pods), utilization };
-  return verdictOf(current, groups, usage, goal);
+  return verdictOf(size, groups, usage, goal);
 }
 
 /** As many as bring the pods' own figures to this mean, in thousandths. Throws as `replicasForUsage` does. */
 export function replicasForMean(
   averageMilli: number,
-  current: number,
+  size: Size,
   pods: readonly Pod[],
   usage: ReadonlyMap<string, number>,
 ): UsageVerdict {
   const groups = groupPods(pods, usage, () => false);
-  return verdictOf(current, groups, usage, { averageMilli });
+  return verdictOf(size, groups, usage, { averageMilli });
 }
 
 function verdictOf(
-  current: number,
+  { specReplicas: current, tolerance }: Size,
   groups: Groups,
   usage: ReadonlyMap<string, number>,
   goal: Goal,
@@ -84,7 +92,7 @@ function verdictOf(
   const { ratio, ...verdict } = compare(measured, goal);
   const countsUnready = groups.unready.length > 0 && ratio > 1;
   if (!countsUnready && groups.missing.length === 0) {
-    return { ...verdict, replicas: isClose(ratio) ? current : Math.ceil(ratio * measured.size) };
+    return { ...verdict, replicas: isWithin(tolerance, ratio) ? current : Math.ceil(ratio * measured.size) };
   }
   // Those that are not measured use all of their share when going down and nothing when going up.
   for (const name of groups.missing) {
@@ -96,7 +104,7 @@ function verdictOf(
   const turned = (ratio < 1 && careful > 1) || (ratio > 1 && careful < 1);
   const replicas = Math.ceil(careful * measured.size);
   const wrongWay = (careful < 1 && replicas > current) || (careful > 1 && replicas < current);
-  return { ...verdict, replicas: isClose(careful) || turned || wrongWay ? current : replicas };
+  return { ...verdict, replicas: isWithin(tolerance, careful) || turned || wrongWay ? current : replicas };
 }
 
 /** Whole percent and whole thousandths, as the status shows them: a remainder must not ask for one more replica. */
@@ -136,21 +144,26 @@ function isChosen(container: string, target: UsageTarget): boolean {
 
 /** In thousandths. */
 function requestsOf(target: UsageTarget, pods: readonly Pod[]): Map<string, number> {
-  const requests = new Map<string, number>();
-  for (const pod of pods) {
-    const name = pod.metadata.name ?? "";
-    let requested = 0;
-    for (const each of [...pod.spec.containers, ...sidecarsOf(pod)]) {
-      if (!isChosen(each.name, target)) continue;
-      const { resource } = target;
-      const amount = (each.resources?.requests as Record<string, string> | undefined)?.[resource];
-      if (amount === undefined)
-        throw new Error(`missing request for ${resource} in container ${each.name} of Pod ${name}`);
-      requested += quantityMilliValue(amount);
-    }
-    requests.set(name, requested);
+  return new Map(pods.map((pod) => [pod.metadata.name ?? "", requestOf(target, pod)]));
+}
+
+function requestOf(target: UsageTarget, pod: Pod): number {
+  const { resource, container } = target;
+  const { name } = pod.metadata;
+  if (container === undefined && Object.keys(pod.spec.resources?.requests ?? {}).some(isPodLevelResource)) {
+    const amount = formatQuantities(podRequests(pod.spec))[resource];
+    if (amount === undefined) throw new Error(`missing pod-level request for ${resource} in Pod ${name}`);
+    return quantityMilliValue(amount);
   }
-  return requests;
+  const chosen = [...pod.spec.containers, ...sidecarsOf(pod)].filter((each) => isChosen(each.name, target));
+  if (chosen.length === 0) throw new Error(`container ${container} not found in Pod ${name}`);
+  return sum(
+    chosen.map((each) => {
+      const amount = (each.resources?.requests as Record<string, string> | undefined)?.[resource];
+      if (amount !== undefined) return quantityMilliValue(amount);
+      throw new Error(`missing request for ${resource} in container ${each.name} of Pod ${name}`);
+    }),
+  );
 }
 
 /** Names of pods. */
@@ -193,10 +206,6 @@ function isStarting(pod: Pod, metrics: PodMetrics, nowMs: number): boolean {
     return ready.status === "False" || Date.parse(metrics.timestamp) < changedMs + windowMs;
   }
   return ready.status === "False" && startedMs + firstReadinessMs > changedMs;
-}
-
-export function isClose(ratio: number): boolean {
-  return Math.abs(1 - ratio) <= tolerance;
 }
 
 function sum(amounts: Iterable<number>): number {

@@ -26,6 +26,7 @@ import { limitChange } from "./horizontal-autoscaler-limits.ts";
 import type { ScalingHistory } from "./horizontal-autoscaler-limits.ts";
 import { checkSelector } from "./horizontal-autoscaler-selector.ts";
 import type { TargetSelectors } from "./horizontal-autoscaler-selector.ts";
+import { toleranceOf } from "./horizontal-autoscaler-tolerance.ts";
 import { replicasForUsage } from "./horizontal-autoscaler-usage.ts";
 import type { PodMetrics, UsageTarget } from "./horizontal-autoscaler-usage.ts";
 import { horizontalPodAutoscalers, pods } from "../kubernetes.ts";
@@ -225,13 +226,14 @@ class Autoscaling {
     current: number,
   ): Plan<{ replicas: number; metric: string }> {
     const { namespace } = this.#autoscaler.metadata;
+    const size = { specReplicas: current, tolerance: toleranceOf(this.#autoscaler.spec.behavior) };
     const target = usageTarget(metric);
     if (target === undefined) {
       const statusReplicas = scale.status?.replicas ?? 0;
       const asked = yield* askOtherMetric(metric, {
         namespace,
         selector,
-        specReplicas: current,
+        ...size,
         statusReplicas,
       });
       this.#current?.push(asked.current);
@@ -262,7 +264,7 @@ class Autoscaling {
     const selected = yield* list(pods, namespace, selector);
     let verdict;
     try {
-      verdict = replicasForUsage(target, current, selected, measured, this.#nowMs);
+      verdict = replicasForUsage(target, size, selected, measured, this.#nowMs);
     } catch (error) {
       throw failure((error as Error).message);
     }

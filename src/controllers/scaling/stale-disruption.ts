@@ -22,7 +22,7 @@ export function* takeBackDisruption(pod: Pod, nowMs: number): Plan {
     return;
   }
   const condition = { type: "DisruptionTarget", status: "False", lastTransitionTime: timestamp(nowMs) };
-  const cleared = { ...condition, reason: null, message: null };
+  const cleared = { ...condition, observedGeneration: pod.metadata.generation, reason: null, message: null };
   yield* patch(
     pods,
     pod,

@@ -22,13 +22,15 @@ import { endpoints, pods, services } from "../kubernetes.ts";
 import type { Pod, Service } from "../kubernetes.ts";
 import { isPodReady } from "../pod.ts";
 
+const controllerName = "endpoint-controller";
+const managedByLabel = "endpoints.kubernetes.io/managed-by";
 const capacity = 1000;
 const capacityAnnotation = "endpoints.kubernetes.io/over-capacity";
 
 export function endpointsController(): Controller {
   const times = new TriggerTimes();
   return {
-    name: "endpoint-controller",
+    name: controllerName,
     triggers: [
       on(services, self),
       on(pods, servicesOfPod),
@@ -55,8 +57,9 @@ function* planEndpoints(view: View, key: string, times: TriggerTimes): Plan {
   const selected = selectedPods(view, service);
   const triggeredAt = times.next(service, selected);
   const { subsets, overCapacity } = truncated(subsetsOf(service, servingPods(selected)));
-  const labels = { ...service.metadata.labels, ...(isHeadless(service) ? { [headlessLabel]: "" } : {}) };
-  if (!isHeadless(service)) delete labels[headlessLabel];
+  const labels: Record<string, string> = { ...service.metadata.labels, [managedByLabel]: controllerName };
+  if (isHeadless(service)) labels[headlessLabel] = "";
+  else delete labels[headlessLabel];
   const annotations = { ...current?.metadata.annotations };
   delete annotations[capacityAnnotation];
   if (overCapacity) annotations[capacityAnnotation] = "truncated";

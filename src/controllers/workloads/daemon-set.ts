@@ -2,7 +2,6 @@
  * DaemonSets: one pod on every node that the template's affinity and tolerations allow, updated node by
  * node. The scheduler places the pods; each is tied to its node by affinity.
  */
-import type { KubeObject } from "#kinds/object.ts";
 import { keyOf, on, record, requeueAfter, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodesFor, targetNode } from "./daemon-set-nodes.ts";
@@ -37,7 +36,7 @@ export function daemonSetController(): Controller {
     triggers: [
       on(daemonSets, self),
       on(pods, daemonSetsOfPod),
-      on(nodes, everyDaemonSet, nodeMatters),
+      on(nodes, daemonSetsOfNode, nodeMatters),
       on(controllerRevisions, (revision) => controllerKeys(daemonSets, revision)),
     ],
     writes: [daemonSets, pods, controllerRevisions],
@@ -236,8 +235,23 @@ function* daemonSetsOfPod(pod: Pod, view: View): Iterable<string> {
   }
 }
 
-function* everyDaemonSet(_node: KubeObject, view: View): Iterable<string> {
-  for (const daemonSet of view.list(daemonSets)) yield keyOf(daemonSet);
+/**
+ * Those that have something to do there, or are under way. As upstream's, the numbers of the others stay when a taint
+ * merely keeps new pods from the node.
+ */
+function* daemonSetsOfNode({ metadata: { name = "" } }: Node, view: View): Iterable<string> {
+  const node = view.get(nodes, undefined, name);
+  for (const daemonSet of view.list(daemonSets)) {
+    const fit = nodesFor(node === undefined ? [] : [node], daemonSet).get(name);
+    const own = view.byIndex(pods, "controller", daemonSet.metadata.uid ?? "");
+    const hasWork = own.some((pod) => targetNode(pod) === name) ? fit?.mayStay !== true : fit?.shouldRun;
+    if (hasWork === true || !isSettled(daemonSet)) yield keyOf(daemonSet);
+  }
+}
+
+function isSettled({ status }: DaemonSet): boolean {
+  const { desiredNumberScheduled: desired, updatedNumberScheduled = 0, numberAvailable = 0 } = status;
+  return updatedNumberScheduled === desired && numberAvailable === desired && status.numberMisscheduled === 0;
 }
 
 function nodeMatters(node: Node | undefined, old: Node | undefined): boolean {

@@ -120,9 +120,9 @@ function statusOf(rollout: Rollout, { newSet, old }: Sets): Status {
         "Deployment does not have minimum availability.",
         nowMs,
       );
-  const count = (field: "replicas" | "readyReplicas"): number =>
+  const count = (field: "replicas" | "readyReplicas" | "terminatingReplicas"): number =>
     all.reduce((sum, each) => sum + (each.status[field] ?? 0), 0);
-  return omitEmpty({
+  const status = omitEmpty({
     observedGeneration: deployment.metadata.generation ?? 0,
     replicas: count("replicas"),
     updatedReplicas: newSet?.status.replicas ?? 0,
@@ -131,7 +131,8 @@ function statusOf(rollout: Rollout, { newSet, old }: Sets): Status {
     unavailableReplicas: Math.max(0, wantedOf(all) - available),
     collisionCount: deployment.status.collisionCount,
     conditions: withCondition(conditionsOf(deployment.status), availability),
-  }) as Status;
+  });
+  return { ...status, terminatingReplicas: count("terminatingReplicas") } as Status;
 }
 
 /** True when there was something to write. */

@@ -71,7 +71,8 @@ export class JobWork {
     status.conditions =
       known === undefined ? [...list, condition] : list.map((each) => (each === known ? condition : each));
     // The deadline is about the time in which the Job may run.
-    if (!isSuspended) status.startTime = timestamp(nowMs);
+    if (isSuspended) delete status.startTime;
+    else status.startTime = timestamp(nowMs);
     yield* record(job, "Normal", isSuspended ? "Suspended" : "Resumed", message);
   }
 

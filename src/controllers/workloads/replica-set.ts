@@ -5,7 +5,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { pods, replicaSets } from "../kubernetes.ts";
 import type { Pod, ReplicaSet } from "../kubernetes.ts";
-import { isPodActive, nextAvailableInMs } from "../pod.ts";
+import { isPodActive, isPodFinished, nextAvailableInMs } from "../pod.ts";
 import { createPod, deletePod, messageOf, podFromTemplate } from "./pod-control.ts";
 import { deletionOrder } from "./deletion-order.ts";
 import { replicaStatus } from "./replica-status.ts";
@@ -43,7 +43,7 @@ export function* planReplicaSet(view: View, key: string, nowMs: number): Plan {
     active = result.active;
     failure = result.failure;
   }
-  yield* writeStatus(replicaSet, active, failure, nowMs);
+  yield* writeStatus(view, replicaSet, active, failure, nowMs);
   if (failure !== undefined) throw failure;
   const nextMs = nextAvailableInMs(active, replicaSet.spec.minReadySeconds ?? 0, nowMs);
   if (nextMs !== undefined) yield* requeueAfter(nextMs);
@@ -89,10 +89,16 @@ function relatedPods(view: View, replicaSet: ReplicaSet, own: readonly Pod[]): P
     .filter(isPodActive);
 }
 
-function* writeStatus(replicaSet: ReplicaSet, active: readonly Pod[], failure: unknown, nowMs: number): Plan {
+function* writeStatus(
+  view: View,
+  replicaSet: ReplicaSet,
+  active: readonly Pod[],
+  failure: unknown,
+  nowMs: number,
+): Plan {
   const old = replicaSet.status as ReplicaStatus;
   const wanted = replicaSet.spec.replicas ?? 1;
-  const status = replicaStatus({
+  const counts = replicaStatus({
     pods: active,
     templateLabels: replicaSet.spec.template?.metadata?.labels ?? {},
     minReadySeconds: replicaSet.spec.minReadySeconds ?? 0,
@@ -107,8 +113,15 @@ function* writeStatus(replicaSet: ReplicaSet, active: readonly Pod[], failure: u
           },
     nowMs,
   });
+  const status = { ...counts, terminatingReplicas: terminatingPods(view, replicaSet).length };
   if (equal({ ...old, replicas: old.replicas ?? 0 }, status) && old.observedGeneration !== undefined) return;
   yield* updateStatus(replicaSets, { ...replicaSet, status } as ReplicaSet);
+}
+
+function terminatingPods(view: View, { metadata, spec }: ReplicaSet): Pod[] {
+  return view
+    .byIndex(pods, "controller", metadata.uid ?? "")
+    .filter((pod) => !isPodActive(pod) && !isPodFinished(pod) && selects(spec.selector, pod.metadata.labels));
 }
 
 function* replicaSetsOfPod(pod: Pod, view: View): Iterable<string> {

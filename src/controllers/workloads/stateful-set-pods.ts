@@ -25,7 +25,7 @@ export function* createStatefulPod(
   revision: string,
 ): Plan<Pod> {
   const name = `${set.metadata.name}-${ordinal}`;
-  const what = `create Pod ${name} in StatefulSet ${set.metadata.name}`;
+  const what = `Create Pod ${name} in StatefulSet ${set.metadata.name}`;
   refuseLeftovers(view, set, name);
   try {
     yield* ensureClaims(view, set, name);
@@ -56,7 +56,7 @@ function refuseLeftovers(view: View, set: StatefulSet, podName: string): void {
 /** Labels that an adopted pod lacks (services and other pods find it by its name), and claims with the wrong owners. */
 export function* conform(view: View, set: StatefulSet, pod: Pod): Plan {
   const { name = "", labels } = pod.metadata;
-  const what = `update Pod ${name} in StatefulSet ${set.metadata.name}`;
+  const what = `Update Pod ${name} in StatefulSet ${set.metadata.name}`;
   const added = { [nameLabel]: name, [indexLabel]: String(ordinalOf(set, pod)) };
   try {
     const hasName = labels?.[nameLabel] === name;
@@ -137,11 +137,11 @@ function* createClaim(
   } catch (error) {
     if (error instanceof StatusError && error.reason === "AlreadyExists") return undefined;
     const problem = messageOf(error);
-    const what = `create Claim ${claimName} for Pod ${podName} in StatefulSet ${set.metadata.name}`;
+    const what = `Create Claim ${claimName} for Pod ${podName} in StatefulSet ${set.metadata.name}`;
     yield* record(set, "Warning", "FailedCreate", `${what} failed error: ${problem}`);
     return problem;
   }
-  const message = `create Claim ${claimName} Pod ${podName} in StatefulSet ${set.metadata.name} success`;
+  const message = `Create Claim ${claimName} Pod ${podName} in StatefulSet ${set.metadata.name} success`;
   yield* record(set, "Normal", "SuccessfulCreate", message);
   return undefined;
 }

@@ -239,7 +239,7 @@ function startOf(set: StatefulSet): number {
 }
 
 function* removePod(set: StatefulSet, pod: Pod): Plan {
-  const what = `delete Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name}`;
+  const what = `Delete Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name}`;
   try {
     yield* remove(pods, pod);
   } catch (error) {

@@ -6,6 +6,7 @@ import type {
   PodStatus,
   ResourceRequirements,
 } from "kubernetes-types/core/v1.d.ts";
+import { deepEqual } from "../equality.ts";
 import {
   type Quantity,
   addQuantities,
@@ -97,6 +98,28 @@ export function heldSpec(spec: PodSpec, status: PodStatus | undefined): PodSpec 
     containers: spec.containers.map(heldBy),
     initContainers: (spec.initContainers ?? []).map(heldBy),
   };
+}
+
+/** Whether the agent tells of other requests than the spec has; where it does not, `heldSpec` requests what the spec does. */
+export function isResizing({ spec, status }: { spec: PodSpec; status?: PodStatus }): boolean {
+  if (status?.containerStatuses === undefined) return false;
+  const differs = (owner: Sized | undefined, told: PodStatus | ContainerStatus): boolean => {
+    if (told.resources === undefined) return false;
+    const asked = owner?.resources?.requests ?? {};
+    return (
+      !deepEqual(asked, told.resources.requests ?? {}) || !deepEqual(asked, told.allocatedResources ?? asked)
+    );
+  };
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])];
+  return (
+    (hasPodLevelResources(spec) && differs(spec, status)) ||
+    [...status.containerStatuses, ...(status.initContainerStatuses ?? [])].some((told) =>
+      differs(
+        containers.find(({ name }) => name === told.name),
+        told,
+      ),
+    )
+  );
 }
 
 function largestOf(all: readonly Sized[], field: "requests" | "limits"): Record<string, string> {
