@@ -33,7 +33,7 @@ export interface ApiServerOptions {
   random: Random;
   logger: Logger;
   serviceAccounts: ServiceAccountKeys;
-  /** IPv4 range of ClusterIPs, for example "10.43.0.0/16". Its first address is the `kubernetes` Service's. */
+  /** The default range of ClusterIPs, IPv4, for example "10.43.0.0/16". Its first address is the `kubernetes` Service's. */
   serviceCidr: string;
   /** First and last node port, inclusive. Default 30000 to 32767. */
   nodePorts?: { first: number; last: number };

@@ -29,7 +29,12 @@ import { rbacObjects } from "./bootstrap/rbac.ts";
 import { KubernetesEndpoints } from "./bootstrap/kubernetes-endpoints.ts";
 import { watchPort } from "./bootstrap/port-watch.ts";
 import { ServerLease } from "./bootstrap/server-lease.ts";
-import { kubernetesService, legacyTokenTracking, priorityClasses } from "./bootstrap/system-objects.ts";
+import {
+  defaultServiceCidr,
+  kubernetesService,
+  legacyTokenTracking,
+  priorityClasses,
+} from "./bootstrap/system-objects.ts";
 import { Upkeep } from "./bootstrap/upkeep.ts";
 import { WatchHub } from "#resources/cache/watch-hub.ts";
 import { convertedColumns, convertedKinds, keyOfKind } from "./conversions.ts";
@@ -50,6 +55,8 @@ import { OpenApiPublisher } from "./openapi/publisher.ts";
 import { ResourceRegistry } from "#resources/registry.ts";
 import { StartUp } from "./start-up.ts";
 import { storedOf } from "#resources/stored.ts";
+import { AddressBook } from "./services/address-book.ts";
+import { AddressRepair } from "./services/address-repair.ts";
 import { ServiceAddresses } from "./services/addresses.ts";
 import { Balancer } from "#resources/services/balancer.ts";
 import { ObjectStore } from "#resources/object-store.ts";
@@ -165,8 +172,10 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
   });
   for (const route of options.extraRoutes ?? []) dispatcher.addRoute(route);
+  const book = new AddressBook({ registry, clock, random, serviceCidr: options.serviceCidr });
+  const addressRepair = new AddressRepair({ book, backend, clock, logger });
   const addresses = new ServiceAddresses({
-    serviceCidr: options.serviceCidr,
+    book,
     nodePorts: options.nodePorts ?? { first: 30000, last: 32767 },
     random,
     services: () => storedOf(registry.builtIn("", "services")).cache,
@@ -202,7 +211,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     await bootstrap.createNamespaces();
     await bootstrap.createMissing(priorityLevels());
     await bootstrap.createMissing(flowSchemas(timestamp(clock.nowMs())));
-    await bootstrap.createMissing(kubernetesService(addresses.at(1), options.advertise?.port ?? 6443));
+    await bootstrap.createMissing(defaultServiceCidr(options.serviceCidr, timestamp(clock.nowMs())));
+    await bootstrap.createMissing(kubernetesService(book.first, options.advertise?.port ?? 6443));
   };
   const firstObjects = async (): Promise<void> => {
     await lastingObjects();
@@ -221,6 +231,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       () => customResources.start(),
       ...(options.bootstrap === false ? [] : [firstObjects]),
       async () => watchman.start(),
+      async () => addressRepair.start(),
     ],
   });
   return {
@@ -272,6 +283,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       for (const each of chores) each.close();
       customResources.close();
       watchman.close();
+      addressRepair.close();
       remoteCaller.close();
       webhooks.close();
       openApi.close();

@@ -24,6 +24,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
     status: () => Promise.resolve({ ready: true }),
     nodes: {
       exists: (name) => Promise.resolve(name === "object-only"),
+      serviceRanges: async () => ["10.44.0.0/24", "2001:db8::/64"],
       hostsExcept: async (name) => (name === "object-only" ? [] : ["object-only", "10.0.0.7"]),
       remove: () => Promise.resolve(),
       editTaints: async (_, edit) => {

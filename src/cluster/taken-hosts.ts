@@ -11,6 +11,8 @@ import { changeStored, readStored } from "./stored-json.ts";
 export interface HostDirectory {
   /** Names and addresses of all other Nodes. */
   hostsExcept(name: string): Promise<string[]>;
+  /** The blocks of all ServiceCIDRs. */
+  serviceRanges(): Promise<string[]>;
 }
 
 export interface HostSources {
@@ -48,9 +50,9 @@ export async function freeHosts(
     ...(await nodes.hostsExcept(name)),
   ]);
   const reserved = new BlockList();
-  for (const block of ["0.0.0.0/8", "127.0.0.0/8", settings.serviceCidr]) {
+  for (const block of ["0.0.0.0/8", "127.0.0.0/8", settings.serviceCidr, ...(await nodes.serviceRanges())]) {
     const [base = "", bits] = block.split("/");
-    reserved.addSubnet(base, Number(bits));
+    if (isIPv4(base)) reserved.addSubnet(base, Number(bits));
   }
   return [name, address].filter((host) => {
     if (taken.has(host)) return false;

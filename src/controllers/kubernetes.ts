@@ -15,6 +15,8 @@ import type { LabelSelector } from "kubernetes-types/meta/v1.d.ts";
 import type * as policy from "kubernetes-types/policy/v1.d.ts";
 import type * as rbac from "kubernetes-types/rbac/v1.d.ts";
 import type * as storage from "kubernetes-types/storage/v1.d.ts";
+import type { ServiceCidr } from "#kinds/networking/service-cidr.ts";
+import type { IpAddress } from "#kinds/networking/ip-address.ts";
 import type { KubeObject, ObjectMeta } from "#kinds/object.ts";
 
 /** An object as the server stores it: metadata is there, and so are spec and status where the kind has them. */
@@ -83,6 +85,14 @@ export const networkPolicies = resource<KubeObject & { spec: { podSelector?: Lab
   "networkpolicies",
   "NetworkPolicy",
 );
+export const serviceCidrs = resource<ServiceCidr>(
+  "networking.k8s.io",
+  "v1",
+  "servicecidrs",
+  "ServiceCIDR",
+  false,
+);
+export const ipAddresses = resource<IpAddress>("networking.k8s.io", "v1", "ipaddresses", "IPAddress", false);
 export const endpoints = resource<Endpoints>("", "v1", "endpoints", "Endpoints");
 export const endpointSlices = resource<EndpointSlice>(
   "discovery.k8s.io",

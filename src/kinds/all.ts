@@ -23,6 +23,7 @@ import { horizontalPodAutoscaler } from "./autoscaling/horizontal-pod-autoscaler
 import { horizontalPodAutoscalerV1 } from "./autoscaling/horizontal-pod-autoscaler-v1.ts";
 import { ingress } from "./networking/ingress.ts";
 import { ingressClass } from "./networking/ingress-class.ts";
+import { ipAddress } from "./networking/ip-address.ts";
 import { job } from "./batch/job.ts";
 import { lease } from "./coordination/lease.ts";
 import { limitRange } from "./core/limit-range.ts";
@@ -50,6 +51,7 @@ import { selfSubjectReview } from "./authentication/self-subject-review.ts";
 import { selfSubjectRulesReview } from "./authorization/self-subject-rules-review.ts";
 import { service } from "./core/service.ts";
 import { serviceAccount } from "./core/service-account.ts";
+import { serviceCidr } from "./networking/service-cidr.ts";
 import { statefulSet } from "./apps/stateful-set.ts";
 import { storageClass } from "./storage/storage-class.ts";
 import { subjectAccessReview } from "./authorization/subject-access-review.ts";
@@ -99,7 +101,9 @@ export const allKinds: readonly AnyKind[] = [
   certificateSigningRequest,
   ingressClass,
   ingress,
+  ipAddress,
   networkPolicy,
+  serviceCidr,
   podDisruptionBudget,
   clusterRoleBinding,
   clusterRole,

@@ -63,6 +63,15 @@ export function formatIp(ip: Ip): string {
   return `${groups.slice(0, best.start).join(":")}::${groups.slice(best.start + best.length).join(":")}`;
 }
 
+/** By its network's first address, whichever it was written with. */
+export function formatCidr(cidr: Cidr): string {
+  return `${formatIp({ ...cidr, value: cidr.value - hostBitsOf(cidr) })}/${cidr.bits}`;
+}
+
+export function hostBitsOf(cidr: Cidr): bigint {
+  return BigInt.asUintN(widthOf(cidr) - cidr.bits, cidr.value);
+}
+
 export function widthOf(ip: Ip): number {
   return ip.family === 4 ? 32 : 128;
 }

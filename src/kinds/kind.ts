@@ -118,6 +118,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   deprecations?: readonly string[];
   /** The name is checked with this: returns error details, empty when valid. Default: DNS subdomain. */
   validateName?(name: string, isPrefix: boolean): string[];
+  /** `generateName` becomes the name as it is. */
+  namesHaveNoSuffix?: boolean;
   /** Default finalizers, grace periods and the like on deletion. */
   deletion?: {
     /** Propagation when the client does not say. Default "background". */
@@ -144,6 +146,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   /** Fields that `fieldSelector` knows, besides metadata.name and metadata.namespace. */
   fieldSelectors?: Readonly<Record<string, (object: T) => string>>;
   columns: readonly Column<T>[];
+  /** What upstream's rows have beyond their table's last column. */
+  cellsWithoutColumns?: readonly Column<T>[];
   /** What a table says of the object's row as a whole. */
   rowConditions?(object: T): RowCondition[] | undefined;
   /**

@@ -3,7 +3,7 @@
  * `10.0.0.1/8`) are refused, unless they are stored already. What counts as strict is what Go's net/netip reads.
  */
 import { type FieldError, invalid, tightened } from "./field-error.ts";
-import { type Cidr, formatIp, parseCidr, parseIp, widthOf } from "./ip.ts";
+import { type Cidr, formatCidr, formatIp, hostBitsOf, parseCidr, parseIp, widthOf } from "./ip.ts";
 
 export function ipErrors(text: string, path: string): FieldError[] {
   const ip = parseIp(text);
@@ -32,9 +32,15 @@ export function canonicalIpErrors(text: string, path: string): FieldError[] {
   return ip === undefined || errors.length > 0 ? errors : spellingErrors(path, text, formatIp(ip));
 }
 
+/** As `canonicalIpErrors`, without field and value: for names. */
+export function canonicalIpProblems(text: string): string[] {
+  const start = invalid("", text, "").message.length + ": ".length;
+  return canonicalIpErrors(text, "").map(({ message }) => message.slice(start));
+}
+
 export function canonicalCidrErrors(text: string, path: string): FieldError[] {
   const [cidr, errors] = [parseCidr(text), cidrErrors(text, path)];
-  return cidr === undefined || errors.length > 0 ? errors : spellingErrors(path, text, networkOf(cidr));
+  return cidr === undefined || errors.length > 0 ? errors : spellingErrors(path, text, formatCidr(cidr));
 }
 
 export function ipWarnings(text: string, path: string): string[] {
@@ -48,8 +54,8 @@ export function ipWarnings(text: string, path: string): string[] {
 
 export function cidrWarnings(text: string, path: string): string[] {
   const cidr = parseCidr(text);
-  if (cidr === undefined || text === networkOf(cidr)) return [];
-  const [network, single] = [networkOf(cidr), `${formatIp(cidr)}/${widthOf(cidr)}`];
+  if (cidr === undefined || text === formatCidr(cidr)) return [];
+  const [network, single] = [formatCidr(cidr), `${formatIp(cidr)}/${widthOf(cidr)}`];
   const warnings: string[] = [];
   if (hostBitsOf(cidr) !== 0n)
     warnings.push(
@@ -80,14 +86,6 @@ function hasLeadingZeros(text: string): boolean {
 
 function isMapped(text: string, { family, value }: Cidr): boolean {
   return family === 4 ? text.includes(":") : value >> 32n === 0xffffn;
-}
-
-function hostBitsOf(cidr: Cidr): bigint {
-  return BigInt.asUintN(widthOf(cidr) - cidr.bits, cidr.value);
-}
-
-function networkOf(cidr: Cidr): string {
-  return `${formatIp({ ...cidr, value: cidr.value - hostBitsOf(cidr) })}/${cidr.bits}`;
 }
 
 /** Why net/netip refuses an address, in its words, which errors of expressions quote. Undefined: it is valid. */

@@ -9,6 +9,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import type { ManagementOptions } from "#cluster/management.ts";
 import type { NodeTaint } from "#cluster/node-taints.ts";
 import type { NodePki } from "#cluster/pki.ts";
+import { type ServiceCidr, serviceCidr } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { addonNames } from "./addons.ts";
@@ -94,6 +95,10 @@ export function managementOptions(
               .filter(({ type }) => type !== "Hostname")
               .map(({ address }) => address),
           ]);
+      },
+      serviceRanges: async () => {
+        const { items } = await started().list<ServiceCidr>(serviceCidr);
+        return items.flatMap(({ spec }) => spec.cidrs ?? []);
       },
       editTaints: async (name, edit) => {
         const { metadata, spec } = await started().get<TaintedNode>(nodes, undefined, name);

@@ -157,7 +157,11 @@ test("a worker gets its next certificate with the one that it has, for the key t
     backend: new MemoryBackend(),
     settings: defaultSettings,
     membership: { members: async () => [] },
-    nodes: { exists: async (name: string) => name === "w1" && !removed.removed, hostsExcept: async () => [] },
+    nodes: {
+      exists: async (name: string) => name === "w1" && !removed.removed,
+      hostsExcept: async () => [],
+      serviceRanges: async () => [],
+    },
     nowMs: () => laterMs,
   };
   const api = async ({ path, body }: { path: string; body?: unknown }) => {

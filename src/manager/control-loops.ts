@@ -34,6 +34,7 @@ import { resourceQuotaController } from "#controllers/resource-quota.ts";
 import { roleAggregationController } from "#controllers/access/role-aggregation.ts";
 import { rootCaController } from "#controllers/access/root-ca.ts";
 import { serviceAllocationController } from "#controllers/services/service-allocation.ts";
+import { serviceCidrController } from "#controllers/services/service-cidr.ts";
 import { serviceAccountTokenController } from "#controllers/access/service-account-token.ts";
 import { serviceAccountController } from "#controllers/access/service-account.ts";
 import { statefulSetController } from "#controllers/workloads/stateful-set.ts";
@@ -101,6 +102,7 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
       serviceCidr: options.serviceCidr,
       nodePorts: options.nodePorts ?? { first: 30000, last: 32767 },
     }),
+    serviceCidrController,
     leaderLeaseController(`${options.nodeName}_${term}`),
   ];
 }

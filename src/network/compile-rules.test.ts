@@ -134,6 +134,18 @@ test("hints keep traffic in the zone, if every endpoint has one", () => {
   assert.match(rules(), /numgen random mod 2/);
 });
 
+test("hints for this node go before those for its zone, if every endpoint has one", () => {
+  const hinted = structuredClone(webSlice);
+  for (const [at, endpoint] of hinted.endpoints.entries())
+    endpoint.hints = { forNodes: [{ name: endpoint.nodeName! }], forZones: [{ name: `zone-${at}` }] };
+  const rules = (name: string) =>
+    renderRuleset(compileRules([web], [hinted], { ...node, name, zone: "zone-1" }));
+  assert.match(rules("n1"), /numgen random mod 1 map \{ 0 : 10\.42\.1\.2 /);
+  assert.match(rules("n3"), /numgen random mod 1 map \{ 0 : 10\.42\.2\.2 /);
+  delete hinted.endpoints[1]!.hints!.forNodes;
+  assert.match(rules("n1"), /numgen random mod 1 map \{ 0 : 10\.42\.2\.2 /);
+});
+
 test("endpoints on silent machines get no traffic, whatever the hints, unless they are the last", () => {
   const hinted = structuredClone(webSlice);
   hinted.endpoints.forEach((endpoint, at) => (endpoint.hints = { forZones: [{ name: `zone-${at}` }] }));

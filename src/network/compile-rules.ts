@@ -17,6 +17,8 @@ export interface ProxyNode extends NodeView {
   /** Pod addresses of the whole cluster. */
   clusterCidr: string;
   serviceCidr: string;
+  /** Further ranges of Services. */
+  addedRanges?: readonly string[] | undefined;
   /** Service addresses that this node itself answers (the DNS server listens on its Service's address): never rewritten. */
   ownServiceIPs: readonly string[];
 }
@@ -61,12 +63,13 @@ function skeleton(node: ProxyNode): Ruleset {
   // What conntrack can't place, such as a segment far out of its window, is not rewritten, and its receiver would reset
   // the connection. Only the pods': what else the host routes may well pass in one direction alone.
   const dropInvalid = (end: string) => `ip ${end} ${node.clusterCidr} ct state invalid drop`;
+  const ranges = [node.serviceCidr, ...(node.addedRanges ?? [])];
   const chains: Record<string, Chain> = {
     refuse: { rules: ["meta l4proto tcp reject with tcp reset", "reject with icmp port-unreachable"] },
     discard: { rules: ["drop"] },
     services: {
       rules: [
-        `ip daddr ${node.serviceCidr} ip saddr != ${node.clusterCidr} ${setMark}`,
+        ...ranges.map((range) => `ip daddr ${range} ip saddr != ${node.clusterCidr} ${setMark}`),
         "ip daddr . meta l4proto . th dport vmap @service-ips",
         `${toNodePort} @node-ports`,
       ],
@@ -74,7 +77,7 @@ function skeleton(node: ProxyNode): Ruleset {
     refusals: {
       rules: [
         "ip daddr . meta l4proto . th dport vmap @refused-ips",
-        `ip daddr ${node.serviceCidr} fib daddr type != local goto refuse`,
+        ...ranges.map((range) => `ip daddr ${range} fib daddr type != local goto refuse`),
       ],
     },
     "nat-prerouting": {

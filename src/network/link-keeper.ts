@@ -9,7 +9,7 @@ import type { Clock } from "#base/ports.ts";
 import type { RunCommand } from "./command.ts";
 import { overlay } from "./compile-overlay.ts";
 import type { Overlay } from "./compile-overlay.ts";
-import { podMtu, reconcileBridge, reconcileVxlan } from "./links.ts";
+import { podMtu, reconcileBridge, reconcileRangeRoutes, reconcileVxlan } from "./links.ts";
 import type { ServiceAddresses } from "./links.ts";
 
 export interface LinkKeeperOptions {
@@ -32,10 +32,10 @@ export class LinkKeeper {
     this.#options = options;
   }
 
-  /** Resolves with the pods' MTU. */
-  async reconcile(desired: Overlay): Promise<number> {
+  /** Resolves with the pods' MTU. Without `addedRanges`, their routes stay as they are. */
+  async reconcile(desired: Overlay, addedRanges?: readonly string[]): Promise<number> {
     const { run, clock, services } = this.#options;
-    const state = JSON.stringify([desired, glance()]);
+    const state = JSON.stringify([desired, addedRanges, glance()]);
     const atMs = clock.monotonicMs();
     if (this.#last?.state === state && atMs - this.#last.atMs < thoroughEveryMs) return this.#last.mtu;
     this.#last = undefined;
@@ -43,9 +43,10 @@ export class LinkKeeper {
     const isFresh = await reconcileBridge(run, desired, mtu, services);
     if (isFresh && !this.#hasSeenBridge) await this.#options.onFirstBridge();
     this.#hasSeenBridge = true;
+    if (addedRanges !== undefined) await reconcileRangeRoutes(run, desired, addedRanges);
     await reconcileVxlan(run, desired, mtu);
     // Only a state that needed no repair is known to be right.
-    if (state === JSON.stringify([desired, glance()])) this.#last = { state, atMs, mtu };
+    if (state === JSON.stringify([desired, addedRanges, glance()])) this.#last = { state, atMs, mtu };
     return mtu;
   }
 }

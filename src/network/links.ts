@@ -14,6 +14,9 @@ export interface ServiceAddresses {
   ownServiceIPs: readonly string[];
 }
 
+/** Tells the routes of added ranges from all others, and lets a route of the host to the same block go first. */
+const rangeMetric = 4043;
+
 /** The largest packet pods may send: that of the device which bears the node's address, less the tunnel's headers. */
 export async function podMtu(run: RunCommand, nodeIP: string): Promise<number> {
   const links = JSON.parse(await run("ip", ["-json", "addr", "show"])) as {
@@ -57,6 +60,23 @@ export async function reconcileBridge(
   lines.push(`route replace ${services.serviceCidr} dev ${bridge} src ${desired.gatewayIP}`);
   await run("ip", ["-batch", "-"], `${lines.join("\n")}\n`);
   return missing;
+}
+
+/** The routes by which this node's own processes reach Services in added ranges. */
+export async function reconcileRangeRoutes(
+  run: RunCommand,
+  { gatewayIP }: Overlay,
+  ranges: readonly string[],
+): Promise<void> {
+  const way = `dev ${overlay.bridge} metric ${rangeMetric}`;
+  const routes = await run("ip", ["-json", "-4", "route", "show", "dev", overlay.bridge]);
+  const lines = [
+    ...parseList<{ dst: string; metric?: number }>(routes)
+      .filter(({ dst, metric }) => metric === rangeMetric && !ranges.includes(dst))
+      .map(({ dst }) => `route del ${dst} ${way}`),
+    ...ranges.map((range) => `route replace ${range} ${way} src ${gatewayIP}`),
+  ];
+  if (lines.length > 0) await run("ip", ["-batch", "-"], `${lines.join("\n")}\n`);
 }
 
 /** The VXLAN device and what it knows of the peers. */

@@ -23,6 +23,7 @@ export const resources = {
   pods: { group: "", version: "v1", plural: "pods" },
   namespaces: { group: "", version: "v1", plural: "namespaces" },
   endpointSlices: { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" },
+  serviceCidrs: { group: "networking.k8s.io", version: "v1", plural: "servicecidrs" },
   networkPolicies: { group: "networking.k8s.io", version: "v1", plural: "networkpolicies" },
 } as const satisfies Record<string, ResourceName>;
 

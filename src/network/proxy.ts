@@ -6,6 +6,7 @@ import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
+import type { AddedRanges } from "./added-ranges.ts";
 import type { RunCommand } from "./command.ts";
 import { compileServicePorts } from "./compile-rules.ts";
 import type { ProxyNode } from "./compile-rules.ts";
@@ -22,6 +23,7 @@ export interface ProxyOptions {
   client: Client;
   node: Omit<ProxyNode, "zone">;
   nodes: Informer<Node>;
+  ranges: AddedRanges;
   machines: KnownMachines;
   clock: Clock;
   logger: Logger;
@@ -44,6 +46,7 @@ export function startProxy({
   client,
   node,
   nodes,
+  ranges,
   machines,
   clock,
   logger,
@@ -68,7 +71,12 @@ export function startProxy({
       health.beginUpdate();
       const zone = zoneOf(nodes.get(node.name));
       const { avoidance } = machines;
-      const view = { ...node, avoids: avoidance.covers, ...(zone === undefined ? {} : { zone }) };
+      const view = {
+        ...node,
+        addedRanges: ranges.current,
+        avoids: avoidance.covers,
+        ...(zone === undefined ? {} : { zone }),
+      };
       const ports = servicePorts(services.list(), slices.list(), view);
       const outcome = await applier.apply(compileServicePorts(ports, view));
       health.endUpdate();
@@ -87,6 +95,7 @@ export function startProxy({
   const unsubscribe = machines.onAvoidance(trigger);
   services.onChange(trigger);
   slices.onChange(trigger);
+  ranges.onChange(trigger);
   nodes.onChange((now, old) => {
     if (zoneOf(now) !== zoneOf(old)) trigger();
   });

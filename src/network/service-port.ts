@@ -45,7 +45,9 @@ export interface NodeView {
 interface Candidate extends ServiceEndpoint {
   ready: boolean;
   serving: boolean;
-  zones: string[] | undefined;
+  /** Whose traffic it is meant for. */
+  nodes: string[];
+  zones: string[];
 }
 
 /** Sorted by id, so that equal inputs in any order compile to equal rules. Only IPv4. */
@@ -113,7 +115,7 @@ function servicePort(
       spec.sessionAffinity === "ClientIP"
         ? (spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 10_800)
         : undefined,
-    endpoints: inZone(usableFrom(node, candidates), node.zone).map(bare),
+    endpoints: nearest(usableFrom(node, candidates), node).map(bare),
     localEndpoints: usable(candidates.filter((candidate) => candidate.local)).map(bare),
   };
 }
@@ -130,11 +132,13 @@ function usable(candidates: Candidate[]): Candidate[] {
   return ready.length > 0 ? ready : candidates.filter((candidate) => candidate.serving);
 }
 
-/** Topology hints count only if every endpoint has them and this node's zone is among them. */
-function inZone(candidates: Candidate[], zone: string | undefined): Candidate[] {
-  if (zone === undefined || candidates.some((candidate) => !candidate.zones?.length)) return candidates;
-  const near = candidates.filter((candidate) => candidate.zones!.includes(zone));
-  return near.length > 0 ? near : candidates;
+/** Hints for nodes go before those for zones. Each sort counts only if every endpoint has it and one names this place. */
+function nearest(candidates: Candidate[], { name, zone = "" }: NodeView): Candidate[] {
+  const hintedFor = (sort: "nodes" | "zones", place: string): Candidate[] | undefined => {
+    const near = candidates.filter((each) => each[sort].includes(place));
+    return near.length > 0 && candidates.every((each) => each[sort].length > 0) ? near : undefined;
+  };
+  return hintedFor("nodes", name) ?? hintedFor("zones", zone) ?? candidates;
 }
 
 function bare({ ip, port, local }: Candidate): ServiceEndpoint {
@@ -165,7 +169,8 @@ function endpointsOf(
         local: endpoint.nodeName === node.name,
         ready,
         serving: endpoint.conditions?.serving ?? ready,
-        zones: endpoint.hints?.forZones?.map((hint) => hint.name),
+        nodes: (endpoint.hints?.forNodes ?? []).map((hint) => hint.name),
+        zones: (endpoint.hints?.forZones ?? []).map((hint) => hint.name),
       };
       // While an endpoint moves between slices it is in both: the better news counts.
       const known = found.get(`${ip}:${port}`);

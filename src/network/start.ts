@@ -11,6 +11,7 @@ import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
+import { AddedRanges } from "./added-ranges.ts";
 import { writeCniConfig } from "./cni-config.ts";
 import { readLeases } from "./cni-state.ts";
 import { attemptAll, runCommand } from "./command.ts";
@@ -85,7 +86,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
   const node = { name: nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs };
-  const proxy = startProxy({ client, clock, logger, run, node, nodes, machines: options.machines });
+  const ranges = new AddedRanges({ client, clock, logger, node, nodes });
+  const proxy = startProxy({ client, clock, logger, run, node, nodes, ranges, machines: options.machines });
   const policies = startPolicies({ client, clock, logger, run, node });
   const reconciler = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
     new Reconciler({ name, clock, logger, gatherMs: 20, resyncMs }, reconcile);
@@ -110,7 +112,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     const overlay = nodes.synced ? compileOverlay(nodes.list(), node) : undefined;
     if (overlay === undefined) return;
     setSysctls();
-    const mtu = await linkKeeper.reconcile(overlay);
+    const mtu = await linkKeeper.reconcile(overlay, ranges.current);
     if (machineWatch?.tunnelIP !== overlay.tunnelIP) {
       const earlier = machineWatch;
       machineWatch = watchMachines(overlay.tunnelIP, options);
@@ -175,7 +177,9 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
       sandboxes.trigger();
     },
   });
+  ranges.onChange(() => links.trigger());
   const followNodes = () => {
+    ranges.review();
     links.trigger();
     firewall.trigger();
   };
@@ -197,6 +201,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     async close() {
       watch.close();
       nodes.stop();
+      ranges.close();
       await Promise.all([proxy, policies, links, firewall, sandboxes].map((each) => each.close()));
       machineWatch?.close();
     },

@@ -17,7 +17,7 @@ export interface TableOptions {
   headers?: boolean;
 }
 
-type TableKind = Pick<AnyKind, "columns" | "rowConditions" | "versionAnnotations">;
+type TableKind = Pick<AnyKind, "columns" | "cellsWithoutColumns" | "rowConditions" | "versionAnnotations">;
 
 /** The table of an object that is no stored kind: a Scale, or anything. */
 export function plainTableKind(object: KubeObject, columns?: readonly Column[]): TableKind {
@@ -48,8 +48,11 @@ export function tableHead(kind: TableKind, options: TableOptions): Record<string
 }
 
 export function rowOf(kind: TableKind, object: KubeObject, options: TableOptions): Record<string, unknown> {
+  const { columns, cellsWithoutColumns: more } = kind;
   return {
-    cells: kind.columns.map((column) => column.cell(object, options.nowMs) ?? null),
+    cells: (more === undefined ? columns : [...columns, ...more]).map(
+      (column) => column.cell(object, options.nowMs) ?? null,
+    ),
     conditions: kind.rowConditions?.(object),
     object: rowObject(kind, object, options),
   };

@@ -1,4 +1,6 @@
-/** The `kubernetes` Service, the priority classes of the system's own pods, and since when the use of tokens is tracked. */
+/** The `kubernetes` Service and its range, the priority classes of the system's own pods, and since when the use of tokens is tracked. */
+import { formatCidr, parseCidr } from "#kinds/ip.ts";
+import { defaultServiceCidrName } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { BootstrapObjects } from "./bootstrap.ts";
 
@@ -24,6 +26,18 @@ export function priorityClasses(): BootstrapObjects {
       ),
     ],
   };
+}
+
+export function defaultServiceCidr(cidr: string, now: string): BootstrapObjects {
+  const message = "Kubernetes default Service CIDR is ready";
+  const range: KubeObject = {
+    apiVersion: "networking.k8s.io/v1",
+    kind: "ServiceCIDR",
+    metadata: { name: defaultServiceCidrName },
+    spec: { cidrs: [formatCidr(parseCidr(cidr)!)] },
+    status: { conditions: [{ type: "Ready", status: "True", lastTransitionTime: now, reason: "", message }] },
+  };
+  return { group: "networking.k8s.io", version: "v1", plural: "servicecidrs", objects: [range] };
 }
 
 export function kubernetesService(clusterIP: string, targetPort: number): BootstrapObjects {

@@ -75,7 +75,9 @@ export async function storeNew(
   for (let attempt = 1; ; attempt++) {
     const candidate = generateName === undefined ? object : cloneJson(object);
     if (generateName !== undefined && generateName !== "") {
-      candidate.metadata.name = generateName.slice(0, maxGeneratedBase) + randomSuffix(core.random);
+      candidate.metadata.name = resource.kind.namesHaveNoSuffix
+        ? generateName
+        : generateName.slice(0, maxGeneratedBase) + randomSuffix(core.random);
     }
     try {
       return await storeCandidate(

@@ -1,24 +1,21 @@
 /**
- * ClusterIPs and node ports of Services. A Service and the keys that reserve its address and ports are
+ * Gives Services their ClusterIPs and node ports. A Service and the keys that reserve its address and ports are
  * written in one transaction, which fails when any of them is taken: two servers can't hand out the
  * same. The cache only says where to look for a free one.
  */
-import type { Compare, Operation } from "#base/backend.ts";
+import type { Operation } from "#base/backend.ts";
 import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
 import { familyErrors } from "#kinds/core/service-families.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { cidrContains, formatIp, isIPv6, parseCidr, parseIp } from "#kinds/ip.ts";
-import type { Cidr, Ip } from "#kinds/ip.ts";
+import { isIPv6 } from "#kinds/ip.ts";
+import { ipAddress, ipAddressOf } from "#kinds/networking/ip-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { CacheIndex } from "#resources/cache/cache-index.ts";
 import type { ResourceCache } from "#resources/cache/resource-cache.ts";
+import type { Companions } from "#resources/registry.ts";
 import { internalError } from "#base/status.ts";
-
-export interface Reservation {
-  compare: Compare[];
-  operations: Operation[];
-}
+import { type AddressBook, addressOf, reservation } from "./address-book.ts";
 
 interface ServicePort {
   name?: string;
@@ -40,44 +37,32 @@ interface ServiceSpec {
   healthCheckNodePort?: number;
 }
 
-const addressPrefix = "/registry/trivet/serviceips/";
 const portPrefix = "/registry/trivet/servicenodeports/";
 
 export class ServiceAddresses {
-  readonly #range: Cidr;
-  readonly #rangeText: string;
+  readonly #book: AddressBook;
   readonly #ports: { first: number; last: number };
   readonly #random: Random;
-  /** The keys that the Services of the cache hold. */
+  /** The keys of the ports that the Services of the cache hold. */
   readonly #taken: CacheIndex;
 
   constructor(options: {
-    serviceCidr: string;
+    book: AddressBook;
     nodePorts: { first: number; last: number };
     random: Random;
     services: () => ResourceCache;
   }) {
-    const range = parseCidr(options.serviceCidr);
-    if (range === undefined) throw new RangeError(`${options.serviceCidr} is not an address range`);
-    this.#range = range;
-    this.#rangeText = options.serviceCidr;
+    this.#book = options.book;
     this.#ports = options.nodePorts;
     this.#random = options.random;
-    this.#taken = new CacheIndex(options.services, (entry) =>
-      heldKeys((entry.decode()["spec"] ?? {}) as ServiceSpec),
-    );
-  }
-
-  /** The address at an index of the range; 1 is the `kubernetes` Service's. */
-  at(index: number): string {
-    return formatIp({ ...this.#range, value: this.#range.value + BigInt(index) });
+    this.#taken = new CacheIndex(options.services, (entry) => portKeys(entry.decode()));
   }
 
   /**
    * Gives a Service what it lacks and returns what to reserve and release with its write. For a dry run
    * nothing is looked for: the range's own address stands for any.
    */
-  reserve(object: KubeObject, old: KubeObject | undefined, dryRun = false): Reservation {
+  reserve(object: KubeObject, old: KubeObject | undefined, dryRun = false): Companions {
     const spec = (object["spec"] ?? {}) as ServiceSpec;
     const oldSpec = (old?.["spec"] ?? {}) as ServiceSpec;
     object["spec"] = spec;
@@ -85,13 +70,23 @@ export class ServiceAddresses {
     const taken = new Set<number>();
     this.#assignPorts(object, spec, old === undefined ? undefined : oldSpec, taken, dryRun);
     this.#assignHealthCheckPort(object, spec, oldSpec, taken, dryRun);
-    const owner = `${object.metadata.namespace ?? ""}/${object.metadata.name ?? ""}`;
-    return difference(heldKeys(spec), old === undefined ? [] : heldKeys(oldSpec), owner);
+    const [ports, oldPorts] = [portKeys(object), portKeys(old)];
+    const parts = ports.filter((key) => !oldPorts.includes(key)).map((key) => reservation(key, object));
+    const released = oldPorts.filter((key) => !ports.includes(key)).map(deletion);
+    const [address, oldAddress] = [addressOf(object), addressOf(old)];
+    if (address !== oldAddress) {
+      if (address !== undefined) parts.push(this.#book.claim(object, address));
+      released.push(...this.#book.keysOf(oldAddress).map(deletion));
+    }
+    return {
+      compare: parts.flatMap((each) => each.compare),
+      operations: [...parts.flatMap((each) => each.operations), ...released],
+    };
   }
 
   /** What the deletion of a Service releases. */
   release(old: KubeObject): Operation[] {
-    return heldKeys((old["spec"] ?? {}) as ServiceSpec).map((key) => ({ type: "delete", key }));
+    return [...this.#book.keysOf(addressOf(old)), ...portKeys(old)].map(deletion);
   }
 
   #isTaken(key: string): boolean {
@@ -116,7 +111,8 @@ export class ServiceAddresses {
     if (isSelectorless && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1) {
       spec.ipFamilies = [...spec.ipFamilies, spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4"];
     }
-    if ((spec.clusterIP ?? "") === "") spec.clusterIP = dryRun ? this.at(0) : this.#freeAddress();
+    if ((spec.clusterIP ?? "") === "")
+      spec.clusterIP = dryRun ? this.#book.dummy() : this.#freeAddress(object);
     else if (
       spec.clusterIP !== "None" &&
       canonicalAddress(spec.clusterIP ?? "") !== canonicalAddress(old.clusterIP ?? "")
@@ -126,43 +122,24 @@ export class ServiceAddresses {
   }
 
   #checkGivenAddress(object: KubeObject, address: string): void {
-    const ip = parseIp(address);
-    const problem =
-      ip === undefined || !this.#isUsable(ip)
-        ? `failed to allocate IP ${address}: the provided IP (${canonicalAddress(address)}) is not in the valid range. The range of valid IPs is ${this.#rangeText}`
-        : this.#isTaken(addressKey(address))
-          ? `failed to allocate IP ${address}: provided IP is already allocated`
-          : undefined;
-    if (problem === undefined) return;
-    const shown = JSON.stringify([address]);
-    throw invalidError({ group: "", kind: "Service", name: object.metadata.name ?? "" }, [
-      {
-        reason: "FieldValueInvalid",
-        field: "spec.clusterIPs",
-        message: `Invalid value: ${shown}: ${problem}`,
-      },
-    ]);
+    const problem = this.#book.problemWith(object, address);
+    if (problem !== undefined)
+      refuse(object, [invalid("spec.clusterIPs", [address], `failed to allocate IP ${address}: ${problem}`)]);
   }
 
-  /** In the range, and neither its first address nor its last. */
-  #isUsable(ip: Ip): boolean {
-    return [-1n, 1n].every((step) => cidrContains(this.#range, { ...ip, value: ip.value + step }));
-  }
-
-  /** Random, above the part of the range that is left for addresses that people choose. */
-  #freeAddress(): string {
-    const size = 2 ** (32 - this.#range.bits) - 2;
-    const reserved = Math.min(Math.max(16, Math.floor(size / 16)), 256, Math.floor(size / 2));
-    const start = this.#random.integer(Math.max(1, size - reserved));
-    for (let step = 0; step < size; step++) {
-      const index =
-        step < size - reserved
-          ? reserved + 1 + ((start + step) % (size - reserved))
-          : step - (size - reserved) + 1;
-      const address = this.at(index);
-      if (!this.#isTaken(addressKey(address))) return address;
+  #freeAddress(object: KubeObject): string {
+    const address = this.#book.free();
+    if (address === undefined)
+      throw internalError(new Error("failed to allocate a serviceIP: range is full"));
+    const errors = ipAddress.validate?.(ipAddressOf(object, address)) ?? [];
+    if (errors.length > 0) {
+      const { message } = invalidError(
+        { group: ipAddress.group, kind: ipAddress.kind, name: address },
+        errors,
+      );
+      refuse(object, [invalid("spec.clusterIPs", [""], `failed to allocate IP: ${message}`)]);
     }
-    throw internalError(new Error("failed to allocate a serviceIP: range is full"));
+    return address;
   }
 
   /** `chosen` gets the ports that this write allocates. */
@@ -252,7 +229,7 @@ export class ServiceAddresses {
   }
 }
 
-/** The cluster's services have one range, of IPv4 addresses. */
+/** The cluster's services have IPv4 addresses only. */
 function checkFamilies(object: KubeObject, spec: ServiceSpec, isSelectorless: boolean): void {
   const { clusterIPs = [], ipFamilies = [], ipFamilyPolicy: policy } = spec;
   const at = "spec.ipFamilyPolicy";
@@ -303,30 +280,12 @@ function needsHealthCheckPort(spec: ServiceSpec): boolean {
   return spec.type === "LoadBalancer" && spec.externalTrafficPolicy === "Local";
 }
 
-/** One key, however the address is written. */
-function addressKey(address: string): string {
-  return addressPrefix + canonicalAddress(address);
+function portKeys(service: KubeObject | undefined): string[] {
+  const { ports = [], healthCheckNodePort } = (service?.["spec"] ?? {}) as ServiceSpec;
+  const held = new Set([...ports.map((each) => each.nodePort), healthCheckNodePort]);
+  return [...held].flatMap((port) => (port ? [portPrefix + String(port)] : []));
 }
 
-/** The keys that a Service's spec holds. */
-function heldKeys(spec: ServiceSpec): string[] {
-  const keys: string[] = [];
-  const address = spec.clusterIP ?? "";
-  if (address !== "" && address !== "None" && spec.type !== "ExternalName") keys.push(addressKey(address));
-  const ports = new Set((spec.ports ?? []).map((each) => each.nodePort ?? 0));
-  ports.add(spec.healthCheckNodePort ?? 0);
-  for (const port of ports) if (port !== 0) keys.push(portPrefix + String(port));
-  return keys;
-}
-
-function difference(after: readonly string[], before: readonly string[], owner: string): Reservation {
-  const added = after.filter((key) => !before.includes(key));
-  const removed = before.filter((key) => !after.includes(key));
-  return {
-    compare: added.map((key) => ({ key, operator: "=", target: "create", number: 0 })),
-    operations: [
-      ...added.map((key): Operation => ({ type: "put", key, value: Buffer.from(owner) })),
-      ...removed.map((key): Operation => ({ type: "delete", key })),
-    ],
-  };
+function deletion(key: string): Operation {
+  return { type: "delete", key };
 }

@@ -239,17 +239,18 @@ function groupsOf(
     group.endpoints.set(pod.metadata.uid ?? "", endpointOf(service, pod, address, node));
     groups.set(key, group);
   }
-  const distribution = (service.spec as { trafficDistribution?: string }).trafficDistribution;
-  if (distribution === "PreferClose" && !asksForZoneHints(service))
-    for (const group of groups.values()) addZoneHints(group);
+  const distribution = service.spec.trafficDistribution;
+  if (distribution !== undefined && !asksForZoneHints(service))
+    for (const group of groups.values()) addHints(group, distribution === "PreferSameNode");
   return groups;
 }
 
-/** Traffic should stay in its zone. Whether all zones have somebody is for those to judge who follow the hints. */
-function addZoneHints({ endpoints }: Group): void {
+/** Traffic should stay in its zone, or on its node. Whether each has somebody is for those to judge who follow the hints. */
+function addHints({ endpoints }: Group, prefersNode: boolean): void {
   for (const each of endpoints.values()) {
-    if (each.conditions?.ready === true && each.zone !== undefined)
-      each.hints = { forZones: [{ name: each.zone }] };
+    if (each.conditions?.ready !== true) continue;
+    if (each.zone) each.hints = { forZones: [{ name: each.zone }] };
+    if (prefersNode && each.nodeName) each.hints = { ...each.hints, forNodes: [{ name: each.nodeName }] };
   }
 }
 

@@ -3,15 +3,16 @@
  * only a person can decide which Service to make anew. The API server hands out no such address; they
  * come with data from elsewhere, or with a changed range.
  */
-import { keyOf, on, record, splitKey } from "../controller.ts";
+import { keyOf, list, on, record, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
-import { services } from "../kubernetes.ts";
+import { serviceCidrs, services } from "../kubernetes.ts";
 import type { Service } from "../kubernetes.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
+import { blocksOf } from "#kinds/networking/service-cidr.ts";
 
 export interface ServiceRanges {
-  /** Of cluster addresses. */
+  /** The default range of cluster addresses. */
   serviceCidr: string;
   nodePorts: { first: number; last: number };
 }
@@ -38,15 +39,13 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
   if (service === undefined) return;
   const { addresses, ports } = held(service);
   if (addresses.length === 0 && ports.length === 0) return;
-  const range = parseCidr(serviceCidr);
   const others = view
     .list(services)
     .filter((each) => keyOf(each) !== key)
     .map(held);
   for (const address of addresses) {
-    const ip = parseIp(address);
     const start = `Cluster IP [IPv${address.includes(":") ? 6 : 4}]:${address}`;
-    if (range !== undefined && (ip === undefined || !cidrContains(range, ip)))
+    if (!(yield* isInRange(address, serviceCidr)))
       yield* record(
         service,
         "Warning",
@@ -77,6 +76,15 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
         `Port ${port} was assigned to multiple services; please recreate service`,
       );
   }
+}
+
+/** Added ranges are asked of the API: the view may have a Service before it has its range. */
+function* isInRange(address: string, defaultRange: string): Plan<boolean> {
+  const [ip, block] = [parseIp(address), parseCidr(defaultRange)];
+  if (ip === undefined) return false;
+  if (block === undefined || cidrContains(block, ip)) return true;
+  const ranges = yield* list(serviceCidrs, undefined);
+  return ranges.flatMap(blocksOf).some((each) => cidrContains(each, ip));
 }
 
 function held({ spec }: Service): { addresses: string[]; ports: number[] } {

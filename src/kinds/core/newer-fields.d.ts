@@ -59,6 +59,9 @@ declare module "kubernetes-types/core/v1.d.ts" {
   interface VolumeMountStatus {
     volumeStatus?: object;
   }
+  interface ServiceSpec {
+    trafficDistribution?: string;
+  }
   interface NodeStatus {
     declaredFeatures?: string[];
   }

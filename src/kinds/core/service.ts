@@ -9,7 +9,6 @@ import { parseIp } from "../ip.ts";
 import { defineKind } from "../kind.ts";
 import { validateLabels } from "../metadata.ts";
 import {
-  dns1035LabelErrors,
   dnsLabelErrors,
   dnsSubdomainErrors,
   nameRule,
@@ -32,6 +31,7 @@ interface ServiceObject extends KubeObject {
 }
 
 const types = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
+const distributions = ["PreferClose", "PreferSameZone", "PreferSameNode"];
 const policies = ["Cluster", "Local"];
 
 export const service = defineKind<ServiceObject>({
@@ -46,7 +46,7 @@ export const service = defineKind<ServiceObject>({
   schemaName,
   verbs: allVerbs,
   createOnUpdate: true,
-  validateName: nameRule(dns1035LabelErrors),
+  validateName: nameRule(dnsLabelErrors),
   applyDefaults: defaultService,
   dropDisabledFields({ spec }) {
     if (spec.type === "ExternalName") delete spec.internalTrafficPolicy;
@@ -378,7 +378,7 @@ function exposureErrors(spec: ServiceSpec, ranges: string | undefined): FieldErr
   } else if (!policies.includes(internal))
     errors.push(notSupported("spec.internalTrafficPolicy", internal, policies));
   const distribution = (spec as { trafficDistribution?: string }).trafficDistribution;
-  if (distribution !== undefined && distribution !== "PreferClose")
-    errors.push(notSupported("spec.trafficDistribution", distribution, ["PreferClose"]));
+  if (distribution !== undefined && !distributions.includes(distribution))
+    errors.push(notSupported("spec.trafficDistribution", distribution, distributions));
   return errors;
 }

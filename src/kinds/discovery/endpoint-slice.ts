@@ -121,7 +121,7 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
     errors.push(...dnsSubdomainErrors(nodeName).map((each) => invalid(`${path}.nodeName`, nodeName, each)));
   if (hostname !== undefined)
     errors.push(...dnsLabelErrors(hostname).map((each) => invalid(`${path}.hostname`, hostname, each)));
-  const { forZones = [], forNodes = [] }: { forZones?: Hint[]; forNodes?: Hint[] } = hints ?? {};
+  const { forZones = [], forNodes = [] } = hints ?? {};
   errors.push(...hintErrors(forZones, labelValueErrors, `${path}.hints.forZones`));
   if (forZones.length > hintsMax) return errors;
   return [...errors, ...hintErrors(forNodes, dnsSubdomainErrors, `${path}.hints.forNodes`)];

@@ -1,6 +1,7 @@
 /** What must hold once nothing disturbs any more: everything that was asked for is there, and nothing else. */
 
 import type { KubeObject } from "#kinds/object.ts";
+import { misaddressed } from "./addresses.ts";
 import { miscounted } from "./quotas.ts";
 import { controllerOf, holds, isAvailable, isFinished, nameOf } from "./shapes.ts";
 import type { JobObject, PodObject, Scaled } from "./shapes.ts";
@@ -18,6 +19,7 @@ export function unfinished(truth: Truth): string[] {
     ...truth.list("Namespace").flatMap((each) => leaving(each)),
     ...orphans(truth),
     ...miscounted(truth),
+    ...misaddressed(truth),
   ];
 }
 

@@ -1,5 +1,6 @@
 /** Mistakes that control loops have made, each as a patch of a real one: they show that the simulation would find them. */
 
+import { AddressBook } from "#api/services/address-book.ts";
 import type { Action, Controller, Plan, View } from "#controllers/controller.ts";
 import { deploymentController } from "#controllers/workloads/deployment.ts";
 import { disruptionController } from "#controllers/scaling/disruption-budget.ts";
@@ -60,6 +61,11 @@ export const controlPlaneFaults: Record<string, ControlPlaneFault> = {
       }),
   },
   "quotas are counted from the view": { only: ["stallWatches"], install: countFromView },
+  "an address is given on the cache's word": { only: [], install: () => compareWithout("") },
+  "an address is given from a range that may have gone": {
+    only: [],
+    install: () => compareWithout("/servicecidrs/"),
+  },
   "nobody collects what has no owner": { only: [], install: collectNothing },
 };
 
@@ -155,6 +161,19 @@ function wronged(action: Action, change: (status: Fields) => void): Action {
   const object = structuredClone(action.object);
   change(object["status"] as Fields);
   return { ...action, object };
+}
+
+/** A claim of an address does not compare the keys that have this in them. */
+function compareWithout(part: string): () => void {
+  return replaceMethod(
+    AddressBook,
+    "claim",
+    (claim) =>
+      function (this: AddressBook, service, address) {
+        const { compare, operations } = claim.call(this, service, address);
+        return { compare: compare.filter(({ key }) => !key.includes(part)), operations };
+      },
+  );
 }
 
 function forgetOwnWrites(): () => void {

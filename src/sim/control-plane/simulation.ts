@@ -5,6 +5,7 @@
  */
 
 import { Violation } from "../violation.ts";
+import { AddressSeekers, checkAddresses } from "./addresses.ts";
 import { Adversary } from "./adversary.ts";
 import type { FaultKind } from "./adversary.ts";
 import { unfinished } from "./convergence.ts";
@@ -60,6 +61,7 @@ export class ControlPlaneSimulation {
     this.#sizes = new SizeInvariants(clock, truth);
     new OnceInvariants(clock, truth, this.#sizes.lostCreations);
     checkQuotas(truth);
+    checkAddresses(truth);
     this.#leaders = new Leaders({
       api,
       backend,
@@ -133,6 +135,8 @@ export class ControlPlaneSimulation {
       this.#options.only,
     );
     void adversary.run();
+    const seekers = new AddressSeekers(this.#world);
+    const seeking = seekers.run();
     const endMs = this.#world.clock.monotonicMs() + faultyMs;
     const hurryMs = random.between(4000, 20_000);
     while (this.#world.clock.monotonicMs() < endMs) {
@@ -142,8 +146,10 @@ export class ControlPlaneSimulation {
     }
     this.#world.trace("the faults end");
     adversary.stop();
+    seekers.stop();
     await this.#world.until(this.#workload.finish());
     await this.#world.until(this.#tenant.finish());
+    await this.#world.until(seeking, 60_000);
   }
 
   /** How long it took. */

@@ -3,9 +3,11 @@
 import { generateKeyPairSync } from "node:crypto";
 import { createApiServer } from "#api/server.ts";
 import type { ApiServer } from "#api/server.ts";
+import type { Backend } from "#base/backend.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { createClient } from "#client/client.ts";
+import type { ApiClient } from "#client/types.ts";
 import { allKinds } from "#kinds/all.ts";
 import { SeededRandom } from "../seeded-random.ts";
 import { Violation } from "../violation.ts";
@@ -26,33 +28,17 @@ export class World {
   readonly truth = new Truth(this.clock, this.backend);
   readonly logger = this.loggerOf("");
   /** A person's client, which no fault touches. */
-  readonly admin = createClient({
-    transport: async (request) => {
-      await this.clock.sleep(1);
-      return await this.api(request);
-    },
-    userAgent: "person",
-    user: { name: "system:admin", groups: ["system:masters"] },
-    clock: this.clock,
-  });
+  readonly admin = this.#personAt((request) => this.api(request));
   readonly trace: (line: string) => void;
   readonly #seed: number;
   readonly #server: ApiServer;
+  readonly #servers: ApiServer[] = [];
   #requests = 0;
 
   constructor(seed: number, trace: ((line: string) => void) | undefined) {
     this.#seed = seed;
     this.trace = (line) => trace?.(`${(this.clock.monotonicMs() / 1000).toFixed(3).padStart(9)} ${line}`);
-    this.#server = createApiServer({
-      backend: this.backend,
-      kinds: allKinds,
-      clock: this.clock,
-      random: this.stream("api"),
-      logger: this.logger,
-      serviceCidr: "10.43.0.0/16",
-      serviceAccounts: { issuer: "https://simulated", privateKey: keyForTokens() },
-      bootstrap: false,
-    });
+    this.#server = this.#startServer("api", this.backend);
   }
 
   readonly api: HttpHandler = (request) => {
@@ -70,8 +56,17 @@ export class World {
     this.#compactLater(0);
   }
 
-  close(): Promise<void> {
-    return this.#server.close();
+  /** One more API server, and a person's client for it. */
+  addServer(name: string, backend: Backend): ApiClient {
+    const server = this.#startServer(name, backend);
+    return this.#personAt((request) => {
+      this.#requests++;
+      return server.handler(request);
+    });
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#servers.map((each) => each.close()));
   }
 
   stream(name: string): SeededRandom {
@@ -103,6 +98,34 @@ export class World {
     const endMs = this.clock.monotonicMs() + ms;
     await this.clock.runUntil(endMs, () => this.#requests + this.backend.transactions);
     if (this.truth.failure !== undefined) throw this.truth.failure;
+  }
+
+  #startServer(name: string, backend: Backend): ApiServer {
+    const server = createApiServer({
+      backend,
+      kinds: allKinds,
+      clock: this.clock,
+      random: this.stream(name),
+      logger: this.logger,
+      // So few addresses that servers choose the same.
+      serviceCidr: "10.43.0.0/29",
+      serviceAccounts: { issuer: "https://simulated", privateKey: keyForTokens() },
+      bootstrap: false,
+    });
+    this.#servers.push(server);
+    return server;
+  }
+
+  #personAt(api: HttpHandler): ApiClient {
+    return createClient({
+      transport: async (request) => {
+        await this.clock.sleep(1);
+        return await api(request);
+      },
+      userAgent: "person",
+      user: { name: "system:admin", groups: ["system:masters"] },
+      clock: this.clock,
+    });
   }
 
   /** Keeps as much history as passes between two calls. */

@@ -29,6 +29,7 @@ export function isKeptName(object: KubeObject): boolean {
   const { namespace, name } = object.metadata;
   if (type === "ConfigMap" && name === "kube-root-ca.crt") return false;
   if (namespace === "default" && name === "kubernetes" && /^(Service$|Endpoint)/.test(type)) return false;
+  if (name === "kubernetes" && type === "ServiceCIDR.networking.k8s.io") return false;
   return isKeptKind(type);
 }
 
@@ -36,6 +37,7 @@ export function isKeptName(object: KubeObject): boolean {
 export function isDerived(type: string, has: (text: string) => boolean): boolean {
   // Without addresses and labels they have no field, and so no manager.
   if (type === "Endpoints") return has('"manager":"kube-controller-manager"') || !has('"manager":');
+  if (type === "IPAddress.networking.k8s.io") return has('"ipallocator.k8s.io"');
   return (type === "Pod" || type === "EndpointSlice.discovery.k8s.io") && has('"controller":true');
 }
 

@@ -1,0 +1,206 @@
+/**
+ * Which cluster addresses there are and who holds them, by this server's caches: ServiceCIDRs, IPAddresses, Services.
+ * What it answers may be stale. `claim` turns it into conditions of a transaction, and the store decides.
+ *
+ * An address has two keys. Its IPAddress is what clients see, and they may delete it. The other is what servers of
+ * every release compare, 0.1.0 too, which knows no IPAddresses: no two Services have an address, whoever made them.
+ */
+import type { Compare, Operation } from "#base/backend.ts";
+import type { Clock, Random } from "#base/ports.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { type Cidr, formatIp, hostBitsOf, parseCidr, parseIp } from "#kinds/ip.ts";
+import { type IpAddress, ipAddress, ipAddressOf, isAllocated } from "#kinds/networking/ip-address.ts";
+import {
+  type ServiceCidr,
+  blocksOf,
+  defaultServiceCidrName,
+  isHostOf,
+} from "#kinds/networking/service-cidr.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { findSchema } from "#kinds/schemas.ts";
+import { zeroOf } from "#kinds/go/zero-values.ts";
+import { updateManagedFields } from "#patch/apply/managed-fields.ts";
+import { CacheIndex } from "#resources/cache/cache-index.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import { newUid, timestamp } from "#resources/generated.ts";
+import type { Companions, ResourceRegistry, StoredResource } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
+
+/** A block from which addresses are given, and what must hold for that to be still so. */
+interface OpenRange {
+  block: Cidr;
+  compare: Compare[];
+}
+
+const reservationPrefix = "/registry/trivet/serviceips/";
+/** Nodes and certificates know their addresses: they get them even while the default range is drained. */
+const ownServices = ["default/kubernetes", "kube-system/kube-dns"];
+
+export class AddressBook {
+  readonly services: StoredResource;
+  readonly ipAddresses: StoredResource;
+  readonly #serviceCidrs: StoredResource;
+  readonly #defaultBlock: Cidr;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #held: CacheIndex;
+
+  constructor(options: { registry: ResourceRegistry; clock: Clock; random: Random; serviceCidr: string }) {
+    const { registry } = options;
+    const block = parseCidr(options.serviceCidr);
+    if (block === undefined) throw new RangeError(`${options.serviceCidr} is not an address range`);
+    this.#defaultBlock = { ...block, value: block.value - hostBitsOf(block) };
+    this.services = storedOf(registry.builtIn("", "services"));
+    this.ipAddresses = storedOf(registry.builtIn("networking.k8s.io", "ipaddresses"));
+    this.#serviceCidrs = storedOf(registry.builtIn("networking.k8s.io", "servicecidrs"));
+    this.#clock = options.clock;
+    this.#random = options.random;
+    this.#held = new CacheIndex(
+      () => this.services.cache,
+      (entry) => [addressOf(entry.decode()) ?? []].flat(),
+    );
+  }
+
+  /** The `kubernetes` Service's. */
+  get first(): string {
+    return addressAt(this.#defaultBlock, 1);
+  }
+
+  /** What a dry run shows: no Service can have it. */
+  dummy(): string {
+    return addressAt(this.#openRanges()[0]?.block ?? this.#defaultBlock, 0);
+  }
+
+  /** From the first range that has one. */
+  free(): string | undefined {
+    for (const { block } of this.#openRanges())
+      for (const address of candidates(block, this.#random)) if (!this.#isTaken(address)) return address;
+    return undefined;
+  }
+
+  /** Why a Service can't have the address that it asks for. */
+  problemWith(service: KubeObject, address: string): string | undefined {
+    if (this.#rangeFor(service, address) === undefined)
+      return "the provided network does not match the current range";
+    return this.#isTaken(canonicalAddress(address)) ? "provided IP is already allocated" : undefined;
+  }
+
+  /** Fails with its transaction if somebody has taken the address meanwhile, or its range has changed. */
+  claim(service: KubeObject, address: string): Companions {
+    const parts = [reservation(reservationPrefix + address, service), this.record(service, address)];
+    return {
+      compare: [
+        ...parts.flatMap((each) => each.compare),
+        ...(this.#rangeFor(service, address)?.compare ?? []),
+      ],
+      operations: parts.flatMap((each) => each.operations),
+    };
+  }
+
+  /** Writes the Service's IPAddress, in place of the one that the cache has. */
+  record(service: KubeObject, address: string): Companions {
+    const object = ipAddressOf(service, address);
+    const now = timestamp(this.#clock.nowMs());
+    const { schemaName } = ipAddress;
+    Object.assign(object.metadata, { uid: newUid(this.#random), creationTimestamp: now });
+    updateManagedFields({
+      live: undefined,
+      updated: object,
+      blank: zeroOf(schemaName),
+      manager: "kube-apiserver",
+      apiVersion: "networking.k8s.io/v1",
+      schema: findSchema(schemaName),
+      now,
+    });
+    const key = this.ipAddresses.keyPrefix + address;
+    const put: Operation = { type: "put", key, value: this.ipAddresses.codec.encode(object) };
+    return { compare: [unchanged(key, this.recordOf(address))], operations: [put] };
+  }
+
+  /** What is deleted to release an address. */
+  keysOf(address: string | undefined): string[] {
+    return address === undefined ? [] : [reservationPrefix + address, this.ipAddresses.keyPrefix + address];
+  }
+
+  recordOf(address: string): Entry | undefined {
+    return this.ipAddresses.cache.get(this.ipAddresses.keyPrefix + address);
+  }
+
+  /** By a Service. */
+  isHeld(address: string): boolean {
+    return this.#held.has(address);
+  }
+
+  /** An allocated IPAddress without a Service takes nothing: a server of 0.1.0 leaves it behind. */
+  #isTaken(address: string): boolean {
+    if (this.isHeld(address)) return true;
+    const record = this.recordOf(address);
+    return record !== undefined && !isAllocated(record.decode() as IpAddress);
+  }
+
+  #rangeFor(service: KubeObject, address: string): OpenRange | undefined {
+    const ip = parseIp(address);
+    const own = ownServices.includes(nameOf(service)) ? [{ block: this.#defaultBlock, compare: [] }] : [];
+    return ip && [...own, ...this.#openRanges()].find(({ block }) => isHostOf(block, ip));
+  }
+
+  /** The default range first: nodes of every release know it. While its object is missing it is as configured. */
+  #openRanges(): OpenRange[] {
+    const { cache, keyPrefix } = this.#serviceCidrs;
+    const first = cache.get(keyPrefix + defaultServiceCidrName);
+    return [
+      ...(first === undefined ? [{ block: this.#defaultBlock, compare: [] }] : openRangesOf(first)),
+      ...cache.list("").flatMap((each) => (each === first ? [] : openRangesOf(each))),
+    ];
+  }
+}
+
+/** A Service's cluster address in its usual spelling, if it has one. */
+export function addressOf(service: KubeObject | undefined): string | undefined {
+  const { type, clusterIP } = (service?.["spec"] ?? {}) as { type?: string; clusterIP?: string };
+  return !clusterIP || clusterIP === "None" || type === "ExternalName"
+    ? undefined
+    : canonicalAddress(clusterIP);
+}
+
+/** Takes a key that nobody has. */
+export function reservation(key: string, service: KubeObject): Companions {
+  return {
+    compare: [{ key, operator: "=", target: "create", number: 0 }],
+    operations: [{ type: "put", key, value: Buffer.from(nameOf(service)) }],
+  };
+}
+
+/** The key is still as the cache has it, or still absent. */
+export function unchanged(key: string, entry: Entry | undefined): Compare {
+  return { key, operator: "=", target: "mod", number: entry?.revision ?? 0 };
+}
+
+function nameOf({ metadata }: KubeObject): string {
+  return `${metadata.namespace ?? ""}/${metadata.name ?? ""}`;
+}
+
+/** Ready unless it says otherwise: no controller need run. */
+function openRangesOf(entry: Entry): OpenRange[] {
+  const range = entry.decode() as ServiceCidr;
+  const ready = range.status?.conditions?.find(({ type }) => type === "Ready")?.status ?? "True";
+  if (ready !== "True" || range.metadata.deletionTimestamp !== undefined) return [];
+  return blocksOf(range)
+    .filter(({ family }) => family === 4)
+    .map((block) => ({ block, compare: [unchanged(entry.key, entry)] }));
+}
+
+/** All of a block's addresses, from a random one on. The lowest come last: they are left for people to choose. */
+function* candidates(block: Cidr, random: Random): Iterable<string> {
+  const size = 2 ** (32 - block.bits) - 2;
+  if (size < 1) return;
+  const low = Math.min(Math.max(16, Math.floor(size / 16)), 256, Math.floor(size / 2));
+  const start = random.integer(size - low);
+  for (let step = 0; step < size - low; step++)
+    yield addressAt(block, low + 1 + ((start + step) % (size - low)));
+  for (let index = 1; index <= low; index++) yield addressAt(block, index);
+}
+
+function addressAt(block: Cidr, index: number): string {
+  return formatIp({ ...block, value: block.value + BigInt(index) });
+}

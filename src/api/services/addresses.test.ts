@@ -1,0 +1,151 @@
+/** Addresses of Services in several ranges, and beside a server of release 0.1.0, whose writes are made here by hand. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { jsonClient, testServer } from "../server.test-suite.ts";
+
+const services = "/api/v1/namespaces/default/services";
+const ranges = "/apis/networking.k8s.io/v1/servicecidrs";
+const addresses = "/apis/networking.k8s.io/v1/ipaddresses";
+
+test("Services fill the default range, then an added one, and none that is drained", async (t) => {
+  const { send, create } = await start(t, new MemoryBackend(), "10.96.0.0/30");
+  assert.equal(await create("a"), "10.96.0.2");
+  assert.match(await create("b"), /range is full/);
+  const metadata = { name: "more", finalizers: ["example.com/held"] };
+  await send("POST", ranges, { metadata, spec: { cidrs: ["2001:db8::/64", "10.44.0.0/24"] } });
+  assert.match(await create("b"), /^10\.44\.0\./);
+  assert.match(await create("c", "10.44.0.255"), /does not match the current range/);
+  await send("DELETE", `${ranges}/more`);
+  assert.match(await create("c"), /range is full/);
+  assert.match(await create("c", "10.44.0.3"), /does not match the current range/);
+  assert.equal(
+    (await send("PATCH", `${services}/b`, { metadata: { labels: { still: "mine" } } })).status,
+    200,
+  );
+});
+
+test("the cluster's own Service gets its address while the default range is drained", async (t) => {
+  const { send, create } = await start(t, new MemoryBackend());
+  await send("PATCH", `${ranges}/kubernetes`, { metadata: { finalizers: ["example.com/held"] } });
+  await send("DELETE", `${ranges}/kubernetes`);
+  await send("DELETE", `${services}/kubernetes`);
+  assert.match(await create("a", "10.96.0.1"), /does not match the current range/);
+  assert.equal(await create("kubernetes", "10.96.0.1"), "10.96.0.1");
+});
+
+test("an IPAddress follows its Service's type, and comes back when it is deleted or changed", async (t) => {
+  const { send, create, parentOf, pass } = await start(t, new MemoryBackend());
+  await create("a", "10.96.0.9");
+  await send("DELETE", `${addresses}/10.96.0.9`);
+  assert.match(await create("b", "10.96.0.9"), /already allocated/);
+  await pass(1000);
+  assert.equal(await parentOf("10.96.0.9"), "a");
+  await send("PATCH", `${addresses}/10.96.0.9`, { metadata: { labels: null } });
+  await pass(1000);
+  assert.equal(Object.keys((await send("GET", `${addresses}/10.96.0.9`)).body.metadata.labels).length, 2);
+  await send("PATCH", `${services}/a`, { spec: { type: "ExternalName", externalName: "example.com" } });
+  assert.equal(await parentOf("10.96.0.9"), undefined);
+});
+
+test("Services of the last release keep their addresses and get their IPAddresses", async (t) => {
+  const backend = new MemoryBackend();
+  await lastRelease(backend).create("before", "10.96.0.011", "10.96.0.11");
+  const { send, create, parentOf, pass } = await start(t, backend);
+  await lastRelease(backend).create("beside", "10.96.0.12");
+  for (const address of ["10.96.0.11", "10.96.0.12"])
+    assert.match(await create("new", address), /already allocated/);
+  await pass(1000);
+  assert.deepEqual([await parentOf("10.96.0.11"), await parentOf("10.96.0.12")], ["before", "beside"]);
+  assert.equal((await send("GET", `${services}/before`)).body.spec.clusterIP, "10.96.0.011");
+  const revision = await backend.readRevision();
+  await pass(120_000);
+  assert.equal(await backend.readRevision(), revision);
+});
+
+test("the last release can't give what this one has given, and can once it is released", async (t) => {
+  const backend = new MemoryBackend();
+  const { send, create } = await start(t, backend);
+  const address = await create("new");
+  assert.equal(await lastRelease(backend).create("old", address), false);
+  await send("DELETE", `${services}/new`);
+  assert.equal(await lastRelease(backend).create("old", address), true);
+});
+
+test("what the last release leaves behind refuses no Service, and is removed", async (t) => {
+  const backend = new MemoryBackend();
+  const { send, create, parentOf, pass } = await start(t, backend);
+  await send("POST", addresses, {
+    metadata: { name: "10.96.0.7" },
+    spec: { parentRef: { resource: "doors", name: "door" } },
+  });
+  for (const address of ["10.96.0.8", "10.96.0.9"]) {
+    await create("gone", address);
+    await lastRelease(backend).delete("gone", address);
+  }
+  assert.equal(await create("next", "10.96.0.8"), "10.96.0.8");
+  await pass(70_000);
+  const parents = await Promise.all(["10.96.0.7", "10.96.0.8", "10.96.0.9"].map(parentOf));
+  assert.deepEqual(parents, ["door", "next", undefined]);
+});
+
+async function start(t: TestContext, backend: MemoryBackend, serviceCidr = "10.96.0.0/16") {
+  const clock = new SimulatedClock();
+  const api = testServer({ backend, clock, serviceCidr });
+  t.after(() => api.close());
+  await api.ready();
+  const send = jsonClient(api);
+  return {
+    send,
+    pass: (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0),
+    /** The address that it gets, or why it is refused. */
+    create: async (name: string, clusterIP?: string): Promise<string> => {
+      const { body } = await send("POST", services, {
+        metadata: { name },
+        spec: { clusterIP, ports: [{ port: 80 }] },
+      });
+      return body.message ?? body.spec.clusterIP;
+    },
+    parentOf: async (address: string): Promise<string | undefined> =>
+      (await send("GET", `${addresses}/${address}`)).body.spec?.parentRef.name,
+  };
+}
+
+/** The transactions of 0.1.0. */
+function lastRelease(backend: MemoryBackend) {
+  const keysOf = (name: string, address: string): [string, string] => [
+    `/registry/services/specs/default/${name}`,
+    `/registry/trivet/serviceips/${address}`,
+  ];
+  return {
+    async create(name: string, clusterIP: string, canonical = clusterIP): Promise<boolean> {
+      const [key, reservation] = keysOf(name, canonical);
+      const spec = { ports: [{ port: 80 }], clusterIP, clusterIPs: [clusterIP], type: "ClusterIP" };
+      const service = {
+        kind: "Service",
+        apiVersion: "v1",
+        metadata: { name, namespace: "default", uid: name },
+        spec,
+      };
+      const { succeeded } = await backend.transact({
+        compare: [key, reservation].map((each) => ({
+          key: each,
+          operator: "=",
+          target: "create",
+          number: 0,
+        })),
+        success: [
+          { type: "put", key, value: Buffer.from(JSON.stringify(service)) },
+          { type: "put", key: reservation, value: Buffer.from(`default/${name}`) },
+        ],
+        failure: [],
+      });
+      return succeeded;
+    },
+    async delete(name: string, address: string): Promise<void> {
+      const success = keysOf(name, address).map((key) => ({ type: "delete" as const, key }));
+      await backend.transact({ compare: [], success, failure: [] });
+    },
+  };
+}

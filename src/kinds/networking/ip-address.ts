@@ -1,0 +1,101 @@
+/** IPAddress (networking.k8s.io/v1): says who holds the address that is its name. */
+import { canonicalAddress } from "../canonical-address.ts";
+import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
+import { deepEqual } from "../equality.ts";
+import { type FieldError, invalid, required } from "../field-error.ts";
+import { defineKind } from "../kind.ts";
+import { dnsSubdomainErrors, pathSegmentErrors } from "../names.ts";
+import type { KubeObject } from "../object.ts";
+import { allVerbs } from "../strategy.ts";
+import { canonicalIpProblems } from "../strict-ip.ts";
+
+interface ParentReference {
+  group?: string;
+  resource?: string;
+  namespace?: string;
+  name?: string;
+}
+
+export interface IpAddress extends KubeObject {
+  spec: { parentRef?: ParentReference };
+}
+
+const at = "spec.parentRef";
+const managerLabel = "ipaddress.kubernetes.io/managed-by";
+const allocator = "ipallocator.k8s.io";
+
+export const ipAddress = defineKind<IpAddress>({
+  group: "networking.k8s.io",
+  version: "v1",
+  kind: "IPAddress",
+  plural: "ipaddresses",
+  singular: "ipaddress",
+  shortNames: ["ip"],
+  namespaced: false,
+  schemaName: "io.k8s.api.networking.v1.IPAddress",
+  verbs: allVerbs,
+  validateName: canonicalIpProblems,
+  namesHaveNoSuffix: true,
+  validate: ({ spec }) => parentErrors(spec.parentRef),
+  validateUpdate: ({ spec: { parentRef } }, old) => [
+    ...parentErrors(parentRef),
+    ...(deepEqual(parentRef, old.spec.parentRef)
+      ? []
+      : [invalid(at, internalForm(parentRef), "field is immutable")]),
+  ],
+  columns: [
+    nameColumn,
+    text("ParentRef", fieldOf("networking.v1.IPAddressSpec", "parentRef"), ({ spec: { parentRef } }) => {
+      if (parentRef === undefined) return "<none>";
+      const { group, resource = "", namespace, name = "" } = parentRef;
+      const groupResource = (group ? `${resource}.${group}` : resource).toLowerCase();
+      return [groupResource, ...(namespace ? [namespace] : []), name].join("/");
+    }),
+  ],
+  cellsWithoutColumns: [ageColumn],
+});
+
+/** The object that stands for a Service's cluster address. */
+export function ipAddressOf(
+  { metadata: { namespace = "", name = "" } }: KubeObject,
+  address: string,
+): IpAddress {
+  const canonical = canonicalAddress(address);
+  const family = canonical.includes(":") ? "IPv6" : "IPv4";
+  return {
+    apiVersion: "networking.k8s.io/v1",
+    kind: "IPAddress",
+    metadata: {
+      name: canonical,
+      labels: { "ipaddress.kubernetes.io/ip-family": family, [managerLabel]: allocator },
+    },
+    spec: { parentRef: { resource: "services", namespace, name } },
+  };
+}
+
+/** Made by the cluster for a Service. Others are their makers' business. */
+export function isAllocated({ metadata }: IpAddress): boolean {
+  return metadata.labels?.[managerLabel] === allocator;
+}
+
+/** The Service that it names as its parent, as "namespace/name". */
+export function parentService({ spec: { parentRef } }: IpAddress): string | undefined {
+  if (parentRef?.resource !== "services" || parentRef.group) return undefined;
+  return `${parentRef.namespace ?? ""}/${parentRef.name ?? ""}`;
+}
+
+function parentErrors(parent: ParentReference | undefined): FieldError[] {
+  if (parent === undefined) return [required(at)];
+  return (["group", "resource", "name", "namespace"] as const).flatMap((field) => {
+    const [value, path] = [parent[field], `${at}.${field}`];
+    if (!value) return field === "resource" || field === "name" ? [required(path)] : [];
+    const problems = field === "group" ? dnsSubdomainErrors(value) : pathSegmentErrors(value);
+    return problems.map((each) => invalid(path, value, each));
+  });
+}
+
+function internalForm(parent: ParentReference | undefined): object | null {
+  if (parent === undefined) return null;
+  const { group = "", resource = "", namespace = "", name = "" } = parent;
+  return new Map(Object.entries({ Group: group, Resource: resource, Namespace: namespace, Name: name }));
+}

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { sortRanges } from "./added-ranges.ts";
+
+test("a range is routed unless that would cut off nodes or pods", () => {
+  const node = { name: "n1", nodeIP: "192.0.2.1", clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  const clashing = [
+    "0.0.0.0/0",
+    "10.0.0.0/8",
+    "10.42.7.0/24",
+    "127.0.0.0/24",
+    "192.0.2.0/24",
+    "198.51.100.0/24",
+  ];
+  const ranges = [
+    ...clashing,
+    "10.43.0.0/16",
+    "10.44.0.0/24",
+    "10.44.0.0/24",
+    "10.45.0.1/32",
+    "2001:db8::/64",
+  ].map((cidr) => ({ metadata: {}, spec: { cidrs: [cidr] } }));
+  assert.deepEqual(sortRanges(ranges, node, ["198.51.100.2"]), { routed: ["10.44.0.0/24"], clashing });
+});

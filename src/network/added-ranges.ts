@@ -1,0 +1,86 @@
+/**
+ * The ranges of Services beyond the one that the cluster was made with. Nothing waits for them: an API server of
+ * release 0.1.0 has no ServiceCIDRs.
+ */
+import { equalJson } from "#base/json.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+import { createInformer } from "#client/informer.ts";
+import type { Client, Informer } from "#client/types.ts";
+import { type Cidr, cidrContains, formatCidr, parseCidr } from "#kinds/ip.ts";
+import { type ServiceCidr, blocksOf } from "#kinds/networking/service-cidr.ts";
+import { peerAddresses } from "./compile-overlay.ts";
+import type { ProxyNode } from "./compile-rules.ts";
+import { resources } from "./objects.ts";
+import type { Node } from "./objects.ts";
+
+type Place = Pick<ProxyNode, "serviceCidr" | "clusterCidr"> & { name: string; nodeIP: string };
+
+export interface AddedRangesOptions {
+  client: Client;
+  clock: Clock;
+  logger: Logger;
+  node: Place;
+  nodes: Informer<Node>;
+}
+
+export class AddedRanges {
+  readonly #options: AddedRangesOptions;
+  readonly #informer: Informer<ServiceCidr>;
+  readonly #listeners: (() => void)[] = [];
+  #sorted: SortedRanges | undefined;
+
+  constructor(options: AddedRangesOptions) {
+    const { client, clock, logger } = options;
+    this.#options = options;
+    this.#informer = createInformer({ client, clock, logger, resource: resources.serviceCidrs });
+    this.#informer.onChange(() => this.review());
+    void this.#informer.whenSynced().then(() => this.review());
+  }
+
+  /** Undefined until they are known. */
+  get current(): readonly string[] | undefined {
+    return this.#sorted?.routed;
+  }
+
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** To be called when the nodes' addresses have changed. */
+  review(): void {
+    const { node, nodes, logger } = this.#options;
+    if (!this.#informer.synced || !nodes.synced) return;
+    const sorted = sortRanges(this.#informer.list(), node, peerAddresses(nodes.list(), node));
+    if (equalJson(sorted, this.#sorted)) return;
+    this.#sorted = sorted;
+    for (const range of sorted.clashing)
+      logger.warn("a ServiceCIDR has addresses of nodes or pods, and is not routed", { range });
+    for (const listener of this.#listeners) listener();
+  }
+
+  close(): void {
+    this.#informer.stop();
+  }
+}
+
+interface SortedRanges {
+  routed: string[];
+  clashing: string[];
+}
+
+/** What no Service has in a routed range is refused, so one that clashes would cut the node off. */
+export function sortRanges(
+  ranges: readonly ServiceCidr[],
+  node: Place,
+  peerIPs: readonly string[],
+): SortedRanges {
+  const hosts = [node.nodeIP, ...peerIPs].map((ip) => `${ip}/32`);
+  const inUse = ["127.0.0.0/8", node.clusterCidr, ...hosts].flatMap((each) => parseCidr(each) ?? []);
+  const clashes = (block: Cidr): boolean =>
+    inUse.some((each) => cidrContains(each, block) || cidrContains(block, each));
+  const blocks = ranges
+    .flatMap(blocksOf)
+    .filter((block) => block.family === 4 && block.bits < 31 && formatCidr(block) !== node.serviceCidr);
+  const texts = (some: Cidr[]): string[] => [...new Set(some.map(formatCidr))].sort();
+  return { routed: texts(blocks.filter((each) => !clashes(each))), clashing: texts(blocks.filter(clashes)) };
+}
