@@ -12,6 +12,8 @@ import type { ExpectedKind } from "#wire/body.ts";
 
 export interface AdmissionRequest {
   operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
+  /** Of an update: "update" or "patch", as it was authorized. */
+  verb?: string;
   resource: Resource;
   subresource: string;
   namespace: string;

@@ -10,6 +10,7 @@ import type { Authorizer } from "#auth/authorizer.ts";
 import type { RbacAuthorizer } from "#auth/rbac.ts";
 import { certificateApproval, certificateSigning, certificateSubjectRestriction } from "./certificates.ts";
 import { claimResize } from "./claim-resize.ts";
+import { deviceClaims } from "./device-claims.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { nodeDeclaredFeatures, podResize, podTopologyLabels } from "./pod-node.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
@@ -40,6 +41,7 @@ export function admissionPlugins(options: {
 }): AdmissionPlugin[] {
   const { registry, hub, random, authorizer } = options;
   return [
+    deviceClaims(registry, hub, authorizer),
     namespaceLifecycle(registry, hub),
     limitRanger(registry),
     serviceAccount(registry, hub, random),

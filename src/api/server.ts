@@ -39,6 +39,7 @@ import { Upkeep } from "./bootstrap/upkeep.ts";
 import { WatchHub } from "#resources/cache/watch-hub.ts";
 import { convertedColumns, convertedKinds, keyOfKind } from "./conversions.ts";
 import { CustomResources } from "./custom/custom-resources.ts";
+import { withSelectorErrors } from "#admission/device-selectors.ts";
 import { withExpressionErrors } from "#admission/expression-kinds.ts";
 import { definitionKind } from "#crd/definition-strategy.ts";
 import { DiscoveryPages } from "./discovery/pages.ts";
@@ -297,7 +298,7 @@ function addKinds(registry: ResourceRegistry, builtIn: readonly AnyKind[]): void
   const kinds = builtIn.map((each) =>
     each.plural === "customresourcedefinitions"
       ? definitionKind(each)
-      : withKeyPairWarnings(withExpressionErrors(each)),
+      : withKeyPairWarnings(withExpressionErrors(withSelectorErrors(each))),
   );
   const byKey = new Map(kinds.map((kind) => [keyOfKind(kind), kind]));
   for (const kind of kinds) {

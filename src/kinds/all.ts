@@ -14,6 +14,7 @@ import { csiStorageCapacity } from "./storage/csi-storage-capacity.ts";
 import { customResourceDefinition } from "./apiextensions/custom-resource-definition.ts";
 import { daemonSet } from "./apps/daemon-set.ts";
 import { deployment } from "./apps/deployment.ts";
+import { deviceClass } from "./resource/device-class.ts";
 import { endpointSlice } from "./discovery/endpoint-slice.ts";
 import { endpoints } from "./core/endpoints.ts";
 import { event } from "./core/event.ts";
@@ -41,7 +42,10 @@ import { priorityClass } from "./scheduling/priority-class.ts";
 import { priorityLevelConfiguration } from "./flowcontrol/priority-level-configuration.ts";
 import { replicaSet } from "./apps/replica-set.ts";
 import { replicationController } from "./core/replication-controller.ts";
+import { resourceClaim } from "./resource/resource-claim.ts";
+import { resourceClaimTemplate } from "./resource/resource-claim-template.ts";
 import { resourceQuota } from "./core/resource-quota.ts";
+import { resourceSlice } from "./resource/resource-slice.ts";
 import { role } from "./rbac/role.ts";
 import { roleBinding } from "./rbac/role-binding.ts";
 import { runtimeClass } from "./node/runtime-class.ts";
@@ -56,6 +60,7 @@ import { statefulSet } from "./apps/stateful-set.ts";
 import { storageClass } from "./storage/storage-class.ts";
 import { subjectAccessReview } from "./authorization/subject-access-review.ts";
 import { tokenReview } from "./authentication/token-review.ts";
+import { uncompiled } from "./resource/device-fields.ts";
 import { validatingAdmissionPolicy } from "./admissionregistration/validating-admission-policy.ts";
 import { validatingAdmissionPolicyBinding } from "./admissionregistration/validating-admission-policy-binding.ts";
 import { validatingWebhookConfiguration } from "./admissionregistration/validating-webhook-configuration.ts";
@@ -124,6 +129,10 @@ export const allKinds: readonly AnyKind[] = [
   lease,
   runtimeClass,
   endpointSlice,
+  deviceClass(uncompiled),
+  resourceClaim(uncompiled),
+  resourceClaimTemplate(uncompiled),
+  resourceSlice,
   flowSchema,
   priorityLevelConfiguration,
 ];

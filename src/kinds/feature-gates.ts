@@ -8,6 +8,7 @@ const gatedFields = {
   CoordinatedLeaderElection: ["strategy", "preferredHolder"],
   /** Only where it names a namespace. */
   CrossNamespaceVolumeDataSource: ["dataSourceRef"],
+  DRAListTypeAttributes: ["ints", "bools", "strings", "versions"],
   DRANodeAllocatableResources: ["nodeAllocatableResourceClaimStatuses", "nodeAllocatableResourceMappings"],
   GenericWorkload: ["schedulingGroup"],
   ImageVolumeWithDigest: ["volumeStatus"],

@@ -2,6 +2,7 @@
  * Validation of `metadata`, the same for every kind (k8s.io/apimachinery, api/validation): names,
  * labels, annotations, finalizers, owner references, and what an update must not change.
  */
+import { isGivenEmpty } from "./decode.ts";
 import { deepEqual } from "./equality.ts";
 import { type FieldError, forbidden, invalid, required, tooLong } from "./field-error.ts";
 import { goPrinted, goPrintedList } from "./go/go-print.ts";
@@ -163,6 +164,21 @@ export function dedupeOwnerReferences(object: KubeObject): string | undefined {
   if (repeated.length === 0) return undefined;
   object.metadata.ownerReferences = [...kept.values()];
   return `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${[...new Set(repeated)].join(",")}`;
+}
+
+/** Of a claim template's metadata. */
+const allowedOfTemplates = ["labels", "annotations", "creationTimestamp"];
+
+/** Of a template for claims, whose objects get their names from pods. */
+export function templateMetadataErrors(metadata: ObjectMeta | undefined, path: string): FieldError[] {
+  return [
+    ...validateAnnotations(metadata?.annotations, `${path}.annotations`),
+    ...validateLabels(metadata?.labels, `${path}.labels`),
+    ...[
+      ...Object.keys(metadata ?? {}).filter((field) => !allowedOfTemplates.includes(field)),
+      ...["ownerReferences", "finalizers", "managedFields"].filter((field) => isGivenEmpty(metadata, field)),
+    ].map((field) => forbidden(`${path}.${field === "uid" ? "uID" : field}`, "cannot be set")),
+  ];
 }
 
 export function validateLabels(labels: Record<string, string> | undefined, path: string): FieldError[] {

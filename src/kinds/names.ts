@@ -148,6 +148,13 @@ export function httpHeaderErrors(name: string): string[] {
       ];
 }
 
+export function cIdentifierErrors(name: string): string[] {
+  const pattern = "[A-Za-z_][A-Za-z0-9_]*";
+  const text =
+    "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_'";
+  return matches(pattern, name) ? [] : [regexText(text, pattern, ["my_name", "MY_NAME", "MyName"])];
+}
+
 export function conditionReasonErrors(reason: string): string[] {
   const pattern = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
   if (matches(pattern, reason)) return [];

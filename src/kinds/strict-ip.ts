@@ -43,6 +43,14 @@ export function canonicalCidrErrors(text: string, path: string): FieldError[] {
   return cidr === undefined || errors.length > 0 ? errors : spellingErrors(path, text, formatCidr(cidr));
 }
 
+/** An address with the length of its network, in its one spelling. */
+export function interfaceAddressErrors(text: string, path: string): FieldError[] {
+  const cidr = strictCidrProblem(text) === undefined ? parseCidr(text) : undefined;
+  return cidr === undefined
+    ? [invalid(path, text, "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)")]
+    : spellingErrors(path, text, `${formatIp(cidr)}/${cidr.bits}`);
+}
+
 export function ipWarnings(text: string, path: string): string[] {
   if (!text.includes(":") && !hasLeadingZeros(text)) return [];
   const ip = parseIp(text);

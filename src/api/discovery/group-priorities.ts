@@ -22,6 +22,7 @@ export const groupPriorities: ReadonlyMap<string, number> = new Map([
   ["coordination.k8s.io", 16_500],
   ["node.k8s.io", 16_300],
   ["discovery.k8s.io", 16_200],
+  ["resource.k8s.io", 16_200],
   ["flowcontrol.apiserver.k8s.io", 16_100],
 ]);
 

@@ -42,6 +42,10 @@ const returnsObject: ReadonlySet<string> = new Set([
   "csinodes.storage.k8s.io",
   "storageclasses.storage.k8s.io",
   "volumeattachments.storage.k8s.io",
+  "deviceclasses.resource.k8s.io",
+  "resourceclaims.resource.k8s.io",
+  "resourceclaimtemplates.resource.k8s.io",
+  "resourceslices.resource.k8s.io",
 ]);
 
 export async function deleteObject(core: ApiCore, request: ResourceRequest): Promise<Answer> {

@@ -98,7 +98,9 @@ function unknownFieldMessage(resource: Resource, field: string): string {
   if (!hasOwnFieldSelectors(resource)) {
     return `${JSON.stringify(field)} is not a known field selector: only "metadata.name", "metadata.namespace"`;
   }
-  // Jobs alone say whose field it is.
+  // Slices and Jobs alone say whose field it is.
+  if (resource.kind.kind === "ResourceSlice")
+    return `field label not supported for resource.k8s.io/v1, Kind=ResourceSlice: ${field}`;
   if (resource.kind.group === "batch")
     return `field label ${JSON.stringify(field)} not supported for ${resource.kind.kind}`;
   return `field label not supported: ${field}`;

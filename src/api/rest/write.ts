@@ -335,6 +335,7 @@ async function decideUpdate(
   }
   const admission = {
     operation: "UPDATE" as const,
+    verb: info.verb,
     resource,
     subresource: info.subresource,
     namespace: request.namespace,

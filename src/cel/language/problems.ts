@@ -26,6 +26,7 @@ export function problemsText(text: string, problems: readonly Problem[]): string
 
 function problemText(text: string, { at, what }: Problem): string {
   if (at === nowhere) return `ERROR: <input>:-1:0: ${what}`;
+  if (text === "") return `ERROR: <input>:1:0: ${what}`;
   const lines = text.slice(0, at).split("\n");
   const before = Array.from(lines.at(-1) ?? "");
   const title = `ERROR: <input>:${lines.length}:${before.length + 1}: ${what}`;

@@ -69,7 +69,7 @@ export function quantitySign({ key }: Quantity): bigint {
   return BigInt(Math.sign(Number(key)));
 }
 
-function toQuantity(text: string): Quantity {
+export function toQuantity(text: string): Quantity {
   const quantity = tryParseQuantity(text);
   if (typeof quantity === "string") fail(quantity);
   const [, sign = "", whole = "", fraction = "", suffix = ""] =

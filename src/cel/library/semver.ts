@@ -35,7 +35,7 @@ export function semver(): Library {
   };
 }
 
-function toVersion(written: string, normalizes = false): Version {
+export function toVersion(written: string, normalizes = false): Version {
   const text = normalizes ? normalized(written) : written;
   if (text === "") fail("Version string empty");
   const [, ...parts] =

@@ -9,10 +9,9 @@ import type {
   ServiceAccountTokenProjection,
   Volume,
 } from "kubernetes-types/core/v1.d.ts";
-import { isGivenEmpty } from "../decode.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./environment.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
-import { validateAnnotations, validateLabels } from "../metadata.ts";
+import { templateMetadataErrors } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { localNonReservedPathErrors, localPathErrors } from "../paths.ts";
 import type { ObjectMeta } from "../object.ts";
@@ -35,8 +34,6 @@ const downwardFields = [
   "metadata.namespace",
   "metadata.uid",
 ];
-/** Of a claim template's metadata. */
-const allowedOfTemplates = ["labels", "annotations", "creationTimestamp"];
 
 export function defaultVolume(volume: Volume): void {
   const sources = Object.keys(volume).filter((key) => key !== "name");
@@ -215,16 +212,8 @@ const validators: Readonly<Record<string, SourceValidator>> = {
       | undefined;
     const at = `${path}.volumeClaimTemplate`;
     if (template === undefined) return [required(at)];
-    const { metadata = {} } = template;
     return [
-      ...validateAnnotations(metadata.annotations, `${at}.metadata.annotations`),
-      ...validateLabels(metadata.labels, `${at}.metadata.labels`),
-      ...[
-        ...Object.keys(metadata).filter((field) => !allowedOfTemplates.includes(field)),
-        ...["ownerReferences", "finalizers", "managedFields"].filter((field) =>
-          isGivenEmpty(metadata, field),
-        ),
-      ].map((field) => forbidden(`${at}.metadata.${field === "uid" ? "uID" : field}`, "cannot be set")),
+      ...templateMetadataErrors(template.metadata, `${at}.metadata`),
       ...validateClaimSpec(template.spec, `${at}.spec`),
     ];
   },

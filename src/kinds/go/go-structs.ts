@@ -235,6 +235,29 @@ FlexPersistentVolumeSource: Driver string, FSType:fsType string, SecretRef *Secr
 PersistentVolumeClaimSpec: AccessModes []string, Selector *LabelSelector,
  Resources VolumeResourceRequirements, VolumeName string, StorageClassName *string, VolumeMode *string,
  DataSource *TypedLocalObjectReference, DataSourceRef *TypedObjectReference, VolumeAttributesClassName *string
+ResourceClaimTemplateSpec: :metadata ObjectMeta, Spec ResourceClaimSpec
+ResourceClaimSpec: Devices DeviceClaim
+DeviceClaim: Requests []DeviceRequest, Constraints []DeviceConstraint, Config []DeviceClaimConfiguration
+DeviceRequest: Name string, Exactly *ExactDeviceRequest, FirstAvailable []DeviceSubRequest
+ExactDeviceRequest: DeviceClassName string, Selectors []DeviceSelector, AllocationMode string, Count int,
+ AdminAccess *bool, Tolerations []Toleration, Capacity *CapacityRequirements
+DeviceSubRequest: Name string, DeviceClassName string, Selectors []DeviceSelector, AllocationMode string, Count int,
+ Tolerations []Toleration, Capacity *CapacityRequirements
+DeviceSelector: CEL:cel *CELDeviceSelector
+CELDeviceSelector: Expression string
+CapacityRequirements: Requests {}quantity
+DeviceConstraint: Requests []string, MatchAttribute *string, DistinctAttribute *string
+DeviceClaimConfiguration: Requests []string, Opaque *OpaqueDeviceConfiguration
+OpaqueDeviceConfiguration: Driver string, Parameters any
+AllocationResult: Devices DeviceAllocationResult, NodeSelector *NodeSelector, AllocationTimestamp *string
+DeviceAllocationResult: Results []DeviceRequestAllocationResult, Config []DeviceAllocationConfiguration
+DeviceRequestAllocationResult: Request string, Driver string, Pool string, Device string, AdminAccess *bool,
+ Tolerations []Toleration, BindingConditions []string, BindingFailureConditions []string, ShareID *string,
+ ConsumedCapacity {}quantity
+DeviceAllocationConfiguration: Source string, Requests []string, Opaque *OpaqueDeviceConfiguration
+SharedDeviceID: Driver string, Pool string, Device string, ShareID string
+DeviceAttribute: IntValue:int *int, BoolValue:bool *bool, StringValue:string *string, VersionValue:version *string,
+ IntValues:ints []int, BoolValues:bools []bool, StringValues:strings []string, VersionValues:versions []string
 PodTemplateSpec: :metadata ObjectMeta, Spec PodSpec
 VolumeNodeAffinity: Required *NodeSelector
 ScopeSelector: MatchExpressions []ScopedResourceSelectorRequirement

@@ -53,7 +53,9 @@ function zeroOfProperty(property: Schema, owner: Schema, definition: string, key
   if (reference !== undefined) {
     if (Object.hasOwn(timeNames, reference)) return writesNull(definition, key) ? () => null : undefined;
     if (reference === intOrStringName && isRequired(owner, key)) return () => 0;
-    if (reference === quantityName && isRequired(owner, key)) return () => "0";
+    // The least portion of a shared device is the one required quantity that is a pointer.
+    if (reference === quantityName && isRequired(owner, key))
+      return definition.endsWith(".CapacityRequestPolicyRange") ? undefined : () => "0";
     if (property.default === undefined) return undefined;
     if (reference === intOrStringName) return () => 0;
     if (opaque.has(reference)) return () => null;

@@ -1,0 +1,13 @@
+/** The kinds that select devices by CEL, completed with whether their expressions compile. */
+import { selectorErrors } from "#cel/device-selector.ts";
+import type { AnyKind } from "#kinds/kind.ts";
+import { deviceClass } from "#kinds/resource/device-class.ts";
+import { resourceClaimTemplate } from "#kinds/resource/resource-claim-template.ts";
+import { resourceClaim } from "#kinds/resource/resource-claim.ts";
+
+const checking = [deviceClass, resourceClaim, resourceClaimTemplate].map((kind) => kind(selectorErrors));
+
+/** Any other kind comes back as it is. */
+export function withSelectorErrors(base: AnyKind): AnyKind {
+  return checking.find(({ schemaName }) => schemaName === base.schemaName) ?? base;
+}

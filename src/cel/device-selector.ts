@@ -1,0 +1,116 @@
+/**
+ * The expressions that select devices: their variable `device`, what they may cost, and their evaluation
+ * (k8s.io/dynamic-resource-allocation, cel).
+ */
+import { type FieldError, forbidden, internal, invalid } from "#kinds/field-error.ts";
+import type { Device, DeviceAttribute } from "#kinds/resource/types.ts";
+import { compile, compileStored } from "./compile.ts";
+import type { Environment } from "./language/environment.ts";
+import { estimateCost } from "./language/estimate.ts";
+import type { Bounds } from "./language/estimate.ts";
+import { fullName, objectType, typeText } from "./language/types.ts";
+import { Failure, MadeMap, attempt, fail, typeNameOf } from "./language/values.ts";
+import type { Mapping, Value } from "./language/values.ts";
+import { environmentAt, newLevel, storedLevel } from "./levels.ts";
+import { toQuantity } from "./library/quantities.ts";
+import { toVersion } from "./library/semver.ts";
+
+const costMax = 1_000_000;
+
+const variables = {
+  device: objectType("kubernetes.DRADevice", {
+    driver: "string",
+    allowMultipleAllocations: "bool",
+    attributes: "map(string, map(string, dyn))",
+    capacity: "map(string, map(string, kubernetes.Quantity))",
+  }),
+};
+
+/** For an expression that is about to be stored. */
+export function selectorErrors(expression: string, path: string): FieldError[] {
+  const compiled = compile(expression, environment());
+  if (compiled instanceof Failure)
+    return [invalid(path, expression, `compilation failed: ${compiled.message}`)];
+  const { root, checked, type, program } = compiled;
+  if (type.name !== "bool" && type.name !== "dyn")
+    return [
+      invalid(path, expression, `must evaluate to bool or the unknown type, not ${typeText(type, fullName)}`),
+    ];
+  if (program instanceof Failure) return [internal(path, `program instantiation failed: ${program.message}`)];
+  return estimateCost(root, checked, deviceBounds()) > costMax
+    ? [forbidden(path, "too complex, exceeds cost limit")]
+    : [];
+}
+
+/** `matches` is a text where the expression fails, as it does for an attribute that the device lacks. */
+export type Selector = (driver: string, device: Device) => { matches: boolean | string; cost: number };
+
+export function compileSelector(expression: string): Selector {
+  const { program } = compileStored(expression, variables);
+  return (driver, device) => {
+    const value = attempt(() => valueOfDevice(driver, device));
+    const { outcome, cost } =
+      value instanceof Failure ? { outcome: value, cost: 0 } : program({ device: value });
+    if (outcome instanceof Failure) return { matches: outcome.message, cost };
+    if (typeof outcome === "boolean") return { matches: outcome, cost };
+    return { matches: `CEL result of type ${typeNameOf(outcome)} could not be converted to bool`, cost };
+  };
+}
+
+/** That of all new expressions, and `cel.bind`. */
+function environment(): Environment {
+  const [offered, stored] = [environmentAt(newLevel, variables), environmentAt(storedLevel, variables)];
+  return {
+    ...offered,
+    isCallable: (name) => name === "cel.bind" || offered.isCallable(name),
+    macroFor: (call) => (call.name === "cel.bind" ? stored : offered).macroFor(call),
+  };
+}
+
+function deviceBounds(): Bounds {
+  const value = { maxSize: 64 };
+  // Any other name is an attribute's: of a domain, or of the variable that stands for one in `cel.bind`.
+  const fields = (known: Record<string, Bounds>) =>
+    Object.assign(new Map<string, Bounds>(), {
+      get: (name: string) => (Object.hasOwn(known, name) ? known[name] : value),
+    });
+  const domain = { maxSize: 32, key: { maxSize: 32 }, element: value, fields: fields({}) };
+  const domains = { maxSize: 32, key: { maxSize: 63 }, element: domain };
+  return { ...domain, fields: fields({ driver: { maxSize: 63 }, attributes: domains, capacity: domains }) };
+}
+
+function valueOfDevice(driver: string, { attributes, capacity, allowMultipleAllocations }: Device): Value {
+  return new MadeMap([
+    ["driver", driver],
+    ["allowMultipleAllocations", allowMultipleAllocations === true],
+    ["attributes", byDomain(driver, attributes, valueOfAttribute)],
+    ["capacity", byDomain(driver, capacity, ({ value }) => toQuantity(value))],
+  ]);
+}
+
+function valueOfAttribute({ int, bool, string, version }: DeviceAttribute): Value {
+  if (int !== undefined) return BigInt(int);
+  if (version !== undefined) return toVersion(version);
+  return bool ?? string ?? fail("unsupported attribute value");
+}
+
+/** A name without a domain is in the driver's. A domain that the device knows nothing of is empty. */
+function byDomain<T>(
+  driver: string,
+  named: Record<string, T> | undefined,
+  valueOf: (each: T) => Value,
+): Mapping {
+  const domains = new Map<Value, MadeMap>();
+  for (const [name, each] of Object.entries(named ?? {})) {
+    const slash = name.indexOf("/");
+    const domain = slash < 0 ? driver : name.slice(0, slash);
+    if (!domains.has(domain)) domains.set(domain, new MadeMap());
+    domains.get(domain)!.set(name.slice(slash + 1), valueOf(each));
+  }
+  return {
+    typeName: "map",
+    size: domains.size,
+    keys: () => [...domains.keys()],
+    get: (domain) => domains.get(domain) ?? new MadeMap(),
+  };
+}

@@ -1,0 +1,158 @@
+/** The status of a claim: its devices, who uses them, and what drivers report of them. */
+import { conditionErrors } from "../conditions.ts";
+import { validateNodeSelector } from "../core/scheduling.ts";
+import { driverNameErrors } from "../core/volume-sources.ts";
+import { deepEqual } from "../equality.ts";
+import { type FieldError, forbidden, invalid, notSupported, required, tooMany } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
+import { dnsLabelErrors } from "../names.ts";
+import { interfaceAddressErrors } from "../strict-ip.ts";
+import { claimDevicesMax, referenceErrors, referencesErrors } from "./claim-spec.ts";
+import {
+  bindingConditionErrors,
+  configurationErrors,
+  driverDataErrors,
+  lengthErrors,
+  listErrors,
+  nameErrors,
+  poolNameErrors,
+} from "./device-fields.ts";
+import type {
+  Allocation,
+  ClaimSpec,
+  Consumer,
+  DeviceReference,
+  DeviceStatus,
+  ResourceClaim,
+} from "./types.ts";
+
+/** So many can use one claim at a time. */
+export const consumersMax = 256;
+
+/** Tells a device, or a share of one, from all others. */
+export function shareKey({ driver, pool, device, shareID = "" }: DeviceReference): string {
+  return `${driver} ${pool} ${device} ${shareID}`;
+}
+
+/** Whoever takes devices from a claim need not know of what their drivers have reported. */
+export function dropDeallocatedDevices({ status }: ResourceClaim, old: ResourceClaim): void {
+  const gone = sharesOf(old.status.allocation).difference(sharesOf(status.allocation));
+  const kept = (status.devices ?? []).filter((each) => !gone.has(shareKey(each)));
+  if (kept.length > 0) status.devices = kept;
+  else delete status.devices;
+}
+
+export function claimStatusErrors(claim: ResourceClaim, old: ResourceClaim): FieldError[] {
+  const { allocation, reservedFor, devices } = claim.status;
+  const allocated = sharesOf(allocation);
+  const errors = [
+    ...listErrors(reservedFor, "status.reservedFor", consumersMax, consumerErrors, ({ uid }) => uid),
+    ...listErrors(
+      devices,
+      "status.devices",
+      Infinity,
+      (each, at) => reportErrors(each, at, allocated),
+      printed,
+    ),
+    ...reservationErrors(claim, old),
+  ];
+  if (allocation === undefined) return errors;
+  if (old.status.allocation === undefined) errors.push(...allocationErrors(allocation, claim.spec));
+  else if (!deepEqual(allocation, old.status.allocation))
+    errors.push(
+      invalid("status.allocation", goPrinted("AllocationResult", allocation), "field is immutable"),
+    );
+  return errors;
+}
+
+function sharesOf(allocation: Allocation | undefined): Set<string> {
+  return new Set(allocation?.devices.results?.map(shareKey));
+}
+
+function printed(reference: DeviceReference): unknown {
+  return goPrinted("SharedDeviceID", reference);
+}
+
+function consumerErrors(consumer: Consumer, path: string): FieldError[] {
+  return (["resource", "name", "uid"] as const).flatMap((field) =>
+    consumer[field] === "" ? [required(`${path}.${field}`)] : [],
+  );
+}
+
+function reservationErrors({ metadata, status }: ResourceClaim, old: ResourceClaim): FieldError[] {
+  const { allocation, reservedFor = [] } = status;
+  const refusal = (why: string) => [forbidden("status.reservedFor", why)];
+  if (reservedFor.length === 0) return [];
+  if (allocation === undefined) return refusal("may not be specified when `allocated` is not set");
+  const isNew = (consumer: Consumer) => !old.status.reservedFor?.some((each) => deepEqual(each, consumer));
+  return metadata.deletionTimestamp !== undefined && reservedFor.some(isNew)
+    ? refusal("new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set")
+    : [];
+}
+
+function allocationErrors({ devices, nodeSelector }: Allocation, spec: ClaimSpec): FieldError[] {
+  const path = "status.allocation";
+  return [
+    ...listErrors(devices.results, `${path}.devices.results`, claimDevicesMax, (result, at) => [
+      ...referenceErrors(result.request, `${at}.request`, spec),
+      ...deviceNameErrors(result, at),
+      ...bindingConditionErrors(result, at),
+      ...shareErrors(result, at),
+    ]),
+    ...listErrors(devices.config, `${path}.devices.config`, 64, (config, at) => [
+      ...sourceErrors(config.source, `${at}.source`),
+      ...referencesErrors(config.requests, `${at}.requests`, spec),
+      ...configurationErrors(config, at),
+    ]),
+    ...(nodeSelector === undefined ? [] : validateNodeSelector(nodeSelector, `${path}.nodeSelector`)),
+  ];
+}
+
+function sourceErrors(source: string, path: string): FieldError[] {
+  const sources = ["FromClaim", "FromClass"];
+  if (source === "") return [required(path)];
+  return sources.includes(source) ? [] : [notSupported(path, source, sources)];
+}
+
+function deviceNameErrors({ driver, pool, device }: DeviceReference, path: string): FieldError[] {
+  return [
+    ...driverNameErrors(driver, `${path}.driver`),
+    ...poolNameErrors(pool, `${path}.pool`),
+    ...nameErrors(dnsLabelErrors, device, `${path}.device`),
+  ];
+}
+
+function shareErrors({ shareID }: DeviceReference, path: string): FieldError[] {
+  const problem = shareID === undefined ? undefined : uuidProblem(shareID);
+  return problem === undefined ? [] : [invalid(`${path}.shareID`, shareID, problem)];
+}
+
+/** Upstream's parser also reads UUIDs without dashes, in braces and as URNs, which are then refused for their form. */
+function uuidProblem(text: string): string | undefined {
+  const dashed = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+  if (dashed.test(text)) return undefined;
+  if (![32, 36, 38, 45].includes(text.length))
+    return `error validating uid: invalid UUID length: ${text.length}`;
+  const bare = text.toLowerCase().replace(/^urn:uuid:(.*)$|^\{(.*)\}$/, "$1$2");
+  return dashed.test(bare) || /^[0-9a-f]{32}$/i.test(text)
+    ? "uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase hexadecimal characters"
+    : "error validating uid: invalid UUID format";
+}
+
+function reportErrors(report: DeviceStatus, path: string, allocated: ReadonlySet<string>): FieldError[] {
+  const { data = null, networkData: network = {} } = report;
+  const conditions = report.conditions ?? [];
+  return [
+    ...deviceNameErrors(report, path),
+    ...shareErrors(report, path),
+    ...(allocated.has(shareKey(report))
+      ? []
+      : [invalid(path, printed(report), "must be an allocated device in the claim")]),
+    ...(conditions.length > 8 ? [tooMany(`${path}.conditions`, conditions.length, 8)] : []),
+    ...conditionErrors(conditions, `${path}.conditions`),
+    ...(data === null ? [] : driverDataErrors(data, `${path}.data`)),
+    ...lengthErrors(network.interfaceName, `${path}.networkData.interfaceName`, 256),
+    ...lengthErrors(network.hardwareAddress, `${path}.networkData.hardwareAddress`, 128),
+    ...listErrors(network.ips, `${path}.networkData.ips`, 16, interfaceAddressErrors, String),
+  ];
+}

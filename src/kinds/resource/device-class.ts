@@ -1,0 +1,43 @@
+/** DeviceClass (resource.k8s.io/v1). */
+import { ageColumn, nameColumn } from "../columns.ts";
+import { isExtendedResource } from "../core/resource-list.ts";
+import { deepEqual } from "../equality.ts";
+import { type FieldError, invalid } from "../field-error.ts";
+import { defineKind } from "../kind.ts";
+import type { AnyKind } from "../kind.ts";
+import { dnsSubdomainErrors, inBytes } from "../names.ts";
+import { allVerbs, withGeneration } from "../strategy.ts";
+import { configurationErrors, listErrors, selectorErrors, uncompiled } from "./device-fields.ts";
+import type { ExpressionCheck } from "./device-fields.ts";
+import type { DeviceClass } from "./types.ts";
+
+export function deviceClass(check: ExpressionCheck): AnyKind {
+  return defineKind<DeviceClass>({
+    group: "resource.k8s.io",
+    version: "v1",
+    kind: "DeviceClass",
+    plural: "deviceclasses",
+    singular: "deviceclass",
+    namespaced: false,
+    schemaName: "io.k8s.api.resource.v1.DeviceClass",
+    verbs: allVerbs,
+    // Upstream looks at the whole name only, not at its beginning as well.
+    validateName: (name, isPrefix) => (isPrefix ? [] : inBytes(dnsSubdomainErrors(name))),
+    ...withGeneration(["spec"]),
+    validate: (object) => classErrors(object, check),
+    validateUpdate: (object, old) =>
+      classErrors(object, deepEqual(object.spec.selectors, old.spec.selectors) ? uncompiled : check),
+    columns: [nameColumn, ageColumn],
+  });
+}
+
+function classErrors({ spec }: DeviceClass, check: ExpressionCheck): FieldError[] {
+  const { selectors, config, extendedResourceName: name } = spec;
+  return [
+    ...selectorErrors(selectors, "spec.selectors", check),
+    ...listErrors(config, "spec.config", 32, configurationErrors),
+    ...(name === undefined || isExtendedResource(name)
+      ? []
+      : [invalid("spec.extendedResourceName", name, "must be a valid extended resource name")]),
+  ];
+}

@@ -1,0 +1,129 @@
+/** The rules for one device of a ResourceSlice. */
+import { validateNodeSelector } from "../core/scheduling.ts";
+import { type FieldError, forbidden, invalid, notSupported, required, tooMany } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
+import { dnsLabelErrors, dnsSubdomainErrors, labelValueErrors } from "../names.ts";
+import { requestPolicyErrors } from "./capacity-policy.ts";
+import {
+  attributeNameErrors,
+  bindingConditionErrors,
+  labelKeyErrors,
+  lengthErrors,
+  listErrors,
+  nameErrors,
+  taintEffects,
+} from "./device-fields.ts";
+import type { Counters, Device, DeviceAttribute, DeviceTaint, NodeSelection } from "./types.ts";
+
+export function deviceErrors(device: Device, path: string, selectsNodes: boolean): FieldError[] {
+  const { name, attributes = {}, capacity = {}, taints, consumesCounters } = device;
+  const count = Object.keys(attributes).length + Object.keys(capacity).length;
+  return [
+    ...nameErrors(dnsLabelErrors, name, `${path}.name`),
+    ...(count > 32
+      ? [invalid(path, count, "the total number of attributes and capacities must not exceed 32")]
+      : []),
+    ...entriesErrors(attributes, `${path}.attributes`, attributeErrors),
+    ...entriesErrors(capacity, `${path}.capacity`, (each, at) => {
+      if (each.requestPolicy === undefined) return [];
+      return device.allowMultipleAllocations === true
+        ? requestPolicyErrors(each.requestPolicy, each.value, `${at}.requestPolicy`)
+        : [forbidden(`${at}.requestPolicy`, "allowMultipleAllocations must be true")];
+    }),
+    ...listErrors(taints, `${path}.taints`, 16, taintErrors),
+    ...listErrors(
+      consumesCounters,
+      `${path}.consumesCounters`,
+      2,
+      ({ counterSet, counters }, at) =>
+        counterSetErrors(counterSet, `${at}.counterSet`, counters, `${at}.counters`),
+      ({ counterSet }) => counterSet,
+    ),
+    ...nodesErrors(device, path, selectsNodes),
+    ...bindingConditionErrors(device, path),
+  ];
+}
+
+/** Of a set that is offered, and of what a device takes from one. */
+export function counterSetErrors(
+  name: string,
+  nameAt: string,
+  counters: Counters | undefined,
+  countersAt: string,
+): FieldError[] {
+  const errors = name === "" ? [required(nameAt)] : nameErrors(dnsLabelErrors, name, nameAt);
+  const names = Object.keys(counters ?? {});
+  if (names.length === 0) return [...errors, required(countersAt)];
+  if (names.length > 32) return [...errors, tooMany(countersAt, names.length, 32)];
+  return [...errors, ...names.flatMap((each) => nameErrors(dnsLabelErrors, each, countersAt))];
+}
+
+/** Which of the ways to name nodes are given, in backticks, and what is wrong with each. */
+export function nodeSelectionOf(
+  { nodeName, nodeSelector, allNodes }: NodeSelection,
+  path: string,
+  emptyName: string,
+): { given: string[]; errors: FieldError[] } {
+  const errors: FieldError[] = [];
+  if (nodeName === "") errors.push(invalid(`${path}.nodeName`, "", emptyName));
+  if (nodeName) errors.push(...nameErrors(dnsSubdomainErrors, nodeName, `${path}.nodeName`));
+  if (nodeSelector) errors.push(...validateNodeSelector(nodeSelector, `${path}.nodeSelector`));
+  if (allNodes === false)
+    errors.push(invalid(`${path}.allNodes`, false, "must be either unset or set to true"));
+  const ways = Object.entries({ nodeName, nodeSelector, allNodes });
+  return { given: ways.flatMap(([way, value]) => (value ? [`\`${way}\``] : [])), errors };
+}
+
+function nodesErrors(device: Device, path: string, selectsNodes: boolean): FieldError[] {
+  const when = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec";
+  if (!selectsNodes)
+    return (device.nodeName ?? device.nodeSelector ?? device.allNodes) === undefined
+      ? []
+      : [invalid(path, null, `\`nodeName\`, \`nodeSelector\` and \`allNodes\` can only be set if ${when}`)];
+  const { given, errors } = nodeSelectionOf(device, path, "must not be empty");
+  const oneOf = `exactly one of \`nodeName\`, \`nodeSelector\`, or \`allNodes\` is required when ${when}`;
+  if (given.length === 0) errors.push(required(path, oneOf));
+  if (given.length > 1) errors.push(invalid(path, `{${given.join(", ")}}`, oneOf));
+  return errors;
+}
+
+function entriesErrors<T>(
+  entries: Readonly<Record<string, T>>,
+  path: string,
+  check: (value: T, path: string) => FieldError[],
+): FieldError[] {
+  return Object.entries(entries).flatMap(([name, value]) => {
+    const shown = name.length > 96 ? `${name.slice(0, 47)}...${name.slice(-46)}` : name;
+    return [...attributeNameErrors(name, path), ...check(value, `${path}[${shown}]`)];
+  });
+}
+
+const number = "(0|[1-9]\\d*)";
+const preRelease = "(0|[1-9]\\d*|\\d*[a-zA-Z-][0-9a-zA-Z-]*)";
+const semanticVersion = new RegExp(
+  `^${number}(\\.${number}){2}(-${preRelease}(\\.${preRelease})*)?(\\+[0-9a-zA-Z-]+(\\.[0-9a-zA-Z-]+)*)?$`,
+);
+
+function attributeErrors(attribute: DeviceAttribute, path: string): FieldError[] {
+  const { int, bool, string, version } = attribute;
+  const errors = lengthErrors(string, `${path}.string`, 64);
+  if (version !== undefined && !semanticVersion.test(version))
+    errors.push(
+      invalid(`${path}.version`, version, "must be a string compatible with semver.org spec 2.0.0"),
+    );
+  errors.push(...lengthErrors(version, `${path}.version`, 64));
+  const count = [int, bool, string, version].filter((each) => each !== undefined).length;
+  if (count === 1) return errors;
+  const shown = count === 0 ? "" : goPrinted("DeviceAttribute", attribute);
+  return [...errors, invalid(path, shown, "exactly one value must be specified")];
+}
+
+function taintErrors({ key, value = "", effect }: DeviceTaint, path: string): FieldError[] {
+  const errors = [
+    ...labelKeyErrors(key, `${path}.key`),
+    ...nameErrors(labelValueErrors, value, `${path}.value`),
+  ];
+  if (effect === "") errors.push(required(`${path}.effect`));
+  else if (!taintEffects.includes(effect)) errors.push(notSupported(`${path}.effect`, effect, taintEffects));
+  return errors;
+}

@@ -1,0 +1,36 @@
+/** ResourceClaimTemplate (resource.k8s.io/v1). */
+import { ageColumn, nameColumn } from "../columns.ts";
+import { deepEqual } from "../equality.ts";
+import { invalid } from "../field-error.ts";
+import { goPrinted } from "../go/go-print.ts";
+import { defineKind } from "../kind.ts";
+import type { AnyKind } from "../kind.ts";
+import { templateMetadataErrors } from "../metadata.ts";
+import { allVerbs } from "../strategy.ts";
+import { claimSpecErrors, defaultClaimSpec } from "./claim-spec.ts";
+import type { ExpressionCheck } from "./device-fields.ts";
+import type { ResourceClaimTemplate } from "./types.ts";
+
+export function resourceClaimTemplate(check: ExpressionCheck): AnyKind {
+  return defineKind<ResourceClaimTemplate>({
+    group: "resource.k8s.io",
+    version: "v1",
+    kind: "ResourceClaimTemplate",
+    plural: "resourceclaimtemplates",
+    singular: "resourceclaimtemplate",
+    namespaced: true,
+    schemaName: "io.k8s.api.resource.v1.ResourceClaimTemplate",
+    verbs: allVerbs,
+    metadataChecks: ["change"],
+    applyDefaults: ({ spec }) => defaultClaimSpec(spec.spec),
+    validate: ({ spec }) => [
+      ...templateMetadataErrors(spec.metadata, "spec.metadata"),
+      ...claimSpecErrors(spec.spec, "spec.spec", check),
+    ],
+    validateUpdate: ({ spec }, old) =>
+      deepEqual(spec, old.spec)
+        ? []
+        : [invalid("spec", goPrinted("ResourceClaimTemplateSpec", spec), "field is immutable")],
+    columns: [nameColumn, ageColumn],
+  });
+}

@@ -1,0 +1,126 @@
+/** ResourceSlice (resource.k8s.io/v1): devices that a driver offers. */
+import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
+import { driverNameErrors } from "../core/volume-sources.ts";
+import { dropGated } from "../feature-gates.ts";
+import { type FieldError, invalid, required } from "../field-error.ts";
+import { goPrintedList } from "../go/go-print.ts";
+import { defineKind } from "../kind.ts";
+import { allVerbs, countGeneration, startGeneration } from "../strategy.ts";
+import { listErrors, poolNameErrors } from "./device-fields.ts";
+import { counterSetErrors, deviceErrors, nodeSelectionOf } from "./device.ts";
+import type { ResourceSlice } from "./types.ts";
+
+type Spec = ResourceSlice["spec"];
+
+export const resourceSlice = defineKind<ResourceSlice>({
+  group: "resource.k8s.io",
+  version: "v1",
+  kind: "ResourceSlice",
+  plural: "resourceslices",
+  singular: "resourceslice",
+  namespaced: false,
+  schemaName: "io.k8s.api.resource.v1.ResourceSlice",
+  verbs: allVerbs,
+  metadataChecks: ["change"],
+  dropDisabledFields({ spec }) {
+    for (const device of spec.devices ?? []) {
+      dropGated("DRANodeAllocatableResources", device);
+      for (const attribute of Object.values(device.attributes ?? {}))
+        dropGated("DRAListTypeAttributes", attribute);
+    }
+  },
+  prepareCreate(slice, { now }) {
+    dateTaints(slice.spec, now);
+    startGeneration(slice);
+  },
+  prepareUpdate(slice, old, { now }) {
+    dateTaints(slice.spec, now);
+    countGeneration(slice, old);
+  },
+  validate: ({ spec }) => specErrors(spec, spec),
+  validateUpdate: ({ spec }, old) => specErrors(spec, old.spec),
+  warnings: ({ spec: { driver } }) =>
+    driver === driver.toLowerCase()
+      ? []
+      : [`spec.driver: driver names should be lowercase; "${driver}" contains uppercase characters`],
+  fieldSelectors: {
+    "spec.nodeName": ({ spec }) => spec.nodeName ?? "",
+    "spec.driver": ({ spec }) => spec.driver,
+  },
+  columns: [
+    nameColumn,
+    text("Node", fieldOf("resource.v1.ResourceSliceSpec", "nodeName"), ({ spec }) => spec.nodeName ?? ""),
+    text("Driver", fieldOf("resource.v1.ResourceSliceSpec", "driver"), ({ spec }) => spec.driver),
+    text("Pool", fieldOf("resource.v1.ResourcePool", "name"), ({ spec }) => spec.pool.name),
+    ageColumn,
+  ],
+});
+
+function dateTaints({ devices = [] }: Spec, now: string): void {
+  for (const taint of devices.flatMap((device) => device.taints ?? [])) taint.timeAdded ??= now;
+}
+
+function specErrors(spec: Spec, old: Spec): FieldError[] {
+  const { driver, pool, nodeName, devices, sharedCounters, perDeviceNodeSelection } = spec;
+  const immutable = (path: string, value: unknown, before: unknown) =>
+    value === before ? [] : [invalid(path, value, "field is immutable")];
+  const isElaborate = devices?.some((each) => each.taints?.length || each.consumesCounters?.length);
+  return [
+    ...driverNameErrors(driver, "spec.driver"),
+    ...poolErrors(pool),
+    ...immutable("spec.pool.name", pool.name, old.pool.name),
+    ...immutable("spec.driver", driver, old.driver),
+    ...immutable("spec.nodeName", nodeName, old.nodeName),
+    ...nodesErrors(spec),
+    ...(devices && sharedCounters
+      ? [invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed")]
+      : []),
+    ...listErrors(
+      devices,
+      "spec.devices",
+      isElaborate ? 64 : 128,
+      (device, at) => deviceErrors(device, at, perDeviceNodeSelection === true),
+      ({ name }) => name,
+    ),
+    ...listErrors(
+      sharedCounters,
+      "spec.sharedCounters",
+      8,
+      ({ name, counters }, at) => counterSetErrors(name, `${at}.name`, counters, `${at}.counters`),
+      ({ name }) => name,
+    ),
+  ];
+}
+
+function poolErrors({ name, generation, resourceSliceCount: count }: Spec["pool"]): FieldError[] {
+  return [
+    ...poolNameErrors(name, "spec.pool.name"),
+    ...(count > 0 ? [] : [invalid("spec.pool.resourceSliceCount", count, "must be greater than zero")]),
+    ...(generation < 0
+      ? [invalid("spec.pool.generation", generation, "must be greater than or equal to zero")]
+      : []),
+  ];
+}
+
+function nodesErrors(spec: Spec): FieldError[] {
+  const { given, errors } = nodeSelectionOf(
+    spec,
+    "spec",
+    "must be either unset or set to a non-empty string",
+  );
+  const terms = spec.nodeSelector?.nodeSelectorTerms;
+  if (spec.nodeSelector !== undefined && terms?.length !== 1) {
+    const printed = goPrintedList("NodeSelectorTerm", terms);
+    errors.push(
+      invalid("spec.nodeSelector.nodeSelectorTerms", printed, "must have exactly one node selector term"),
+    );
+  }
+  if (spec.perDeviceNodeSelection === true) given.push("`perDeviceNodeSelection`");
+  if (spec.perDeviceNodeSelection === false)
+    errors.push(invalid("spec.perDeviceNodeSelection", false, "must be either unset or set to true"));
+  const oneOf = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
+  if (given.length === 0) errors.push(required("spec", oneOf));
+  if (given.length > 1)
+    errors.push(invalid("spec", `{${given.join(", ")}}`, `${oneOf}, but multiple fields are set`));
+  return errors;
+}
