@@ -2,21 +2,31 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
-test("an idle thread gives back what its start has left behind", () => {
-  // The clock of the child goes a hundred times as fast.
+/** By how much `measure` falls in a process that has made `waste` and is then idle. Its clock goes a hundred times as fast. */
+function freedBytes(waste: string, measure: string, ...flags: string[]): number {
   const script = `
     const real = setInterval;
     globalThis.setInterval = (work, ms) => real(work, ms / 100);
     const { collectWhenIdle } = await import(${JSON.stringify(new URL("./idle-collection.ts", import.meta.url))});
     const { getHeapStatistics } = await import("node:v8");
-    let waste = Array.from({ length: 400_000 }, (_, index) => ({ index }));
-    const before = getHeapStatistics().total_heap_size;
+    let waste = ${waste};
+    const before = ${measure};
     collectWhenIdle();
-    waste = undefined;
-    setTimeout(() => console.log(before - getHeapStatistics().total_heap_size), 1500);
+    waste = waste.at(-1);
+    setTimeout(() => console.log(before - ${measure}), 1500);
   `;
-  const freed = (...flags: string[]): number =>
-    Number(execFileSync(process.execPath, [...flags, "--input-type=module", "-e", script]).toString());
-  assert.ok(freed("--expose-gc") > 12 << 20);
-  assert.ok(freed() < 12 << 20);
+  const words = [...flags, "--no-warnings", "--input-type=module", "-e", script];
+  return Number(execFileSync(process.execPath, words).toString());
+}
+
+test("an idle thread gives back what its start has left behind", () => {
+  const waste = "Array.from({ length: 400_000 }, (_, index) => ({ index }))";
+  const measure = "getHeapStatistics().total_heap_size";
+  assert.ok(freedBytes(waste, measure, "--expose-gc") > 12 << 20);
+  assert.ok(freedBytes(waste, measure) < 12 << 20);
+});
+
+test("the machine gets back what is free below a block that is still in use", () => {
+  const waste = "Array.from({ length: 2000 }, () => Buffer.alloc(50_000, 1))";
+  assert.ok(freedBytes(waste, "process.memoryUsage.rss()", "--expose-gc") > 60 << 20);
 });

@@ -2,6 +2,8 @@
  * V8 collects garbage when a thread needs room, not when others on the machine might: after its start, and after much
  * work, an idle node would keep 15 MB and more for days.
  */
+import { dlopen } from "node:ffi";
+import { flushCompileCache } from "node:module";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 
@@ -22,9 +24,18 @@ export function collectWhenIdle(): void {
     const isIdle = performance.eventLoopUtilization(now, before).utilization < idleShare;
     before = now;
     if (!isIdle || heldBytes() - keptBytes < worthBytes) return;
+    // Until it is flushed, Node holds a copy of all that it has read from the compile cache.
+    flushCompileCache();
     gc({ type: "major", execution: "sync", flavor: "last-resort" });
+    returnFreeMemory();
     keptBytes = heldBytes();
   }, everyMs).unref();
+}
+
+/** By itself glibc gives back only what is free at the end of its heap. */
+function returnFreeMemory(): void {
+  using libc = dlopen(null, { malloc_trim: { arguments: ["uint64"], return: "int32" } });
+  libc.functions.malloc_trim(0n);
 }
 
 function heldBytes(): number {
