@@ -49,7 +49,7 @@ for (const objects of [10_000 * scale, 50_000 * scale]) {
 connections.close();
 await server.stop();
 const readyMs = await server.start();
-const startMs = processorMs([server.pid]).all;
+const startMs = processorMs([server.pid]);
 add(
   `start until ready, ${thousands(there)} objects; processor time`,
   `${readyMs.toFixed(0)} ms; ${startMs} ms`,
@@ -94,7 +94,7 @@ const watching = {
 const before = processorMs([server.pid]);
 const lag = await watchDelay(connections, watching);
 const events = watching.watchers * watching.changesPerSecond * watching.seconds;
-const each = ((processorMs([server.pid]).all - before.all) * 1000) / events;
+const each = ((processorMs([server.pid]) - before) * 1000) / events;
 add(
   `${thousands(watching.watchers)} watchers, 100 changes/s: delay p50 / p99; processor time per event`,
   `${lag.p50Ms.toFixed(0)} / ${lag.p99Ms.toFixed(0)} ms at ${lag.changesPerSecond.toFixed(0)} changes/s; ${each.toFixed(1)} µs`,

@@ -1,11 +1,9 @@
 /**
- * The API server as its clients see it, beside the aims that were set when upstream's was measured with the same work:
- * 1 KiB ConfigMaps, the client one process (this one) on four HTTP/2 connections, the server another, over its real
- * replica. Processor time is the server's; a busy machine distorts it less than it does rates. Where micromamba can bring upstream's
- * API server and etcd, they do the same work in the same run. The last column is what the same client measures in front of a
- * server that has nothing to do (`api/ready-answers.ts`).
+ * The API server as its clients see it: 1 KiB ConfigMaps, the client one process (this one) on four HTTP/2 connections,
+ * the server another, over its real replica. Where micromamba can bring upstream's API server and etcd, they take turns
+ * with it; so does a server that has nothing to do (`api/ready-answers.ts`), which shows what the client takes.
  *
- *     npm run bench -- api [--quick]
+ *     npm run bench -- api [--quick] [--rounds 7]
  *     npm run bench -- api --lab         # a node of three that run everything; needs root
  */
 import { execFileSync } from "node:child_process";
@@ -17,9 +15,8 @@ import { parseArgs } from "node:util";
 import { canHavePrograms } from "../scripts/programs.ts";
 import { startUpstream, upstreamPrograms } from "../scripts/upstream.ts";
 import type { Upstream } from "../scripts/upstream.ts";
-import { apiRows, header, listedObjects } from "./api/rows.ts";
-import type { Row } from "./api/rows.ts";
 import { ApiProcess, startReadyAnswers } from "./api/server.ts";
+import { leadOver, medianOf, takeTurns } from "./api/turns.ts";
 import { credentialsOf } from "../scripts/kubeconfig.ts";
 import { keepToLoopback } from "../scripts/loopback.ts";
 import { note } from "./datastore/options.ts";
@@ -35,6 +32,7 @@ const { values } = parseArgs({
   },
 });
 const { quick } = values;
+const size = { objects: quick ? 1000 : 5000, rounds: Number(values.rounds ?? (quick ? 3 : 7)) };
 const idleMs = quick ? 2000 : 60_000;
 /** Garbage is collected some seconds after the last request. */
 const settleMs = quick ? 2000 : 20_000;
@@ -56,60 +54,51 @@ async function oneNode(): Promise<void> {
     await server.stop();
     starts.push(await server.start());
   }
-  await delay(idleMs);
-  const idle = megabytes(server.pid);
-  const rows = await apiRows(server.credentials, [server.pid], quick);
-  await delay(settleMs);
-  const more: Row[] = [
-    [`start until ready, median of ${starts.length}`, `${median(starts).toFixed(0)} ms`, "500 ms", ""],
-    ["the first start, which makes the cluster", `${newMs.toFixed(0)} ms`, "", ""],
-    ["resident, idle", idle, "130 MB", ""],
-    ["resident after this load", megabytes(server.pid), "200 MB", ""],
+  const peer = upstreamPrograms.areThere ? await startPeer() : undefined;
+  const ready = await startReadyAnswers(server, size.objects);
+  const memory = (what: string): string[] => [
+    what,
+    megabytes(server.pid),
+    peer ? megabytes(...peer.pids) : "",
   ];
-  await server.stop();
-  const peer = await upstreamRows();
-  note("the same client against a server that only sends bytes that lie ready");
-  const ready = await startReadyAnswers(server, listedObjects(quick));
-  const least = await apiRows(ready.credentials, [ready.child.pid ?? 0], quick);
-  ready.child.kill();
-  const all = [...rows, ...more].map((row, index) => [
-    ...row,
-    ...[1, 3].map((column) => peer[index]?.[column] ?? ""),
-    least[index]?.[1] ?? "",
-  ]);
-  const others = ["upstream with etcd", "its processor time", "a server that only sends ready bytes"];
-  printTable("API server, one node", [...header, ...others], all);
+  await delay(idleMs);
+  const idle = memory("resident, idle");
+  const [own = [], least = [], upstream] = await takeTurns(
+    [
+      { credentials: server.credentials, pids: [server.pid] },
+      { credentials: ready.credentials, pids: [] },
+      ...(peer ? [{ credentials: credentialsOf(peer.kubeconfigPath), pids: peer.pids }] : []),
+    ],
+    size,
+  );
+  await delay(settleMs);
+  printTable(
+    `API server, one node: medians of ${size.rounds} rounds`,
+    ["what", "Trivet", "kube-apiserver with etcd", "times as fast (aim: 3)", "ready bytes", "CPU ms each"],
+    [
+      ...own.map((ours, index) => {
+        const theirs = upstream?.[index];
+        const processor = (theirs ? [ours, theirs] : [ours]).map((each) => each.processorMsEach.toFixed(2));
+        const beside = theirs ? [medianOf(theirs), leadOver(ours, theirs)] : ["", ""];
+        return [ours.what, medianOf(ours), ...beside, medianOf(least[index]!), processor.join(" / ")];
+      }),
+      ["start until ready", `${median(starts).toFixed(0)} ms`, peer ? `${peer.readyMs.toFixed(0)} ms` : ""],
+      ["the first start, which makes the cluster", `${newMs.toFixed(0)} ms`],
+      idle,
+      memory("resident after this load"),
+    ],
+  );
 }
 
-/** The rows of `oneNode` for upstream's API server and etcd; none where they can't be had. */
-async function upstreamRows(): Promise<Row[]> {
-  if (!upstreamPrograms.areThere) return [];
+/** Upstream's API server and etcd at their second start. They end with this process. */
+async function startPeer(): Promise<Upstream & { readyMs: number }> {
   const directory = mkdtempSync(join(tmpdir(), "trivet-bench-upstream-"));
-  const start = async (name: string): Promise<{ upstream: Upstream; readyMs: number }> => {
-    const startedMs = performance.now();
-    const options = { directory: join(directory, name), port: 0, serviceCidr: "10.96.0.0/16" };
-    const upstream = await startUpstream({ ...options, controllers: false });
-    return { upstream, readyMs: performance.now() - startedMs };
-  };
-  const first = await start("first");
-  await first.upstream.close();
-  const { upstream, readyMs } = await start("first");
-  try {
-    await delay(idleMs);
-    const idle = megabytes(...upstream.pids);
-    const rows = await apiRows(credentialsOf(upstream.kubeconfigPath), upstream.pids, quick);
-    await delay(settleMs);
-    return [
-      ...rows,
-      ["start", `${readyMs.toFixed(0)} ms`, "", ""],
-      ["the first start", `${first.readyMs.toFixed(0)} ms`, "", ""],
-      ["resident, idle", idle, "", ""],
-      ["resident after this load", megabytes(...upstream.pids), "", ""],
-    ];
-  } finally {
-    await upstream.close();
-    rmSync(directory, { recursive: true, force: true });
-  }
+  const options = { directory, port: 0, serviceCidr: "10.96.0.0/16", controllers: false };
+  await (await startUpstream(options)).close();
+  const startedMs = performance.now();
+  const upstream = await startUpstream(options);
+  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
+  return { ...upstream, readyMs: performance.now() - startedMs };
 }
 
 async function threeNodes(): Promise<void> {
@@ -122,13 +111,18 @@ async function threeNodes(): Promise<void> {
     const all = (): string => nodes.map(({ pid }) => megabytes(pid)).join(", ");
     await delay(idleMs);
     const idle = all();
-    const rows = await apiRows(credentialsOf(kubeconfig), [nodes[0]?.pid ?? 0], quick);
+    const asked = { credentials: credentialsOf(kubeconfig), pids: [nodes[0]?.pid ?? 0] };
+    const [own = []] = await takeTurns([asked], size);
     await delay(settleMs);
-    const more: Row[] = [
-      ["resident, idle, each node", idle, "130 MB", ""],
-      ["resident after this load, each node", all(), "200 MB", ""],
-    ];
-    printTable("API server, one of three nodes", header, [...rows, ...more]);
+    printTable(
+      `API server, one of three nodes: medians of ${size.rounds} rounds`,
+      ["what", "measured", "CPU ms each"],
+      [
+        ...own.map((each) => [each.what, medianOf(each), each.processorMsEach.toFixed(2)]),
+        ["resident, idle, each node", idle],
+        ["resident after this load, each node", all()],
+      ],
+    );
   } finally {
     trivet("lab", "down");
   }

@@ -91,11 +91,7 @@ export async function startReadyAnswers(
   return { credentials: { ...server.credentials, url: `https://127.0.0.1:${port}` }, child };
 }
 
-/** Processor time of the processes, and of the main thread of the first: Trivet's API. In steps of 10 ms. */
-export function processorMs(pids: readonly number[]): { all: number; main: number } {
-  const [first] = pids;
-  return {
-    all: pids.reduce((sum, pid) => sum + processorMsOf(pid), 0),
-    main: first === undefined ? 0 : processorMsOf(first, first),
-  };
+/** Of all these processes, in steps of 10 ms. */
+export function processorMs(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + processorMsOf(pid), 0);
 }
