@@ -101,6 +101,20 @@ test("a Service without endpoints refuses at once", async () => {
   );
 });
 
+test("an added range is routed while it exists, and one that has the nodes' addresses is not", async () => {
+  const routes = () => lab.must("n1", ["ip", "route", "show", "dev", "trivet0"]);
+  await publish({ ranges: ["10.44.0.0/24", "10.66.0.0/16"] });
+  await eventually(async () => {
+    assert.match(await askFromHost("n1", "10.44.0.5", 80), /^c1 /);
+    assert.match(await ask("a1", "10.44.0.5", 80), /^c1 /);
+    assert.match(await routes(), /^10\.44\.0\.0\/24 /m);
+  });
+  assert.equal((await inPod("a1", client("10.44.0.99", 80))).code, 1);
+  assert.doesNotMatch(await routes(), /10\.66\./);
+  await publish();
+  await eventually(async () => assert.doesNotMatch(await routes(), /10\.44\./));
+});
+
 test("pods and nodes resolve names at the DNS Service's address, on every node", async () => {
   const question = ["nslookup", "web.default.svc.cluster.local", "10.43.0.10"];
   for (const pod of ["a1", "b1", "c1"]) {
@@ -453,6 +467,8 @@ async function eventually(check: () => Promise<void>): Promise<void> {
 }
 
 interface Published {
+  /** Of ServiceCIDRs. */
+  ranges?: string[];
   without?: string[];
   policies?: object[];
   /** The pods of one more Service. */
@@ -460,7 +476,7 @@ interface Published {
 }
 
 /** Gives all nodes the same objects. */
-async function publish({ without = [], policies = [], moving }: Published = {}): Promise<void> {
+async function publish({ without = [], policies = [], moving, ranges = [] }: Published = {}): Promise<void> {
   const objects = {
     "/api/v1/nodes": lab.hosts.map(({ name, address, index }) => ({
       metadata: { name },
@@ -479,6 +495,8 @@ async function publish({ without = [], policies = [], moving }: Published = {}):
       metadata: { name: `policy-${at}`, namespace: "default" },
       spec,
     })),
+    "/apis/networking.k8s.io/v1/servicecidrs": ranges.map((cidr, at) => ({
+ metadata: { name: `range-${at}` }, spec: { cidrs: [cidr] } })),
     "/api/v1/namespaces": [{ metadata: { name: "default" } }],
     "/api/v1/services": [
       service("web", "10.43.0.100", { type: "NodePort" }, 30080),
@@ -486,6 +504,7 @@ async function publish({ without = [], policies = [], moving }: Published = {}):
       service("empty", "10.43.0.101", {}),
       service("self", "10.43.0.102", { type: "NodePort", externalTrafficPolicy: "Local" }, 30081),
       service("sticky", "10.43.0.103", { sessionAffinity: "ClientIP" }),
+      ...(ranges.length > 0 ? [service("added", "10.44.0.5", {})] : []),
       // nft by itself would read the address as 10.43.0.9.
       ...(moving
         ? [service("moving", "10.43.0.011", { type: "NodePort", externalIPs: ["10.66.77.200"] }, 30082)]
@@ -496,6 +515,7 @@ async function publish({ without = [], policies = [], moving }: Published = {}):
       slice("moving", moving ?? []),
       slice("all", ["a1", "c1"]),
       slice("self", ["b1"]),
+      slice("added", ["c1"]),
       slice("sticky", ["a1", "a2", "b1", "c1"]),
     ],
   };

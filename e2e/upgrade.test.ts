@@ -25,6 +25,7 @@ import {
 import { Writer } from "./writer.ts";
 
 const skip = skipUnlessRoot || skipUnlessHistory || (!hasKubectl && needs.debianPackages);
+const clusterIP = "jsonpath={.spec.clusterIP}";
 const names = ["n1", "n2", "n3", "n4"];
 
 describe("upgrades", { skip }, () => {
@@ -34,6 +35,7 @@ describe("upgrades", { skip }, () => {
   let kubectl: Kubectl;
   let writer: Writer | undefined;
   let containers: string[];
+  let oldAddress: string;
 
   const trivet = (node: string, ...words: string[]) =>
     lab.must(node, [launcher, ...words], { timeoutMs: 4 * patienceMs });
@@ -62,6 +64,7 @@ describe("upgrades", { skip }, () => {
     await startBystanders(kubectl);
     containers = await bystanders(kubectl);
     await kubectl.ok(["create", "configmap", "old", "--from-literal=by=the last release"]);
+    oldAddress = await kubectl.ok(["create", "service", "clusterip", "old", "--tcp=80", "-o", clusterIP]);
     await lab.must("n1", [last, "backup", join(directory, "last.backup")]);
     writer = new Writer(
       "upgrade",
@@ -89,6 +92,8 @@ describe("upgrades", { skip }, () => {
     await startBystanders(kubectl, "under-a-new-leader");
     await Promise.all([trivet("n3", "upgrade"), trivet("n4", "upgrade")]);
     assert.match(await trivet("n1", "upgrade", "--cluster"), /n1, n2, n3, n4 run .* already: nothing to do/);
+    assert.equal(await kubectl.ok(["get", "service", "old", "-o", clusterIP]), oldAddress);
+    assert.equal(await kubectl.ok(["get", "ipaddress", oldAddress, "-o", "jsonpath={.spec.parentRef.name}"]), "old");
   });
 
   test("the checks refuse half a file, and a release that removes what is in use", async () => {
