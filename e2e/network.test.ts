@@ -496,7 +496,9 @@ async function publish({ without = [], policies = [], moving, ranges = [] }: Pub
       spec,
     })),
     "/apis/networking.k8s.io/v1/servicecidrs": ranges.map((cidr, at) => ({
- metadata: { name: `range-${at}` }, spec: { cidrs: [cidr] } })),
+      metadata: { name: `range-${at}` },
+      spec: { cidrs: [cidr] },
+    })),
     "/api/v1/namespaces": [{ metadata: { name: "default" } }],
     "/api/v1/services": [
       service("web", "10.43.0.100", { type: "NodePort" }, 30080),

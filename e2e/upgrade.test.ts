@@ -93,7 +93,10 @@ describe("upgrades", { skip }, () => {
     await Promise.all([trivet("n3", "upgrade"), trivet("n4", "upgrade")]);
     assert.match(await trivet("n1", "upgrade", "--cluster"), /n1, n2, n3, n4 run .* already: nothing to do/);
     assert.equal(await kubectl.ok(["get", "service", "old", "-o", clusterIP]), oldAddress);
-    assert.equal(await kubectl.ok(["get", "ipaddress", oldAddress, "-o", "jsonpath={.spec.parentRef.name}"]), "old");
+    assert.equal(
+      await kubectl.ok(["get", "ipaddress", oldAddress, "-o", "jsonpath={.spec.parentRef.name}"]),
+      "old",
+    );
   });
 
   test("the checks refuse half a file, and a release that removes what is in use", async () => {

@@ -29,10 +29,17 @@ test("deliberate faults are found", async (t) => {
     "a Job counts a finished pod twice",
     "a budget allows one disruption too many",
     "quotas are counted from the view",
-    "an address is given on the cache's word",
   ]) {
     await t.test(name, async () => {
       assert.notEqual(await findControlPlaneFault(controlPlaneFaults[name]!, 10), undefined);
     });
   }
+});
+
+test("an address that two API servers give is found", async () => {
+  const found = await findControlPlaneFault(
+    controlPlaneFaults["an address is given on the cache's word"]!,
+    10,
+  );
+  assert.match(found?.how ?? "", /both have/);
 });

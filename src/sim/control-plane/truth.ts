@@ -63,6 +63,8 @@ export class Truth {
   }
 
   #onEvent({ type, kv }: WatchEvent): void {
+    // Reservations of addresses and ports are no objects.
+    if (kv.key.startsWith("/registry/trivet/")) return;
     const old = this.#byStoreKey.get(kv.key);
     const text = decoder.decode(kv.value);
     const object = type === "put" ? (JSON.parse(text) as KubeObject) : undefined;
