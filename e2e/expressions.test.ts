@@ -5,13 +5,25 @@ import { jsonClient, testServer } from "#api/server.test-suite.ts";
 import type { Case } from "./upstream/expressions/asking.ts";
 import { judges, readTranscript } from "./upstream/expressions/transcripts.ts";
 
-/** Where upstream 1.32 does not do what it documents (docs/cel.md): a part of the case, and Trivet's last line. */
+/** Where upstream does not do what it documents (docs/cel.md): a part of the case, and Trivet's last line. */
 const onPurpose: Readonly<Record<string, string>> = {
-  "cidr('10.0.0.0/8').containsCIDR('10.1.0.0/16')": "= true",
   '"++//"': '"++//" accepted',
   "variables.a.text.orValue('')": "admitted",
-  "namespaceObject == null": "admitted",
+  'expression: "namespaceObject == null"': "admitted",
+  "replicas: 99999999999":
+    "403 Invalid policy 'NAME' with binding 'NAME' denied request: unable to convert unstructured object to apps/v1, Kind=Deployment: json: cannot unmarshal number 99999999999 into Go struct field DeploymentSpec.spec.replicas of type int32",
+  "value: [Object.spec.template.spec.tolerations{":
+    '.spec.template.spec.tolerations.0.key = "k"\n.spec.template.spec.tolerations.0.operator = "Exists"',
 };
+
+/** The recordings are of 1.34. Where a rule refuses, 1.36 quotes the value instead of its type, and it has a new wording. */
+function atEitherLevel(transcript: string, { asked, said }: Case): Case {
+  const quoted = /(?<=(?:Invalid|Duplicate) value)(?:: (?:\\?"[^"]*"|[\d.]+))?(?=: |$)/gm;
+  const text = said.join("\n").replace("a qualified name must", "a valid label key must");
+  if (transcript !== "schemas") return { asked, said: text.split("\n") };
+  // Its causes were sorted with those values in them.
+  return { asked, said: text.replaceAll(quoted, "").split("\n").toSorted() };
+}
 
 for (const [name, judge] of Object.entries(judges))
   test(`CEL is judged as upstream judges it: ${name}`, async (context) => {
@@ -23,6 +35,7 @@ for (const [name, judge] of Object.entries(judges))
     await judge(jsonClient(server), cases);
     for (const [index, { asked, said }] of recorded.entries()) {
       const own = Object.entries(onPurpose).find(([part]) => asked.includes(part))?.[1];
-      assert.deepEqual(cases[index], { asked, said: own === undefined ? said : said.with(-1, own) });
+      const expected = { asked, said: own === undefined ? said : said.with(-1, own) };
+      assert.deepEqual(atEitherLevel(name, cases[index]!), atEitherLevel(name, expected));
     }
   });

@@ -86,6 +86,8 @@ export async function startUpstream(options: {
   controllers: boolean;
   /** The API server's flags for the datastore. Default: an etcd of its own. */
   datastore?: Readonly<Record<string, string>>;
+  /** Serves MutatingAdmissionPolicies, which this release has as v1beta1 behind a gate. */
+  mutatingPolicies?: boolean | undefined;
 }): Promise<Upstream> {
   assert.ok(
     hasLoopbackAlone(),
@@ -132,6 +134,10 @@ export async function startUpstream(options: {
       "service-account-key-file": file("tokens.pub", tokens.publicKey),
       "service-account-signing-key-file": tokenKey,
       "allow-privileged": "true",
+      ...(options.mutatingPolicies === true && {
+        "feature-gates": `${datastore["feature-gates"] ?? ""},MutatingAdmissionPolicy=true`,
+        "runtime-config": "admissionregistration.k8s.io/v1beta1=true",
+      }),
     }),
   );
   const close = async (): Promise<void> => {

@@ -19,14 +19,19 @@ export interface Both {
 
 /** Starts those of which no kubeconfig is given. */
 export async function startBoth(
-  given: { upstream?: string | undefined; trivet?: string | undefined } = {},
+  given: { upstream?: string | undefined; trivet?: string | undefined; mutatingPolicies?: boolean } = {},
 ): Promise<Both> {
   const directory = mkdtempSync(join(tmpdir(), "trivet-compare-"));
   const options = { port: 0, serviceCidr: "10.96.0.0/16" };
   const running = (kubeconfigPath: string) => ({ kubeconfigPath, close: async () => {} });
   const started = await Promise.all([
     given.upstream === undefined
-      ? startUpstream({ ...options, directory: join(directory, "upstream"), controllers: false })
+      ? startUpstream({
+          ...options,
+          directory: join(directory, "upstream"),
+          controllers: false,
+          mutatingPolicies: given.mutatingPolicies,
+        })
       : running(given.upstream),
     given.trivet === undefined
       ? startApiOnly({ ...options, directory: join(directory, "trivet") })

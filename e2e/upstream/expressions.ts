@@ -13,7 +13,7 @@ const { values, positionals } = parseArgs({
   options: { upstream: { type: "string" } },
   allowPositionals: true,
 });
-const both = await startBoth(values);
+const both = await startBoth({ ...values, mutatingPolicies: true });
 try {
   for (const [name, judge] of Object.entries(judges)) {
     if (positionals.length > 0 && !positionals.includes(name)) continue;

@@ -32,6 +32,8 @@ export interface AdmissionRequest {
   dryRun: boolean;
   /** Texts for Warning headers. */
   warnings: string[];
+  /** Undefined where the request has no audit events. */
+  audit?: { annotate(key: string, value: string): void } | undefined;
   /** RFC 3339. */
   now: string;
   /** Set in `validate` by ResourceQuota, whose usage is stored together with the object. */

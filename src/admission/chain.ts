@@ -4,6 +4,7 @@ import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { WatchHub } from "#resources/cache/watch-hub.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import type { AdmissionPlugin } from "./admission.ts";
+import { mutatingAdmissionPolicy } from "./mutating-admission-policy.ts";
 import { namespaceLifecycle } from "./namespace-lifecycle.ts";
 import { validatingAdmissionPolicy } from "./validating-admission-policy.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
@@ -14,6 +15,7 @@ import { deviceClaims } from "./device-claims.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { nodeDeclaredFeatures, podResize, podTopologyLabels } from "./pod-node.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
+import { policyParameters } from "./policy-parameters.ts";
 import { resourceQuota } from "./resource-quota.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
 import { nodeRestriction } from "./node-restriction/node-restriction.ts";
@@ -62,6 +64,8 @@ export function admissionPlugins(options: {
     nodeDeclaredFeatures(registry),
     podResize(registry),
     rbacEscalation(options),
+    policyParameters(registry, authorizer),
+    mutatingAdmissionPolicy(registry, authorizer),
     mutatingWebhooks(options),
     validatingAdmissionPolicy(registry, authorizer),
     validatingWebhooks(options),

@@ -2,6 +2,9 @@
  * The kinds that carry CEL expressions, completed with what only this room can say of them: whether the
  * expressions compile. An update is not refused for what was wrong with the stored object already.
  */
+import { expressionFieldOf } from "#kinds/admissionregistration/mutating-admission-policy.ts";
+import type { MutatingPolicy } from "#kinds/admissionregistration/mutating-admission-policy.ts";
+import type { ValidatingPolicy } from "#kinds/admissionregistration/validating-admission-policy.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import { internal, invalid } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
@@ -12,7 +15,9 @@ import { compile } from "#cel/compile.ts";
 import { dynType, fullName, typeText } from "#cel/language/types.ts";
 import { Failure } from "#cel/language/values.ts";
 import { environmentAt, newLevel, storedLevel } from "#cel/levels.ts";
+import type { Extension } from "#cel/levels.ts";
 import { authorizerTypes } from "#cel/library/authorizer.ts";
+import { mutations } from "#cel/library/mutations.ts";
 
 interface PlacedExpression {
   path: string;
@@ -22,6 +27,7 @@ interface PlacedExpression {
   variables: VariableTypes;
   /** The types that its value may have. Undefined: any. */
   types?: readonly string[];
+  extension?: Extension;
 }
 
 type Collect = (object: KubeObject) => PlacedExpression[];
@@ -29,6 +35,7 @@ type Collect = (object: KubeObject) => PlacedExpression[];
 const collectors: Readonly<Record<string, Collect>> = {
   mutatingwebhookconfigurations: ofWebhooks,
   validatingwebhookconfigurations: ofWebhooks,
+  mutatingadmissionpolicies: ofPolicy,
   validatingadmissionpolicies: ofPolicy,
 };
 
@@ -59,12 +66,12 @@ function errorsOf(expressions: readonly PlacedExpression[], old: readonly Placed
 }
 
 function errorOf(
-  { path, text, shown = text, variables, types }: PlacedExpression,
+  { path, text, shown = text, variables, types, extension }: PlacedExpression,
   level: number,
 ): FieldError | undefined {
   // Blank ones are missing, which the kind says itself.
   if (text.trim() === "") return undefined;
-  const compiled = compile(text, environmentAt(level, variables));
+  const compiled = compile(text, environmentAt(level, variables, extension));
   if (compiled instanceof Failure) return invalid(path, shown, `compilation failed: ${compiled.message}`);
   const found = typeText(compiled.type, fullName);
   if (types?.includes(found) === false) {
@@ -104,21 +111,14 @@ function ofWebhooks(object: KubeObject): PlacedExpression[] {
   );
 }
 
-interface PolicySpec {
-  paramKind?: unknown;
-  matchConditions?: Condition[];
-  variables?: Condition[];
-  validations?: { expression?: string; messageExpression?: string }[];
-  auditAnnotations?: { valueExpression?: string }[];
-}
-
 function ofPolicy(object: KubeObject): PlacedExpression[] {
-  const spec = (object["spec"] ?? {}) as PolicySpec;
+  const spec = (object["spec"] ?? {}) as ValidatingPolicy["spec"] & MutatingPolicy["spec"];
   const plain = { ...requestTypes, ...(spec.paramKind !== undefined && { params: dynType }) };
   const outer = { ...plain, ...authorizerTypes };
   const found = ofConditions(spec.matchConditions ?? [], "spec.matchConditions", outer);
   const declared = spec.variables ?? [];
-  const composed = declared.length === 0 ? [] : composedTypes(outer, declared);
+  const composed =
+    declared.length === 0 && spec.mutations === undefined ? [] : composedTypes(outer, declared);
   for (const [index, { expression = "" }] of declared.entries())
     found.push({
       path: `spec.variables[${index}].expression`,
@@ -146,5 +146,16 @@ function ofPolicy(object: KubeObject): PlacedExpression[] {
       variables,
       types: ["string", "null_type"],
     });
+  for (const [index, mutation] of (spec.mutations ?? []).entries()) {
+    const field = expressionFieldOf(mutation);
+    if (field === undefined) continue;
+    found.push({
+      path: `spec.mutations[${index}].${field}.expression`,
+      text: mutation[field]?.expression?.trim() ?? "",
+      variables,
+      types: [field === "jsonPatch" ? "list(JSONPatch)" : "Object"],
+      extension: mutations,
+    });
+  }
   return found;
 }

@@ -3,6 +3,7 @@
  * (k8s.io/apiserver, admission/plugin/cel).
  */
 import type { HttpUser } from "#base/http.ts";
+import type { PolicySpec } from "#kinds/admissionregistration/policy-spec.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { LocalAuthorizer } from "#auth/authorizer.ts";
 import { requestTypes } from "#cel/admission-types.ts";
@@ -11,12 +12,15 @@ import { fromJson } from "#cel/json-values.ts";
 import type { Program } from "#cel/language/program.ts";
 import type { Outcome, Variables } from "#cel/language/steps.ts";
 import { dynType } from "#cel/language/types.ts";
-import { Failure } from "#cel/language/values.ts";
+import { Failure, fail } from "#cel/language/values.ts";
+import type { Mapping } from "#cel/language/values.ts";
 import { authorizerTypes, authorizerVariables } from "#cel/library/authorizer.ts";
 import type { AccessQuestion } from "#cel/library/authorizer.ts";
+import { mutations } from "#cel/library/mutations.ts";
 import { outOfBudget } from "#cel/rule.ts";
 import type { Budget } from "#cel/rule.ts";
 import type { Resource } from "#resources/registry.ts";
+import { objectAs } from "#resources/versions.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 const variableTypes = { ...requestTypes, ...authorizerTypes, params: dynType, variables: dynType };
@@ -33,7 +37,7 @@ export function evaluate(text: string, context: Variables, budget: Budget): Outc
   let program = programs.get(text);
   if (program === undefined) {
     if (programs.size >= programsMax) programs.clear();
-    programs.set(text, (program = compileStored(text, variableTypes).program));
+    programs.set(text, (program = compileStored(text, variableTypes, mutations).program));
   }
   const { outcome, cost } = program(context);
   budget.left -= cost;
@@ -53,6 +57,15 @@ export interface MatchedRequest {
   old: KubeObject | undefined;
 }
 
+export async function inVersion(request: AdmissionRequest, resource: Resource): Promise<MatchedRequest> {
+  const converted = async (object: KubeObject | undefined): Promise<KubeObject | undefined> =>
+    object === undefined || request.speaks !== undefined
+      ? object
+      : objectAs(request.resource, resource, object);
+  const [object, old] = await Promise.all([converted(request.object), converted(request.old)]);
+  return { request, resource, object, old };
+}
+
 /** `object`, `oldObject`, `request` and `authorizer`. */
 export function requestContext(matched: MatchedRequest, authorizer: LocalAuthorizer): Variables {
   return {
@@ -62,6 +75,36 @@ export function requestContext(matched: MatchedRequest, authorizer: LocalAuthori
     namespaceObject: null,
     ...authorizerOf(matched.request, authorizer),
   };
+}
+
+/** Each of a policy's variables is evaluated when it is first used. */
+export function withVariables(
+  request: Variables,
+  { variables: declared = [] }: PolicySpec,
+  budget: Budget,
+): Variables {
+  const outcomes = new Map<string, Outcome>();
+  const variables: Mapping = {
+    typeName: "map",
+    size: declared.length,
+    keys: () => declared.map(({ name = "" }) => name),
+    get(key) {
+      const variable = declared.findLast(({ name }) => name === key);
+      if (variable === undefined) return undefined;
+      const { name = "", expression = "" } = variable;
+      if (!outcomes.has(name)) {
+        // Through dyn(variables) a variable can get at itself.
+        outcomes.set(name, new Failure("it depends on itself"));
+        outcomes.set(name, evaluate(expression, context, budget));
+      }
+      const outcome = outcomes.get(name);
+      return outcome instanceof Failure
+        ? fail(`composited variable "${name}" fails to evaluate: ${outcome.message}`)
+        : outcome;
+    },
+  };
+  const context = { ...request, variables };
+  return context;
 }
 
 type Conditions = readonly { expression?: string }[];
@@ -118,7 +161,7 @@ function kindOf({ group, version, kind }: NonNullable<AdmissionRequest["speaks"]
 }
 
 /** A namespace is in itself, as upstream has it. */
-function namespaceName({ resource: { kind }, namespace, name }: AdmissionRequest): string {
+export function namespaceName({ resource: { kind }, namespace, name }: AdmissionRequest): string {
   return kind.group === "" && kind.plural === "namespaces" ? name : namespace;
 }
 

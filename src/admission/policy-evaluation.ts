@@ -1,85 +1,56 @@
 /** What the expressions of one ValidatingAdmissionPolicy say of a request that it matches. */
-import type { Outcome, Variables } from "#cel/language/steps.ts";
-import { Failure, fail } from "#cel/language/values.ts";
-import type { Mapping } from "#cel/language/values.ts";
+import type { Variables } from "#cel/language/steps.ts";
+import { Failure } from "#cel/language/values.ts";
 import { objectBudget, outOfBudget, usableMessage } from "#cel/rule.ts";
-import type { Budget } from "#cel/rule.ts";
-import { evaluate, failureText, matchConditions } from "./expressions.ts";
-
-export interface PolicyExpressions {
-  matchConditions?: { expression: string }[];
-  variables?: { name: string; expression: string }[];
-  validations?: { expression: string; message?: string; messageExpression?: string; reason?: string }[];
-  auditAnnotations?: { valueExpression: string }[];
-}
+import type { ValidatingPolicy } from "#kinds/admissionregistration/validating-admission-policy.ts";
+import { evaluate, failureText, matchConditions, withVariables } from "./expressions.ts";
 
 export interface Verdict {
   message: string;
   reason: string;
+  expressionIndex: number;
   /** An expression could not be evaluated: the failure policy decides. */
   isError?: true;
 }
 
-/** Nothing where the request is admitted. */
-export function verdictsOf(policy: PolicyExpressions, request: Variables): Verdict[] {
+export interface Judgement {
+  /** None where the request is admitted. */
+  verdicts: Verdict[];
+  /** For the request's audit events. */
+  annotations: [key: string, value: string][];
+}
+
+const annotationLengthMax = 10 * 1024;
+
+export function judgementOf(policy: ValidatingPolicy["spec"], request: Variables): Judgement {
+  const failed = (message: string): Judgement => ({ verdicts: [error(message)], annotations: [] });
   const matches = matchConditions(policy.matchConditions ?? [], request);
-  if (matches !== true) return matches === false ? [] : [error(matches.message)];
+  if (matches !== true)
+    return matches === false ? { verdicts: [], annotations: [] } : failed(matches.message);
   const budget = { left: objectBudget };
   const context = withVariables(request, policy, budget);
-  const verdicts: Verdict[] = [];
-  for (const { expression, message, messageExpression, reason = "Invalid" } of policy.validations ?? []) {
+  const verdicts = (policy.validations ?? []).flatMap((validation, expressionIndex): Verdict[] => {
+    const { expression = "", message, messageExpression, reason = "Invalid" } = validation;
     const outcome = evaluate(expression, context, budget);
-    if (outcome instanceof Failure) verdicts.push(error(failureText(expression, outcome)));
-    else if (outcome !== true) {
-      const made = messageExpression
-        ? usableMessage(evaluate(messageExpression, context, budget))
-        : undefined;
-      verdicts.push({
-        reason,
-        message: made ?? (message?.trim() || `failed expression: ${expression.trim()}`),
-      });
-    }
-  }
-  if (budget.left < 0) return [error(outOfBudget)];
-  // Annotations have a budget of their own. Their values have no log to go to, but their failures count.
+    if (outcome instanceof Failure) return [error(failureText(expression, outcome), expressionIndex)];
+    if (outcome === true) return [];
+    const made = messageExpression ? usableMessage(evaluate(messageExpression, context, budget)) : undefined;
+    const text = made ?? (message?.trim() || `failed expression: ${expression.trim()}`);
+    return [{ reason, expressionIndex, message: text }];
+  });
+  if (budget.left < 0) return failed(outOfBudget);
+  // Annotations have a budget of their own.
   budget.left = objectBudget;
-  for (const { valueExpression } of policy.auditAnnotations ?? []) {
+  const annotations: Judgement["annotations"] = [];
+  for (const { key = "", valueExpression = "" } of policy.auditAnnotations ?? []) {
     const outcome = evaluate(valueExpression, context, budget);
     if (outcome instanceof Failure) verdicts.push(error(failureText(valueExpression, outcome)));
+    else if (typeof outcome === "string" && outcome.trim() !== "")
+      annotations.push([key, outcome.trim().slice(0, annotationLengthMax)]);
   }
-  return budget.left < 0 ? [error(outOfBudget)] : verdicts;
+  return budget.left < 0 ? failed(outOfBudget) : { verdicts, annotations };
 }
 
-function error(message: string): Verdict {
-  return { message, reason: "Invalid", isError: true };
-}
-
-/** Each of the policy's variables is evaluated when it is first used. */
-function withVariables(
-  request: Variables,
-  { variables: declared = [] }: PolicyExpressions,
-  budget: Budget,
-): Variables {
-  const outcomes = new Map<string, Outcome>();
-  const variables: Mapping = {
-    typeName: "map",
-    size: declared.length,
-    keys: () => declared.map(({ name }) => name),
-    get(key) {
-      const variable = declared.findLast(({ name }) => name === key);
-      if (variable === undefined) return undefined;
-      const { name, expression } = variable;
-      if (!outcomes.has(name)) {
-        // Through dyn(variables) a variable can get at itself.
-        outcomes.set(name, new Failure("it depends on itself"));
-        outcomes.set(name, evaluate(expression, context, budget));
-      }
-      const outcome = outcomes.get(name);
-      return outcome instanceof Failure
-        ? fail(`composited variable "${name}" fails to evaluate: ${outcome.message}`)
-        : outcome;
-    },
-  };
-  const context = { ...request, variables };
-  return context;
+function error(message: string, expressionIndex = 0): Verdict {
+  return { message, reason: "Invalid", expressionIndex, isError: true };
 }

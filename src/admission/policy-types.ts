@@ -15,6 +15,7 @@ import type { Type } from "#cel/language/types.ts";
 import { Failure } from "#cel/language/values.ts";
 import { environmentAt, storedLevel } from "#cel/levels.ts";
 import { authorizerTypes } from "#cel/library/authorizer.ts";
+import { resourceOfKind } from "./policy-bindings.ts";
 
 export interface ExpressionWarning {
   fieldRef: string;
@@ -74,16 +75,6 @@ function kindsOf(registry: ResourceRegistry, { matchConstraints }: Policy["spec"
         }
   }
   return [...found];
-}
-
-function resourceOfKind(
-  registry: ResourceRegistry,
-  paramKind: Policy["spec"]["paramKind"],
-): Resource | undefined {
-  const [version = "", group = ""] = (paramKind?.apiVersion ?? "").split("/").toReversed();
-  return [...registry.all()].find(
-    ({ kind }) => kind.group === group && kind.version === version && kind.kind === paramKind?.kind,
-  );
 }
 
 function titleOf({ kind: { group, version, kind } }: Resource): string {

@@ -17,6 +17,8 @@ export function isExempt({ resource: { kind } }: AdmissionRequest): boolean {
 }
 
 const exempt: ReadonlySet<string> = new Set([
+  "mutatingadmissionpolicies",
+  "mutatingadmissionpolicybindings",
   "validatingadmissionpolicies",
   "validatingadmissionpolicybindings",
   "validatingwebhookconfigurations",

@@ -1,219 +1,78 @@
 /**
- * ValidatingAdmissionPolicy: policies in CEL that refuse or warn of requests, put into force by bindings
- * (k8s.io/apiserver, admission/plugin/policy/validating). Audit annotations have no log to go to.
+ * ValidatingAdmissionPolicy: policies in CEL that refuse requests, warn of them or annotate their audit events, put
+ * into force by bindings (k8s.io/apiserver, admission/plugin/policy/validating).
  */
-import { StatusError, statusReasons } from "#base/errors.ts";
-import type { StatusReason } from "#base/errors.ts";
-import { matchesLabelSelector } from "#kinds/label-selector.ts";
-import type { LabelSelector } from "#kinds/label-selector.ts";
-import type { KubeObject } from "#kinds/object.ts";
-import type { MatchResources } from "#kinds/admissionregistration/policy-rules.ts";
 import { withDecisions } from "#auth/authorizer.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
-import { fromJson } from "#cel/json-values.ts";
-import type { Entry } from "#resources/cache/entry.ts";
-import { objectKey } from "#resources/registry.ts";
-import type { Resource, ResourceRegistry } from "#resources/registry.ts";
-import { objectAs } from "#resources/versions.ts";
-import { qualified } from "#base/status.ts";
+import { StatusError, statusReasons } from "#base/errors.ts";
+import type { StatusReason } from "#base/errors.ts";
+import { forbiddenError } from "#base/status.ts";
+import type { ValidatingBinding } from "#kinds/admissionregistration/validating-admission-policy-binding.ts";
+import type { ValidatingPolicy } from "#kinds/admissionregistration/validating-admission-policy.ts";
+import type { ResourceRegistry } from "#resources/registry.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
-import { requestContext } from "./expressions.ts";
-import { verdictsOf } from "./policy-evaluation.ts";
-import type { PolicyExpressions, Verdict } from "./policy-evaluation.ts";
-import { equivalentsOf, isExempt, namespaceOf, ruleMatches, selectorsMatch } from "./request-match.ts";
+import { inVersion } from "./expressions.ts";
+import { BoundPolicies, ignoresErrors } from "./policy-bindings.ts";
+import type { PolicyError } from "./policy-bindings.ts";
+import { judgementOf } from "./policy-evaluation.ts";
 
-interface Policy extends KubeObject {
-  spec: PolicyExpressions & {
-    paramKind?: { apiVersion?: string; kind?: string };
-    matchConstraints?: MatchResources;
-    failurePolicy?: "Fail" | "Ignore";
-  };
-}
-
-interface Binding extends KubeObject {
-  spec: {
-    policyName?: string;
-    paramRef?: {
-      name?: string;
-      namespace?: string;
-      selector?: LabelSelector;
-      parameterNotFoundAction?: "Allow" | "Deny";
-    };
-    matchResources?: MatchResources;
-    validationActions?: ("Deny" | "Warn" | "Audit")[];
-  };
-}
-
-interface Access {
-  registry: ResourceRegistry;
-  authorizer: Authorizer;
-}
-
-const group = "admissionregistration.k8s.io";
+type Policies = BoundPolicies<ValidatingPolicy, ValidatingBinding>;
+type Denial = PolicyError & { reason?: string };
 
 export function validatingAdmissionPolicy(
   registry: ResourceRegistry,
   authorizer: Authorizer,
 ): AdmissionPlugin {
+  const policies: Policies = new BoundPolicies(registry, "validating");
   return {
     name: "ValidatingAdmissionPolicy",
-    validate(request) {
-      const bindings = objects<Binding>(registry, "validatingadmissionpolicybindings");
-      if (bindings.length === 0 || isExempt(request)) return;
-      return judgeAll({ registry, authorizer }, bindings, request);
-    },
+    validate: (request) => (policies.mayConcern(request) ? judge(policies, authorizer, request) : undefined),
   };
 }
 
-async function judgeAll(
-  access: Access,
-  bindings: readonly Binding[],
-  request: AdmissionRequest,
-): Promise<void> {
-  const policies = new Map(
-    objects<Policy>(access.registry, "validatingadmissionpolicies").map((each) => [each.metadata.name, each]),
-  );
-  const denials: { verdict: Verdict; text: string }[] = [];
-  for (const binding of bindings) {
-    const policy = policies.get(binding.spec.policyName ?? "");
-    if (policy === undefined) continue;
-    const names = `ValidatingAdmissionPolicy '${policy.metadata.name ?? ""}' with binding '${binding.metadata.name ?? ""}'`;
-    for (const verdict of await judge(access, policy, binding, request)) {
-      const actions = binding.spec.validationActions ?? [];
-      if (actions.includes("Deny"))
-        denials.push({ verdict, text: `${names} denied request: ${verdict.message}` });
-      if (actions.includes("Warn"))
-        request.warnings.push(`Validation failed for ${names}: ${verdict.message}`);
+async function judge(policies: Policies, authorizer: Authorizer, request: AdmissionRequest): Promise<void> {
+  const { invocations, errors } = await policies.find(request);
+  const denials: Denial[] = errors;
+  const annotations = new Map<string, Set<string>>();
+  const audited: object[] = [];
+  for (const { policy, binding, resource, params } of invocations) {
+    const matched = await inVersion(request, resource);
+    const judgement = await withDecisions(authorizer, (decided) =>
+      judgementOf(policy.spec, policies.contextOf(matched, params, decided)),
+    );
+    const validationActions = binding.spec.validationActions ?? [];
+    const names = { policy: policy.metadata.name, binding: binding.metadata.name };
+    for (const { message, reason, expressionIndex, isError } of judgement.verdicts) {
+      if (isError === true && ignoresErrors(policy)) continue;
+      if (validationActions.includes("Deny")) denials.push({ policy, binding, message, reason });
+      if (validationActions.includes("Warn"))
+        request.warnings.push(`Validation failed for ${titleOf({ policy, binding })}: ${message}`);
+      if (validationActions.includes("Audit"))
+        audited.push({ message, ...names, expressionIndex, validationActions });
     }
+    for (const [key, value] of judgement.annotations)
+      annotations.getOrInsert(`${names.policy}/${key}`, new Set()).add(value);
   }
-  const [first] = denials;
-  if (first === undefined) return;
-  throw refusal(
-    request,
-    first.verdict.reason,
-    denials.map((each) => each.text),
-  );
+  for (const [key, values] of annotations) request.audit?.annotate(key, [...values].join(", "));
+  // An annotation is set once, so upstream tells of the first alone.
+  if (audited.length > 0)
+    request.audit?.annotate(
+      "validation.policy.admission.k8s.io/validation_failure",
+      JSON.stringify([audited[0]]),
+    );
+  if (denials[0] !== undefined) throw refusal(request, denials[0]);
 }
 
-/** Decoded policies and bindings, by their cache entries: they change rarely and are needed at each write. */
-const decoded = new WeakMap<Entry, KubeObject>();
+function titleOf({ policy, binding }: Omit<PolicyError, "message">): string {
+  const bound = binding === undefined ? "" : ` with binding '${binding.metadata.name}'`;
+  return `ValidatingAdmissionPolicy '${policy.metadata.name}'${bound}`;
+}
 
-function objects<T extends KubeObject>(registry: ResourceRegistry, plural: string): T[] {
-  const entries = registry.builtIn(group, plural).stored?.cache.list("") ?? [];
-  return entries.map((entry) => {
-    let object = decoded.get(entry);
-    if (object === undefined) decoded.set(entry, (object = entry.decode()));
-    return object as T;
+function refusal({ resource, name }: AdmissionRequest, denial: Denial): StatusError {
+  const { reason = "Invalid" } = denial;
+  const why = `${titleOf(denial)} denied request: ${denial.message}`;
+  const { message, details } = forbiddenError(resource.groupResource, name, why);
+  return new StatusError(reason in statusReasons ? (reason as StatusReason) : "Invalid", message, {
+    details: { ...details, causes: [{ message: why }] },
   });
-}
-
-function refusal(request: AdmissionRequest, reason: string, texts: readonly string[]): StatusError {
-  const { groupResource } = request.resource;
-  const known = reason in statusReasons ? (reason as StatusReason) : "Invalid";
-  return new StatusError(
-    known,
-    `${qualified(groupResource)} ${JSON.stringify(request.name)} is forbidden: ${texts[0] ?? ""}`,
-    {
-      details: {
-        name: request.name,
-        ...(groupResource.group === "" ? {} : { group: groupResource.group }),
-        kind: groupResource.resource,
-        causes: texts.map((message) => ({ message })),
-      },
-    },
-  );
-}
-
-/** The validations of one policy, under one binding, that this request fails. */
-async function judge(
-  { registry, authorizer }: Access,
-  policy: Policy,
-  binding: Binding,
-  request: AdmissionRequest,
-): Promise<Verdict[]> {
-  const { spec } = policy;
-  const resource =
-    spec.matchConstraints === undefined
-      ? undefined
-      : matchedResource(registry, spec.matchConstraints, request);
-  if (resource === undefined) return [];
-  const { matchResources } = binding.spec;
-  if (matchResources !== undefined && matchedResource(registry, matchResources, request) === undefined)
-    return [];
-  const fails = (spec.failurePolicy ?? "Fail") === "Fail";
-  const inVersion = async (object: KubeObject | undefined): Promise<KubeObject | undefined> =>
-    object === undefined || request.speaks !== undefined
-      ? object
-      : objectAs(request.resource, resource, object);
-  const [object, old] = [await inVersion(request.object), await inVersion(request.old)];
-  const params = paramsOf(registry, policy, binding, request);
-  if (params === "missing") {
-    const denies = binding.spec.paramRef?.parameterNotFoundAction === "Deny" && fails;
-    return denies
-      ? [
-          {
-            message:
-              "failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
-            reason: "Invalid",
-          },
-        ]
-      : [];
-  }
-  return withDecisions(authorizer, (decided) => {
-    const context = {
-      ...requestContext({ request, resource, object, old }, decided),
-      namespaceObject: fromJson(namespaceOf(registry, request)),
-    };
-    return params
-      .flatMap((each) => verdictsOf(spec, { ...context, params: fromJson(each) }))
-      .filter(({ isError }) => fails || isError !== true);
-  });
-}
-
-/** In which version the request is meant; undefined where it is not. Without rules every resource is. */
-function matchedResource(
-  registry: ResourceRegistry,
-  constraints: MatchResources,
-  request: AdmissionRequest,
-): Resource | undefined {
-  const { matchPolicy } = constraints;
-  const rules = constraints.resourceRules ?? [];
-  const excluding = constraints.excludeResourceRules ?? [];
-  const labels = () => namespaceOf(registry, request)?.metadata.labels;
-  if (!selectorsMatch(constraints, request, labels)) return undefined;
-  const candidates =
-    matchPolicy === "Exact"
-      ? [request.resource]
-      : [request.resource, ...equivalentsOf(registry, request.resource)];
-  if (candidates.some((each) => excluding.some((rule) => ruleMatches(rule, each, request)))) return undefined;
-  if (rules.length === 0) return request.resource;
-  return candidates.find((each) => rules.some((rule) => ruleMatches(rule, each, request)));
-}
-
-/** The parameter objects: one evaluation for each. `[undefined]`: the policy takes none. */
-function paramsOf(
-  registry: ResourceRegistry,
-  policy: Policy,
-  binding: Binding,
-  request: AdmissionRequest,
-): (KubeObject | undefined)[] | "missing" {
-  const { paramKind } = policy.spec;
-  const { paramRef } = binding.spec;
-  if (paramKind === undefined || paramRef === undefined) return [undefined];
-  const resource = [...registry.all()].find(
-    (each) => each.groupVersion === paramKind.apiVersion && each.kind.kind === paramKind.kind,
-  );
-  const stored = resource?.stored;
-  if (resource === undefined || stored === undefined) return "missing";
-  const namespace = resource.namespaced ? (paramRef.namespace ?? request.namespace) : "";
-  const found =
-    paramRef.name !== undefined && paramRef.name !== ""
-      ? [stored.cache.get(objectKey(stored, namespace, paramRef.name))?.decode()].filter(
-          (each) => each !== undefined,
-        )
-      : stored.cache
-          .list(namespace)
-          .map((entry) => entry.decode())
-          .filter((each) => matchesLabelSelector(paramRef.selector ?? {}, each.metadata.labels ?? {}));
-  return found.length === 0 ? "missing" : found;
 }

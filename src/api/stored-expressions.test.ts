@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { allKinds } from "#kinds/all.ts";
 import { withExpressionErrors } from "#admission/expression-kinds.ts";
-import { verdictsOf } from "#admission/policy-evaluation.ts";
+import { judgementOf } from "#admission/policy-evaluation.ts";
 import { withDefinitionDefaults } from "#crd/definition-strategy.ts";
 import { validateDefinitionUpdate } from "#crd/validate-definition.ts";
 
@@ -62,12 +62,12 @@ test("a policy keeps its expressions, unless the update takes away what they nee
 });
 
 test("a variable that gets at itself fails", () => {
-  const [verdict] = verdictsOf(
+  const { verdicts } = judgementOf(
     {
       variables: [{ name: "a", expression: "dyn(variables).a" }],
       validations: [{ expression: "variables.a == 1" }],
     },
     {},
   );
-  assert.match(verdict?.message ?? "", /it depends on itself$/);
+  assert.match(verdicts[0]?.message ?? "", /it depends on itself$/);
 });

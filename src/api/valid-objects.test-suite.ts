@@ -89,6 +89,20 @@ export const valid: Readonly<Record<string, { path: string; object: Record<strin
     value: 1,
   }),
   runtimeclasses: cluster("/apis/node.k8s.io/v1", "node.k8s.io/v1", "RuntimeClass", { handler: "h" }),
+  mutatingadmissionpolicies: cluster(
+    "/apis/admissionregistration.k8s.io/v1",
+    "admissionregistration.k8s.io/v1",
+    "MutatingAdmissionPolicy",
+    {
+      spec: {
+        matchConstraints: {
+          resourceRules: [{ apiGroups: [""], apiVersions: ["v1"], resources: ["pods"], operations: ["*"] }],
+        },
+        mutations: [{ patchType: "ApplyConfiguration", applyConfiguration: { expression: "Object{}" } }],
+        reinvocationPolicy: "Never",
+      },
+    },
+  ),
   validatingadmissionpolicies: cluster(
     "/apis/admissionregistration.k8s.io/v1",
     "admissionregistration.k8s.io/v1",

@@ -21,7 +21,7 @@ test("Kubernetes's libraries", () => {
     "['a', 'b'].indexOf('b') == 1",
     `strings.quote('a "b"\\n') == '"a \\\\"b\\\\"\\\\n"'`,
     `'%s %s'.format([[1, 'a', 1.5, null], {'b': 1, 'a': [true]}]) == '[1, "a", 1.500000, null] {"a":[true], "b":1}'`,
-    "'%f %.1f %e'.format([1234.5, 0.25, 1234.5]) == '1,234.500000 0.2 1.234500 × 10⁰³'",
+    "'%f %.1f %e'.format([1234.5, 0.25, 1234.5]) == '1,234.500000 0.2 1.234500×10⁰³'",
     `'%s %s'.format([duration('90m'), [duration('500ms')]]) == '5400s [duration("0.5s")]'`,
     "string(timestamp('2020-01-01T00:00:00.5Z')) == '2020-01-01T00:00:00.5Z' && int(timestamp('1970-01-01T00:01:00Z')) == 60",
     "[duration('1m'), duration('2m')].sum() == duration('180s') && string(duration('-1500ms')) == '-1.5s'",

@@ -11,6 +11,7 @@ import type { Node } from "./language/syntax-tree.ts";
 import type { Type } from "./language/types.ts";
 import { Failure } from "./language/values.ts";
 import { environmentAt, storedLevel } from "./levels.ts";
+import type { Extension } from "./levels.ts";
 
 export interface Compiled {
   root: Node;
@@ -34,8 +35,9 @@ export function compile(text: string, environment: Environment): Compiled | Fail
 export function compileStored(
   text: string,
   variables: Readonly<Record<string, Type>>,
+  extension?: Extension,
 ): { root: Node; program: Program } {
-  const environment = environmentAt(storedLevel, variables);
+  const environment = environmentAt(storedLevel, variables, extension);
   const { root, problems } = parse(text, environment, true);
   if (problems.length > 0)
     return { root, program: failing(`compilation failed: ${problemsText(text, problems)}`) };

@@ -32,7 +32,8 @@ const formats: Readonly<Record<string, DeclaredType>> = {
  * metadata. The types of objects are named by their paths from `name`.
  */
 export function declaredType(schema: Schema, isWhole?: boolean, name = "selfType"): DeclaredType | undefined {
-  if (schema["x-kubernetes-int-or-string"] === true) return scalar("dyn", contentBytesMax, 1);
+  if (schema["x-kubernetes-int-or-string"] === true)
+    return scalar("dyn", schema.maxLength === undefined ? contentBytesMax : schema.maxLength * 4, 1);
   switch (schema.type) {
     case "array":
       return ofList(schema, name);

@@ -42,14 +42,20 @@ const introduced: readonly [level: number, ...libraries: (() => Library)[]][] = 
   [storedLevel, storedOnly],
 ];
 
-/** Made for the first expression: a cluster without any pays nothing. */
-const made = new Map<number, ReturnType<typeof environmentsOf>>();
+/** What only some expressions have, beside the libraries of their level. */
+export type Extension = () => Library;
 
-export function environmentAt(level: number, variables: Readonly<Record<string, Type>>): Environment {
-  let withVariables = made.get(level);
-  if (withVariables === undefined) {
+/** Made for the first expression: a cluster without any pays nothing. */
+const made = new Map<Extension | undefined, Map<number, ReturnType<typeof environmentsOf>>>();
+
+export function environmentAt(
+  level: number,
+  variables: Readonly<Record<string, Type>>,
+  extension?: Extension,
+): Environment {
+  const levels = made.getOrInsertComputed(extension, () => new Map());
+  return levels.getOrInsertComputed(level, () => {
     const offered = introduced.flatMap(([since, ...libraries]) => (since <= level ? libraries : []));
-    made.set(level, (withVariables = environmentsOf(offered.map((library) => library()))));
-  }
-  return withVariables(variables);
+    return environmentsOf(offered.concat(extension ?? []).map((library) => library()));
+  })(variables);
 }

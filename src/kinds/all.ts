@@ -61,6 +61,8 @@ import { storageClass } from "./storage/storage-class.ts";
 import { subjectAccessReview } from "./authorization/subject-access-review.ts";
 import { tokenReview } from "./authentication/token-review.ts";
 import { uncompiled } from "./resource/device-fields.ts";
+import { mutatingAdmissionPolicy } from "./admissionregistration/mutating-admission-policy.ts";
+import { mutatingAdmissionPolicyBinding } from "./admissionregistration/mutating-admission-policy-binding.ts";
 import { validatingAdmissionPolicy } from "./admissionregistration/validating-admission-policy.ts";
 import { validatingAdmissionPolicyBinding } from "./admissionregistration/validating-admission-policy-binding.ts";
 import { validatingWebhookConfiguration } from "./admissionregistration/validating-webhook-configuration.ts";
@@ -121,6 +123,8 @@ export const allKinds: readonly AnyKind[] = [
   volumeAttachment,
   volumeAttributesClass,
   mutatingWebhookConfiguration,
+  mutatingAdmissionPolicy,
+  mutatingAdmissionPolicyBinding,
   validatingAdmissionPolicy,
   validatingAdmissionPolicyBinding,
   validatingWebhookConfiguration,

@@ -1,7 +1,7 @@
 /**
  * JSON patch (RFC 6902), with the liberties that upstream's implementation takes and clients have come
  * to rely on: negative indices count from the end, "replace" of a missing member adds it, a "test" for
- * null passes on a missing member. Why a patch does not apply is not told, as upstream does not either.
+ * null passes on a missing member. Why a patch does not apply is not told to clients, as upstream does not either.
  */
 import { StatusError } from "#base/errors.ts";
 import { setMember } from "#base/member.ts";
@@ -30,7 +30,8 @@ export function applyJsonPatch(doc: unknown, patch: unknown): unknown {
       copied += copiedSize(root.value, operation, walked);
       if (copied > copiedCharactersMax) throw copiesTooMuch(copied);
     }
-    if (!applyOperation(root, operation, walked)) throw doesNotApply();
+    const why = applyOperation(root, operation ?? {}, walked);
+    if (why !== undefined) throw new PatchMisfit(why);
   }
   for (const container of walked) sortInPlace(container);
   return root.value;
@@ -84,10 +85,19 @@ function cannotDecode(value: unknown, goType: string): StatusError {
   );
 }
 
-function doesNotApply(): StatusError {
-  return new StatusError("Invalid", "the server rejected our request due to an error in our request", {
-    details: {},
-  });
+/** An operation does not apply. */
+export class PatchMisfit extends StatusError {
+  /** As upstream's library says it. Admission tells it. */
+  readonly why: string;
+
+  constructor(why: string) {
+    super("Invalid", "the server rejected our request due to an error in our request", { details: {} });
+    this.why = why;
+  }
+
+  get isFailedTest(): boolean {
+    return this.why.startsWith("testing value ");
+  }
 }
 
 interface Place {
@@ -95,39 +105,62 @@ interface Place {
   key: string;
 }
 
-/** False when the operation does not apply. */
+/** Why the operation does not apply, if it doesn't. */
 function applyOperation(
   root: { value: unknown },
-  operation: JsonObject | null,
+  operation: JsonObject,
   walked: Set<unknown>,
-): boolean {
-  const path = typeof operation?.["path"] === "string" ? operation["path"] : undefined;
-  if (operation === null || path === undefined) return false;
+): string | undefined {
+  const { op, path, from } = operation;
+  if (typeof op !== "string" || !["add", "remove", "replace", "test", "move", "copy"].includes(op))
+    return `Unexpected kind: ${typeof op === "string" ? op : "unknown"}`;
+  if (typeof path !== "string") return `${op} operation failed to decode path: missing value`;
+  if (op === "move" || op === "copy") return transfer(op, root.value, from, path, walked);
   const value = cloneJson(operation["value"] ?? null);
-  switch (operation["op"]) {
-    case "add":
-      return add(findPlace(root.value, path, walked), value);
-    case "remove":
-      return remove(findPlace(root.value, path, walked));
-    case "replace":
-      if (path !== "") return replace(findPlace(root.value, path, walked), value);
-      if (typeof value !== "object" || value === null) return false;
-      root.value = value;
-      return true;
-    case "test":
-      return test(root.value, path, value, walked);
-    case "move":
-    case "copy": {
-      if (typeof operation["from"] !== "string") return false;
-      const source = findPlace(root.value, operation["from"], walked);
-      const found = source === undefined ? undefined : get(source);
-      if (source === undefined || found === undefined) return false;
-      if (operation["op"] === "move" && !remove(source)) return false;
-      return add(findPlace(root.value, path, walked), cloneJson(found.value ?? null));
-    }
-    default:
-      return false;
+  if (op === "test") return test(root.value, path, value, walked);
+  if (op === "replace" && path === "") {
+    if (typeof value !== "object" || value === null) return "replace operation value must be object or array";
+    root.value = value;
+    return undefined;
   }
+  const place = findPlace(root.value, path, walked);
+  if (place === undefined) return lacks(op, `path: ${op === "replace" ? path : `"${path}"`}`);
+  if (op === "replace") return replace(place, value) ? undefined : lacks(op, `key: ${path}`);
+  const isDone = op === "add" ? add(place, value) : remove(place);
+  return isDone ? undefined : `error in ${op} for path: '${path}': ${wrongKey(place, op === "add")}`;
+}
+
+function transfer(
+  op: "move" | "copy",
+  doc: unknown,
+  from: unknown,
+  path: string,
+  walked: Set<unknown>,
+): string | undefined {
+  if (typeof from !== "string")
+    return `${op} operation failed to decode from: operation, missing from field: missing value`;
+  const source = findPlace(doc, from, walked);
+  if (source === undefined) return lacks(op, `from path: ${from}`);
+  const found = get(source);
+  if (found === undefined || (op === "move" && !remove(source)))
+    return `error in ${op} for ${op === "move" ? `path: '${source.key}'` : `from: '${from}'`}: ${wrongKey(source)}`;
+  const place = findPlace(doc, path, walked);
+  if (place === undefined) return lacks(op, `destination path: ${path}`);
+  if (add(place, cloneJson(found.value ?? null))) return undefined;
+  const what = op === "move" ? `error in move for path: '${path}'` : "error while adding value during copy";
+  return `${what}: ${wrongKey(place, true)}`;
+}
+
+function lacks(op: string, what: string): string {
+  return `${op} operation does not apply: doc is missing ${what}: missing value`;
+}
+
+function wrongKey({ container, key }: Place, isAdded = false): string {
+  if (!Array.isArray(container)) return `Unable to remove nonexistent key: ${key}: missing value`;
+  if (wholeNumber.test(key))
+    return `Unable to access invalid index: ${Number(key)}: invalid index referenced`;
+  const unreadable = `strconv.Atoi: parsing ${JSON.stringify(key)}: invalid syntax`;
+  return isAdded ? `value was not a proper array index: '${key}': ${unreadable}` : unreadable;
 }
 
 /** Adds the containers on the way to `walked`: upstream writes those sorted. */
@@ -165,9 +198,7 @@ function get({ container, key }: Place): { value: unknown } | undefined {
   return index === undefined ? undefined : { value: container[index] };
 }
 
-function add(place: Place | undefined, value: unknown): boolean {
-  if (place === undefined) return false;
-  const { container, key } = place;
+function add({ container, key }: Place, value: unknown): boolean {
   if (!Array.isArray(container)) {
     setMember(container, key, value);
     return true;
@@ -182,9 +213,7 @@ function add(place: Place | undefined, value: unknown): boolean {
   return true;
 }
 
-function replace(place: Place | undefined, value: unknown): boolean {
-  if (place === undefined) return false;
-  const { container, key } = place;
+function replace({ container, key }: Place, value: unknown): boolean {
   if (!Array.isArray(container)) {
     setMember(container, key, value);
     return true;
@@ -195,9 +224,7 @@ function replace(place: Place | undefined, value: unknown): boolean {
   return true;
 }
 
-function remove(place: Place | undefined): boolean {
-  if (place === undefined) return false;
-  const { container, key } = place;
+function remove({ container, key }: Place): boolean {
   if (!Array.isArray(container)) {
     if (!Object.hasOwn(container, key)) return false;
     delete container[key];
@@ -209,15 +236,20 @@ function remove(place: Place | undefined): boolean {
   return true;
 }
 
-function test(doc: unknown, path: string, expected: unknown, walked: Set<unknown>): boolean {
-  if (path === "") return equalJson(doc, expected);
+function test(doc: unknown, path: string, expected: unknown, walked: Set<unknown>): string | undefined {
+  const failed = `testing value ${path} failed: test failed`;
+  if (path === "") return equalJson(doc, expected) ? undefined : failed;
   const place = findPlace(doc, path, walked);
-  const found = place === undefined ? undefined : get(place);
-  return found !== undefined && equalJson(found.value ?? null, expected);
+  if (place === undefined) return `test operation does not apply: is missing path: ${path}: missing value`;
+  const found = get(place);
+  if (found === undefined) return `error in test for path: '${path}': ${wrongKey(place)}`;
+  return equalJson(found.value ?? null, expected) ? undefined : failed;
 }
 
+const wholeNumber = /^[+-]?\d+$/;
+
 function indexWithin(key: string, length: number): number | undefined {
-  if (!/^[+-]?\d+$/.test(key)) return undefined;
+  if (!wholeNumber.test(key)) return undefined;
   const index = Number(key);
   if (index >= length || index < -length) return undefined;
   return index < 0 ? index + length : index;

@@ -233,7 +233,7 @@ function schemeOf(group: string): string {
   return group === "apiregistration.k8s.io" ? "pkg/apiserver/scheme/scheme.go:28" : legacyScheme;
 }
 
-function runDecode(value: Record<string, unknown>, expected: ExpectedKind): Decoded {
+export function runDecode(value: Record<string, unknown>, expected: ExpectedKind): Decoded {
   if (expected.decode !== undefined) return expected.decode(value);
   if (findSchema(expected.schemaName) === undefined) {
     return { object: value, unknownFields: [], errors: [] };

@@ -22,7 +22,7 @@ const definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 /** Notes a text, without what changes from run to run and what each refusal repeats. */
 export function note({ said }: Case, text: string): void {
   const short = text
-    .replace(/Invalid value: apiextensions\.ValidationRule\{.*OptionalOldSelf:\(\*bool\)\(\w+\)\}: /, "")
+    .replace(/Invalid value: \{"Rule":.*"OptionalOldSelf":\w+\}: /, "")
     .replace(/ \(try simplifying the rule.*\)$/, "")
     .replaceAll("\r", "␍")
     .replaceAll(/selfType\d+/g, "selfType")

@@ -81,7 +81,7 @@ async function noteValues(send: JsonClient, cases: readonly Case[]): Promise<voi
   }));
   await withDefinition(send, schemaOf(rules, 1), async (served) => {
     for (const { message } of causesOf(await served.create({ all: [self] }))) {
-      const [, text = "", index] = /^Invalid value: "object": (.*?) ?#(\d+)$/s.exec(message) ?? [];
+      const [, text = "", index] = /^Invalid value: (?:"object": )?(.*?) ?#(\d+)$/s.exec(message) ?? [];
       const each = cases[Number(index)];
       if (each === undefined) throw new Error(`about no expression: ${message}`);
       note(each, text === "" ? "= (no text)" : text);

@@ -1,6 +1,7 @@
 /** The transcripts beside this file: a case on each line, and indented below it what upstream's API server said. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Case, Judge } from "./asking.ts";
+import { judgeMutations } from "./judge-mutations.ts";
 import { judgePolicies } from "./judge-policies.ts";
 import { judgeCosts, judgeRules } from "./judge-rules.ts";
 import { judgeSchemas } from "./judge-schemas.ts";
@@ -13,6 +14,7 @@ export const judges: Readonly<Record<string, Judge>> = {
   costs: judgeCosts,
   schemas: judgeSchemas,
   policies: judgePolicies,
+  mutations: judgeMutations,
 };
 
 const indent = "    ";

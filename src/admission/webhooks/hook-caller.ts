@@ -3,16 +3,14 @@
  * with a failure is up to the caller, by the webhook's failurePolicy.
  */
 import type { Random } from "#base/ports.ts";
-import type { KubeObject } from "#kinds/object.ts";
 import type { WebhookTarget } from "#kinds/webhook-target.ts";
 import type { AdmissionRequest } from "../admission.ts";
-import { conditionsHold, requestContext } from "../expressions.ts";
+import { conditionsHold, inVersion, requestContext } from "../expressions.ts";
 import type { MatchedRequest } from "../expressions.ts";
 import { namespaceOf, selectorsMatch } from "../request-match.ts";
 import { withDecisions } from "#auth/authorizer.ts";
 import type { Authorizer } from "#auth/authorizer.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
-import { objectAs } from "#resources/versions.ts";
 import { forbiddenError } from "#base/status.ts";
 import { WebhookRejection, admissionReview, readAnswer, reviewVersion } from "./admission-review.ts";
 import type { AdmissionAnswer } from "./admission-review.ts";
@@ -53,12 +51,7 @@ export class HookCaller {
     const { webhook, resource } = hook;
     if (!selectorsMatch(webhook, request, () => namespaceOf(registry, request)?.metadata.labels))
       return undefined;
-    const inVersion = async (object: KubeObject | undefined): Promise<KubeObject | undefined> =>
-      object === undefined || request.speaks !== undefined
-        ? object
-        : objectAs(request.resource, resource, object);
-    const [object, old] = await Promise.all([inVersion(request.object), inVersion(request.old)]);
-    const matched = { request, resource, object, old };
+    const matched = await inVersion(request, resource);
     const { matchConditions = [] } = webhook;
     if (matchConditions.length === 0) return matched;
     try {

@@ -2,8 +2,7 @@
 import type { KubeObject } from "#kinds/object.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import type { MatchedRequest } from "../expressions.ts";
-import { applyJsonPatch } from "#patch/json-patch.ts";
-import { isObject } from "#base/json.ts";
+import { PatchMisfit, applyJsonPatch } from "#patch/json-patch.ts";
 import { objectAs } from "#resources/versions.ts";
 import { internalError } from "#base/status.ts";
 import { decodeValue, expectedKind } from "#wire/body.ts";
@@ -57,10 +56,10 @@ export async function patchObject(
   const expected = request.speaks ?? expectedKind(resource);
   let patched: KubeObject;
   try {
-    const document = applied(object, operations);
+    const document = applyJsonPatch(object, operations);
     patched = decodeValue(document as Record<string, unknown>, expected, () => [], "Ignore", []);
   } catch (error) {
-    throw internalError(error);
+    throw internalError(error instanceof PatchMisfit ? error.why : error);
   }
   if (request.speaks !== undefined) return patched;
   resource.kind.applyDefaults?.(patched);
@@ -76,27 +75,4 @@ function parsePatch(text: string): unknown[] {
   } catch (error) {
     throw internalError(error);
   }
-}
-
-/** Throws an Error that names the operation which does not apply. */
-function applied(object: KubeObject, operations: readonly unknown[]): unknown {
-  try {
-    return applyJsonPatch(object, operations);
-  } catch (error) {
-    let document: unknown = object;
-    for (const operation of operations) {
-      try {
-        document = applyJsonPatch(document, [operation]);
-      } catch {
-        throw new Error(doesNotApply(operation), { cause: error });
-      }
-    }
-    throw error;
-  }
-}
-
-function doesNotApply(operation: unknown): string {
-  const { op, path } = (isObject(operation) ? operation : {}) as { op?: string; path?: string };
-  if (op === "test") return `testing value ${path} failed: test failed`;
-  return `${op} operation does not apply: doc is missing path: ${JSON.stringify(path)}: missing value`;
 }

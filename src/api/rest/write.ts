@@ -143,6 +143,8 @@ async function storeCandidate(
     nameIsGenerated,
     name: nameIsGenerated ? (metadata.generateName ?? "") : admission.name,
   });
+  // A policy or a webhook may have named another.
+  ensureNamespace(request, object);
   prepareCreate(core, request, object, options);
   const writer = await core.admission.validate(admission);
   const place = placeOf(resource, request.namespace, metadata.name ?? "");

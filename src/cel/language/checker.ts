@@ -152,7 +152,7 @@ class Checker {
   }
 
   #message(node: Message): Type {
-    const message = this.#environment.messages.get(node.name);
+    const message = this.#environment.message(node.name);
     if (message === undefined) {
       const other = this.#lookUp(node.name);
       if (other === undefined) return this.#undeclared(node);

@@ -12,7 +12,8 @@ export interface Library {
   /** By name and the number of arguments between the brackets: "has/1", and for a member ".all/2". */
   macros?: Readonly<Record<string, Macro>>;
   constants?: Readonly<Record<string, Constant>>;
-  messages?: Readonly<Record<string, MessageType>>;
+  /** The message of this name, if the library has it. */
+  message?: (name: string) => MessageType | undefined;
 }
 
 export type Macro = (call: Call) => Node | Problem;
@@ -46,7 +47,7 @@ export interface Environment {
   variables: ReadonlyMap<string, Type>;
   functions: ReadonlyMap<string, readonly Overload[]>;
   constants: ReadonlyMap<string, Constant>;
-  messages: ReadonlyMap<string, MessageType>;
+  message: (name: string) => MessageType | undefined;
   /** Whether there is such a variable or constant. Names may have dots. */
   declares(name: string): boolean;
   isCallable(name: string): boolean;
@@ -65,13 +66,12 @@ export function environmentsOf(
   );
   const macros = gathered((each) => each.macros);
   const constants = gathered((each) => each.constants);
-  const messages = gathered((each) => each.messages);
   const macroNames = new Set(macros.keys().map((key) => key.split("/")[0]));
   return (variables) => ({
     variables: new Map(Object.entries(variables)),
     functions,
     constants,
-    messages,
+    message: (name) => libraries.flatMap((each) => each.message?.(name) ?? [])[0],
     declares: (name) => Object.hasOwn(variables, name) || constants.has(name),
     isCallable: (name) => functions.has(name) || macroNames.has(name),
     macroFor: ({ name, isMember, args }) =>

@@ -148,7 +148,8 @@ class Parser {
     if (!tokens.sees([...fieldNames, "?", ...keywords], 1)) tokens.deadEnd();
     const { at } = tokens.take();
     const mode = tokens.takeIf("?") ? "optional" : "value";
-    const field = this.#fieldName();
+    const field =
+      mode === "value" && tokens.sees(keywords) ? tokens.expect(identifier).text : this.#fieldName();
     if (mode === "value" && tokens.sees(["("])) return this.#call(field, operand);
     const node: Node = { kind: "select", at, operand, field, mode };
     const name = dottedName(node)?.replace(/^\./, "");

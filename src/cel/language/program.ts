@@ -210,7 +210,7 @@ function append([list, more]: Value[]): Value {
 }
 
 /** It gets the keys, if there are any, and then the values. */
-function makerOf(node: ListNode | MapNode | Message, { messages }: Environment): (parts: Value[]) => Value {
+function makerOf(node: ListNode | MapNode | Message, environment: Environment): (parts: Value[]) => Value {
   const optionals = node.elements.map(({ isOptional }: Element) => isOptional);
   const entries = (parts: Value[]) =>
     parts.slice(parts.length - optionals.length).flatMap((part, index): [Value, Value][] => {
@@ -220,7 +220,7 @@ function makerOf(node: ListNode | MapNode | Message, { messages }: Environment):
   if (node.kind === "list")
     return optionals.includes(true) ? (parts) => entries(parts).map(([, value]) => value) : (parts) => parts;
   if (node.kind === "map") return (parts) => new MadeMap(entries(parts));
-  const message = messages.get(node.name) ?? fail(`unknown type: ${node.name}`);
+  const message = environment.message(node.name) ?? fail(`unknown type: ${node.name}`);
   return (parts) => message.make(new Map(entries(parts) as [string, Value][]));
 }
 

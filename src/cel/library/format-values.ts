@@ -57,14 +57,14 @@ export function groupedText(value: number, precision: number): string {
   return fixedText(value, precision).replace(/\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ","));
 }
 
-/** 1.234500 × 10⁰³, with narrow spaces. Upstream takes the precision for the width. */
+/** 1.234500×10⁰³. Upstream takes the precision for the width. */
 export function scientificText(value: number, width: number): string {
   if (!Number.isFinite(value)) return nonFinite(value).padStart(width);
   const [mantissa = "", exponent = ""] = value.toExponential(defaultPrecision).split("e");
   const raised = Array.from(exponent.slice(1).padStart(2, "0"), (digit) => "⁰¹²³⁴⁵⁶⁷⁸⁹"[Number(digit)]).join(
     "",
   );
-  return `${mantissa}\u202f×\u202f10${exponent.startsWith("-") ? "⁻" : ""}${raised}`.padStart(width);
+  return `${mantissa}×10${exponent.startsWith("-") ? "⁻" : ""}${raised}`.padStart(width);
 }
 
 export function hexText(bytes: Uint8Array): string {

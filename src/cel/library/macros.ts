@@ -13,7 +13,6 @@ export function macros(): Library {
       ".all/2": looping(1, all),
       ".exists/2": looping(1, exists),
       ".exists_one/2": looping(1, existsOne),
-      ".existsOne/2": looping(1, existsOne),
       ".map/2": looping(1, collect, notIdentifier),
       ".map/3": looping(1, collect, notIdentifier),
       ".filter/2": looping(

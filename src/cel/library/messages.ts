@@ -35,10 +35,9 @@ export function messages(): Library {
       fields.has("null_value") ? null : ([...fields.values()].at(-1) ?? null),
     ),
   };
+  const named = new Map(Object.entries(all).map(([name, each]) => [`google.protobuf.${name}`, each]));
   return {
-    messages: Object.fromEntries(
-      Object.entries(all).map(([name, each]) => [`google.protobuf.${name}`, each]),
-    ),
+    message: (name) => named.get(name),
     constants: { "google.protobuf.NullValue.NULL_VALUE": { type: parseType("int"), value: 0n } },
   };
 }

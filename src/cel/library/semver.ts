@@ -57,11 +57,16 @@ function normalized(text: string): string {
   const parts = text
     .replace(/^v/, "")
     .split(".")
-    .map((part, index) => (index < 3 ? part.replace(/^0+(?=\d)/, "") : part));
+    .map((part, index) => (index < 3 ? withoutZeros(part) : part));
   if (parts.length < 3 && /[+-]/.test(parts.at(-1) ?? ""))
     fail("short version cannot contain PreRelease/Build meta data");
   while (parts.length < 3) parts.push("0");
   return parts.join(".");
+}
+
+/** Upstream puts a zero before whatever is no number then. */
+function withoutZeros(part: string): string {
+  return part.length < 2 ? part : part.replace(/^0*/, "").replace(/^(?!\d)/, "0");
 }
 
 function numberOf(digits: string, what: string): bigint {

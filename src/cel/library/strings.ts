@@ -126,6 +126,7 @@ function indexOf(text: string, part: string, from = 0n): bigint {
 function lastIndexOf(text: string, part: string, from?: bigint): bigint {
   const length = BigInt(lengthOf(text));
   if (part === "") return from ?? length;
+  if (from === undefined && text === "") return -1n;
   const last = from ?? length - 1n;
   return last >= length ? -1n : indexAt(text, text.lastIndexOf(part, offsetOf(text, last)));
 }

@@ -50,6 +50,15 @@ export function validateMatchResources(match: MatchResources, path: string): Fie
   return errors;
 }
 
+/** A deletion has no object that could be changed. */
+export function unmutableOperationErrors(match: MatchResources | undefined, path: string): FieldError[] {
+  const supported = operations.filter((each) => each !== "DELETE");
+  return (match?.resourceRules ?? [])
+    .flatMap((rule) => rule.operations ?? [])
+    .filter((each) => !supported.includes(each))
+    .map((each) => notSupported(`${path}.resourceRules.operations`, each, supported));
+}
+
 export function validateOperationRule(rule: OperationRule, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const names = rule.resourceNames ?? [];

@@ -3,10 +3,9 @@ import { type Condition, conditionErrors } from "../conditions.ts";
 import { type FieldError, duplicate, invalid, notSupported, required } from "../field-error.ts";
 import { goPrintedList } from "../go/go-print.ts";
 import { byteLength } from "../metadata.ts";
-import { dns1035LabelErrors, dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
-import { type MatchResources, defaultMatchResources, validateMatchResources } from "./policy-rules.ts";
-import { type MatchCondition, matchConditionErrors } from "./webhooks.ts";
-import { ageColumn, integer, nameColumn, text } from "../columns.ts";
+import { qualifiedNameErrors } from "../names.ts";
+import { type PolicySpec, defaultPolicySpec, paramKindColumn, policySpecErrors } from "./policy-spec.ts";
+import { ageColumn, integer, nameColumn } from "../columns.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
@@ -20,15 +19,10 @@ interface Validation {
   reason?: string;
 }
 
-interface PolicyObject extends KubeObject {
-  spec: {
+export interface ValidatingPolicy extends KubeObject {
+  spec: PolicySpec & {
     validations?: Validation[];
     auditAnnotations?: { key?: string; valueExpression?: string }[];
-    matchConditions?: MatchCondition[];
-    variables?: { name?: string; expression?: string }[];
-    paramKind?: { apiVersion?: string; kind?: string };
-    failurePolicy?: string;
-    matchConstraints?: MatchResources;
   };
   status?: {
     conditions?: Condition[];
@@ -36,7 +30,7 @@ interface PolicyObject extends KubeObject {
   };
 }
 
-export const validatingAdmissionPolicy = defineKind<PolicyObject>({
+export const validatingAdmissionPolicy = defineKind<ValidatingPolicy>({
   group: "admissionregistration.k8s.io",
   version: "v1",
   kind: "ValidatingAdmissionPolicy",
@@ -50,29 +44,24 @@ export const validatingAdmissionPolicy = defineKind<PolicyObject>({
   unconditionalUpdate: false,
   ...withStatus(schemaName),
   subresources: {
-    status: statusSubresource<PolicyObject>({
+    status: statusSubresource<ValidatingPolicy>({
       keepMetadata: "written",
       metadataChecks: [],
       validateUpdate: statusErrors,
     }),
   },
-  applyDefaults({ spec }) {
-    spec.failurePolicy ??= "Fail";
-    defaultMatchResources(spec.matchConstraints);
-  },
+  applyDefaults: ({ spec }) => defaultPolicySpec(spec),
   validate: validatePolicy,
   validateUpdate: validatePolicy,
   columns: [
     nameColumn,
     integer("Validations", "How many validations it has.", ({ spec }) => (spec.validations ?? []).length),
-    text("ParamKind", "The kind of its parameters.", ({ spec }) =>
-      spec.paramKind === undefined ? "<unset>" : `${spec.paramKind.apiVersion}/${spec.paramKind.kind}`,
-    ),
+    paramKindColumn,
     ageColumn,
   ],
 });
 
-function statusErrors({ status }: PolicyObject): FieldError[] {
+function statusErrors({ status }: ValidatingPolicy): FieldError[] {
   const warnings = status?.typeChecking?.expressionWarnings ?? [];
   return [
     ...warnings.flatMap(({ warning = "", fieldRef = "" }, index) => {
@@ -87,22 +76,8 @@ function statusErrors({ status }: PolicyObject): FieldError[] {
 }
 
 /** Whether expressions compile is for the API to say, which has the language. */
-function validatePolicy({ metadata, spec }: PolicyObject): FieldError[] {
-  const { failurePolicy = "", paramKind, matchConstraints: match } = spec;
-  const errors: FieldError[] = [];
-  if (failurePolicy !== "Fail" && failurePolicy !== "Ignore")
-    errors.push(notSupported("spec.failurePolicy", failurePolicy, ["Fail", "Ignore"]));
-  if (paramKind !== undefined) errors.push(...paramKindErrors(paramKind));
-  if (match === undefined) errors.push(required("spec.matchConstraints"));
-  else {
-    errors.push(...validateMatchResources(match, "spec.matchConstraints"));
-    if ((match.resourceRules ?? []).length === 0)
-      errors.push(required("spec.matchConstraints.resourceRules"));
-  }
-  errors.push(
-    ...matchConditionErrors(spec.matchConditions ?? [], "spec.matchConditions"),
-    ...variableErrors(spec.variables ?? []),
-  );
+function validatePolicy({ metadata, spec }: ValidatingPolicy): FieldError[] {
+  const errors = policySpecErrors(spec);
   const validations = spec.validations ?? [];
   const annotations = spec.auditAnnotations ?? [];
   if (validations.length === 0 && annotations.length === 0) {
@@ -119,63 +94,6 @@ function validatePolicy({ metadata, spec }: PolicyObject): FieldError[] {
       ),
     );
   return [...errors, ...annotationErrors(annotations, metadata.name ?? "")];
-}
-
-function paramKindErrors({
-  apiVersion = "",
-  kind = "",
-}: {
-  apiVersion?: string;
-  kind?: string;
-}): FieldError[] {
-  const errors: FieldError[] = [];
-  const at = "spec.paramKind";
-  if (apiVersion === "") errors.push(required(`${at}.apiVersion`));
-  else errors.push(...groupVersionErrors(apiVersion, `${at}.apiVersion`));
-  const kindProblems = dns1035LabelErrors(kind.toLowerCase());
-  if (kind === "") errors.push(required(`${at}.kind`));
-  else if (kindProblems.length > 0)
-    errors.push(
-      invalid(
-        `${at}.kind`,
-        kind,
-        `may have mixed case, but should otherwise match: ${kindProblems.join(",")}`,
-      ),
-    );
-  return errors;
-}
-
-function groupVersionErrors(apiVersion: string, path: string): FieldError[] {
-  const parts = apiVersion.split("/");
-  if (parts.length > 2) return [invalid(path, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)];
-  const version = parts.at(-1) ?? "";
-  const group = parts.length === 2 ? (parts[0] ?? "") : "";
-  const errors: FieldError[] = [];
-  const wrongGroup = group === "" ? [] : dnsSubdomainErrors(group);
-  if (wrongGroup.length > 0) errors.push(invalid(path, group, wrongGroup.join(",")));
-  if (version === "") return [...errors, invalid(path, apiVersion, "version must be specified")];
-  const wrongVersion = dns1035LabelErrors(version);
-  if (wrongVersion.length > 0) errors.push(invalid(path, version, wrongVersion.join(",")));
-  return errors;
-}
-
-/** Words of the expression language that name nothing. */
-const reserved = new Set(
-  "true false null in as break const continue else for function if import let loop package namespace return var void while".split(
-    " ",
-  ),
-);
-
-function variableErrors(variables: readonly { name?: string; expression?: string }[]): FieldError[] {
-  const errors: FieldError[] = [];
-  for (const [index, { name = "", expression = "" }] of variables.entries()) {
-    const at = `spec.variables[${index}]`;
-    if (name.trim() === "") errors.push(required(`${at}.name`, "name is not specified"));
-    else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name) || reserved.has(name))
-      errors.push(invalid(`${at}.name`, name, "must be a valid CEL identifier"));
-    if (expression.trim() === "") errors.push(required(`${at}.expression`, "expression is not specified"));
-  }
-  return errors;
 }
 
 const reasons = ["Forbidden", "Invalid", "RequestEntityTooLarge"];

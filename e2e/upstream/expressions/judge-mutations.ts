@@ -1,0 +1,82 @@
+/**
+ * MutatingAdmissionPolicies about a Deployment, or with `custom` in front about a custom resource. A case is
+ * mutations with ` ;; ` between them, and before those perhaps in braces more of the policy's spec as YAML. Noted is
+ * why the policy or the object is refused, or what has changed.
+ */
+import { parse } from "yaml";
+import type { JsonAnswer, JsonClient } from "#api/server.test-suite.ts";
+import { isObject } from "#base/json.ts";
+import { note, withDefinition } from "./asking.ts";
+import type { Case } from "./asking.ts";
+import { withPolicies } from "./binding.ts";
+
+const labels = { app: "a" };
+const containers = [{ name: "a", image: "a:1", args: ["x"] }];
+const deployment = {
+  selector: { matchLabels: labels },
+  template: { metadata: { labels }, spec: { containers } },
+};
+
+const text = { type: "string" };
+const customSpec = {
+  type: "object",
+  properties: {
+    text,
+    count: { type: "integer", maximum: 10 },
+    list: { type: "array", items: text },
+    set: { type: "array", items: text, "x-kubernetes-list-type": "set" },
+    inner: { type: "object", properties: { size: { type: "integer", default: 3 } } },
+    any: { type: "object", "x-kubernetes-preserve-unknown-fields": true },
+  },
+};
+
+export async function judgeMutations(send: JsonClient, cases: readonly Case[]): Promise<void> {
+  const served = await send("GET", "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies");
+  await withDefinition(send, { type: "object", properties: { spec: customSpec } }, async (custom) => {
+    const tryOut = (policy: string, isCustom: boolean): Promise<JsonAnswer> => {
+      const metadata = { name: "a", labels: { policy } };
+      const path = "/apis/apps/v1/namespaces/default/deployments?dryRun=All";
+      return isCustom
+        ? custom.create({ metadata, spec: { text: "a", set: ["a"] } })
+        : send("POST", path, { metadata, spec: deployment });
+    };
+    await withPolicies(send, cases, {
+      version: served.status === 200 ? "v1" : "v1beta1",
+      kind: "MutatingAdmissionPolicy",
+      specOf,
+      refusing: "Object{spec: 1 / 0}",
+      isRefused: async (policy) => (await tryOut(policy, true)).status === 403,
+      async judge(policy, each) {
+        const isCustom = each.asked.startsWith("custom ");
+        const [plain, { status, body }] = await Promise.all([tryOut("", isCustom), tryOut(policy, isCustom)]);
+        const said =
+          status === 201
+            ? changes(plain.body, body).join("\n") || "unchanged"
+            : `${status} ${body.reason} ${body.message}`;
+        note(each, said.replaceAll(/x[\da-f]{12}/g, "NAME"));
+      },
+    });
+  });
+}
+
+function specOf(asked: string): object {
+  const parts = asked.replace(/^custom /, "").split(" ;; ");
+  const given = parts[0]?.startsWith("{") === true ? parse(parts.shift() ?? "") : {};
+  const mutations = parts.map((expression) =>
+    expression.includes("JSONPatch")
+      ? { patchType: "JSONPatch", jsonPatch: { expression } }
+      : { patchType: "ApplyConfiguration", applyConfiguration: { expression } },
+  );
+  return { reinvocationPolicy: "Never", mutations, ...given };
+}
+
+const ownToEach = /^\.metadata\.(uid|creationTimestamp|managedFields|labels\.policy)$/;
+
+function changes(before: unknown, after: unknown, path = ""): string[] {
+  if (ownToEach.test(path) || JSON.stringify(before) === JSON.stringify(after)) return [];
+  if (!isObject(after) && !Array.isArray(after)) return [`${path} = ${JSON.stringify(after)}`];
+  const [old, made] = [Object(before), Object(after)];
+  const keys = Object.keys({ ...(typeof before === "object" && old), ...made }).toSorted();
+  if (keys.length === 0) return [`${path} = ${JSON.stringify(after)}`];
+  return keys.flatMap((key) => changes(old[key], made[key], `${path}.${key}`));
+}

@@ -1,0 +1,147 @@
+/** Admission policies beside what the transcripts in e2e/upstream/expressions show: with webhooks, and with users' rights. */
+import assert from "node:assert/strict";
+import { after, afterEach, before, test } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { judgementOf } from "./policy-evaluation.ts";
+import { patching, startHookServer } from "./webhooks/hook-server.test-suite.ts";
+
+const group = "/apis/admissionregistration.k8s.io/v1";
+const configMaps = "/api/v1/namespaces/default/configmaps";
+const rule = { apiGroups: ["*"], apiVersions: ["*"], operations: ["*"], resources: ["configmaps"] };
+
+const api = testServer();
+const send = jsonClient(api);
+
+before(() => api.ready());
+after(() => api.close());
+afterEach(async () => {
+  for (const plural of ["admissionpolicybindings", "admissionpolicies", "webhookconfigurations"])
+    await send("DELETE", `${group}/mutating${plural}`);
+});
+
+async function create(path: string, name: string, fields: object): Promise<void> {
+  const { status, body } = await send("POST", path, { metadata: { name }, ...fields });
+  assert.equal(status, 201, body.message);
+}
+
+function mutating(expression: string, more: object = {}): object {
+  return {
+    matchConstraints: { resourceRules: [rule] },
+    mutations: [{ patchType: "ApplyConfiguration", applyConfiguration: { expression } }],
+    reinvocationPolicy: "Never",
+    ...more,
+  };
+}
+
+async function bind(name: string, expression: string, more?: object): Promise<void> {
+  await create(`${group}/mutatingadmissionpolicies`, name, { spec: mutating(expression, more) });
+  await create(`${group}/mutatingadmissionpolicybindings`, name, { spec: { policyName: name } });
+}
+
+test("policies and webhooks that ask for it see what the others have changed", async (context) => {
+  const hooks = await startHookServer();
+  context.after(() => hooks.close());
+  hooks.on("/", ({ request: { object } }) => {
+    const { again } = (object?.["data"] ?? {}) as Record<string, string>;
+    return patching({ op: "add", path: "/data/hook", value: `saw ${again}` });
+  });
+  const webhook = {
+    name: "a.example.com",
+    clientConfig: { url: `https://127.0.0.1:${hooks.port}/`, caBundle: hooks.caBundle },
+    admissionReviewVersions: ["v1"],
+    sideEffects: "None",
+    reinvocationPolicy: "IfNeeded",
+    rules: [rule],
+  };
+  await create(`${group}/mutatingwebhookconfigurations`, "a", { webhooks: [webhook] });
+  const telling = (key: string) => `Object{data: {'${key}': string(object.?data.hook.hasValue())}}`;
+  await bind("again", telling("again"), { reinvocationPolicy: "IfNeeded" });
+  await bind("once", telling("once"));
+  const { body } = await send("POST", `${configMaps}?dryRun=All`, { metadata: { generateName: "a-" } });
+  assert.deepEqual(body.data, { again: "true", once: "false", hook: "saw true" });
+  assert.match(body.metadata.name, /^a-.{5}$/);
+});
+
+test("a policy changes a subresource in its own kind", async () => {
+  const labels = { app: "a" };
+  const template = { metadata: { labels }, spec: { containers: [{ name: "a", image: "a" }] } };
+  const deployments = "/apis/apps/v1/namespaces/default/deployments";
+  await create(deployments, "a", { spec: { selector: { matchLabels: labels }, template } });
+  await bind("twice", "Object{spec: Object.spec{replicas: object.spec.replicas * 2}}", {
+    matchConstraints: { resourceRules: [{ ...rule, resources: ["deployments/scale"] }] },
+  });
+  await send("PATCH", `${deployments}/a/scale`, { spec: { replicas: 3 } });
+  assert.equal((await send("GET", `${deployments}/a`)).body.spec.replicas, 6);
+});
+
+test("a policy that fails for everything leaves deletions alone, and can be removed", async () => {
+  await create(configMaps, "kept", {});
+  await bind("all", "Object{a: 1 / 0}", {
+    matchConstraints: { resourceRules: [{ ...rule, resources: ["*"] }] },
+  });
+  assert.equal((await send("PATCH", `${configMaps}/kept`, { data: { a: "b" } })).status, 403);
+  assert.equal((await send("DELETE", `${configMaps}/kept`)).status, 200);
+  const ignoring = { spec: { failurePolicy: "Ignore" } };
+  assert.equal((await send("PATCH", `${group}/mutatingadmissionpolicies/all`, ignoring)).status, 200);
+  await create(configMaps, "kept", {});
+});
+
+test("a mutation can't make more than a request could hold", async () => {
+  await bind("large", "Object{data: lists.range(99).map(i, lists.range(99).map(j, object.data.a))}");
+  const { body } = await send("POST", configMaps, { metadata: { name: "a" }, data: { a: "a".repeat(9999) } });
+  assert.match(body.message, /denied request: the result is too large$/);
+});
+
+test("who names parameters must be allowed to read them", async () => {
+  const rbac = "/apis/rbac.authorization.k8s.io/v1";
+  await create(`${rbac}/clusterroles`, "author", {
+    rules: [
+      { apiGroups: ["admissionregistration.k8s.io"], resources: ["*"], verbs: ["*"] },
+      { apiGroups: [""], resources: ["configmaps"], verbs: ["get"] },
+    ],
+  });
+  await create(`${rbac}/clusterrolebindings`, "author", {
+    roleRef: { kind: "ClusterRole", name: "author" },
+    subjects: [{ kind: "User", name: "ann" }],
+  });
+  const call = { user: { name: "ann", groups: ["a"] } };
+  const validating = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: "true" }] };
+  for (const [sort, spec, actions] of [
+    ["mutating", mutating("Object{}"), {}],
+    ["validating", validating, { validationActions: ["Deny"] }],
+  ] as const) {
+    const policies = `${group}/${sort}admissionpolicies`;
+    const policyOf = (kind: string) => ({
+      metadata: { name: kind.toLowerCase() },
+      spec: { ...spec, paramKind: { apiVersion: "v1", kind } },
+    });
+    const refusalOf = async (policyName: string, ref: object): Promise<string | undefined> => {
+      const paramRef = { ...ref, parameterNotFoundAction: "Deny" };
+      const binding = { metadata: { name: "a" }, spec: { policyName, paramRef, ...actions } };
+      return (await send("POST", `${group}/${sort}admissionpolicybindings?dryRun=All`, binding, call)).body
+        .message;
+    };
+    assert.equal((await send("POST", policies, policyOf("ConfigMap"), call)).status, 201);
+    assert.match(
+      (await send("POST", policies, policyOf("Secret"), call)).body.message,
+      /spec.paramKind: Forbidden: user &{ann {2}\[a.*\] map\[\]} must have "get" permission on all objects/,
+    );
+    await create(policies, "secret", policyOf("Secret"));
+    assert.equal(
+      (await send("PATCH", `${policies}/secret`, { spec: { failurePolicy: "Ignore" } }, call)).status,
+      200,
+    );
+    assert.equal(await refusalOf("configmap", { name: "a" }), undefined);
+    assert.match(
+      (await refusalOf("configmap", { selector: {} })) ?? "",
+      /does not have "list" permission on the/,
+    );
+    assert.match((await refusalOf("secret", { name: "a" })) ?? "", /does not have "get" permission on the/);
+    assert.match((await refusalOf("later", { name: "a" })) ?? "", /for all groups, versions and resources$/);
+  }
+});
+
+test("audit annotations are what is neither null nor blank", () => {
+  const auditAnnotations = ["' a '", "null", "''"].map((valueExpression) => ({ key: "k", valueExpression }));
+  assert.deepEqual(judgementOf({ auditAnnotations }, {}), { verdicts: [], annotations: [["k", "a"]] });
+});

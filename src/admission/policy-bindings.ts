@@ -1,0 +1,162 @@
+/**
+ * Which admission policies concern a request, under which bindings and with which parameters; the same for those that
+ * validate and those that mutate (k8s.io/apiserver, admission/plugin/policy/generic).
+ */
+import type { LocalAuthorizer } from "#auth/authorizer.ts";
+import { fromJson } from "#cel/json-values.ts";
+import type { Variables } from "#cel/language/steps.ts";
+import type { ParamRef, PolicyBinding } from "#kinds/admissionregistration/policy-binding.ts";
+import type { MatchResources } from "#kinds/admissionregistration/policy-rules.ts";
+import type { Policy, PolicySpec } from "#kinds/admissionregistration/policy-spec.ts";
+import { matchesLabelSelector } from "#kinds/label-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { describeKind } from "#patch/apply/validate-typed.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { Resource, ResourceRegistry, StoredResource } from "#resources/registry.ts";
+import type { AdmissionRequest } from "./admission.ts";
+import { namespaceName, requestContext } from "./expressions.ts";
+import type { MatchedRequest } from "./expressions.ts";
+import { equivalentsOf, isExempt, namespaceOf, ruleMatches, selectorsMatch } from "./request-match.ts";
+
+/** One evaluation of a policy. */
+export interface Invocation<P, B> {
+  policy: P;
+  binding: B;
+  /** In which version the policy has named the request's resource. */
+  resource: Resource;
+  params: KubeObject | undefined;
+}
+
+/** Why a policy can't say anything of a request. Without a binding it is the policy's own fault. */
+export interface PolicyError {
+  policy: Policy;
+  binding?: PolicyBinding;
+  message: string;
+}
+
+export const policyGroup = "admissionregistration.k8s.io";
+
+export class BoundPolicies<P extends Policy, B extends PolicyBinding> {
+  readonly #registry: ResourceRegistry;
+  readonly #policies: string;
+  readonly #bindings: string;
+
+  constructor(registry: ResourceRegistry, sort: "validating" | "mutating") {
+    this.#registry = registry;
+    this.#policies = `${sort}admissionpolicies`;
+    this.#bindings = `${sort}admissionpolicybindings`;
+  }
+
+  /** All that a server without bindings does for a request. */
+  mayConcern(request: AdmissionRequest): boolean {
+    return (this.#stored(this.#bindings)?.cache.size ?? 0) > 0 && !isExempt(request);
+  }
+
+  /** In the order of the names of policies, and then of bindings. Errors that a policy ignores are left out. */
+  async find(request: AdmissionRequest): Promise<{ invocations: Invocation<P, B>[]; errors: PolicyError[] }> {
+    const registry = this.#registry;
+    const bindingsOf = Map.groupBy(this.#all<B>(this.#bindings), ({ spec }) => spec.policyName);
+    const invocations: Invocation<P, B>[] = [];
+    const errors: PolicyError[] = [];
+    for (const policy of this.#all<P>(this.#policies)) {
+      const { matchConstraints, paramKind } = policy.spec;
+      const bindings = bindingsOf.get(policy.metadata.name);
+      const resource = bindings && matchConstraints && matchedResource(registry, matchConstraints, request);
+      if (bindings === undefined || resource === undefined) continue;
+      const source = paramKind && resourceOfKind(registry, paramKind);
+      if (paramKind !== undefined && source === undefined) {
+        const why = `failed to find resource referenced by paramKind: '${describeKind(paramKind)}'`;
+        errors.push({ policy, message: `failed to configure policy: ${why}` });
+        continue;
+      }
+      for (const binding of bindings) {
+        const { matchResources, paramRef } = binding.spec;
+        if (matchResources && matchedResource(registry, matchResources, request) === undefined) continue;
+        const found = source && paramRef ? await paramsOf(source, paramRef, request) : [undefined];
+        if (typeof found === "string")
+          errors.push({ policy, binding, message: `failed to configure binding: ${found}` });
+        else invocations.push(...found.map((params) => ({ policy, binding, resource, params })));
+      }
+    }
+    return { invocations, errors: errors.filter(({ policy }) => !ignoresErrors(policy)) };
+  }
+
+  /** The variables of a policy's expressions, but for `variables`. */
+  contextOf(matched: MatchedRequest, params: KubeObject | undefined, authorizer: LocalAuthorizer): Variables {
+    const { request } = matched;
+    return {
+      ...requestContext(matched, authorizer),
+      namespaceObject: request.resource.namespaced ? fromJson(namespaceOf(this.#registry, request)) : null,
+      params: fromJson(params),
+    };
+  }
+
+  #stored(plural: string): StoredResource | undefined {
+    return this.#registry.builtIn(policyGroup, plural).stored;
+  }
+
+  #all<T extends KubeObject>(plural: string): T[] {
+    const entries = this.#stored(plural)?.cache.list("") ?? [];
+    return entries.map((entry) => decoded.getOrInsertComputed(entry, () => entry.decode()) as T);
+  }
+}
+
+/** Policies and bindings by their cache entries: they change rarely and are needed at each write. */
+const decoded = new WeakMap<Entry, KubeObject>();
+
+export function ignoresErrors({ spec }: Policy): boolean {
+  return spec.failurePolicy === "Ignore";
+}
+
+export function resourceOfKind(
+  registry: ResourceRegistry,
+  paramKind: PolicySpec["paramKind"],
+): Resource | undefined {
+  return [...registry.all()].find(
+    ({ groupVersion, kind }) => groupVersion === paramKind?.apiVersion && kind.kind === paramKind.kind,
+  );
+}
+
+/** In which version the request is meant; undefined where it is not. Without rules every resource is. */
+function matchedResource(
+  registry: ResourceRegistry,
+  constraints: MatchResources,
+  request: AdmissionRequest,
+): Resource | undefined {
+  const { matchPolicy } = constraints;
+  const rules = constraints.resourceRules ?? [];
+  const excluding = constraints.excludeResourceRules ?? [];
+  const labels = () => namespaceOf(registry, request)?.metadata.labels;
+  if (!selectorsMatch(constraints, request, labels)) return undefined;
+  const candidates =
+    matchPolicy === "Exact"
+      ? [request.resource]
+      : [request.resource, ...equivalentsOf(registry, request.resource)];
+  if (candidates.some((each) => excluding.some((rule) => ruleMatches(rule, each, request)))) return undefined;
+  if (rules.length === 0) return request.resource;
+  return candidates.find((each) => rules.some((rule) => ruleMatches(rule, each, request)));
+}
+
+/** The parameter objects, or what is wrong with the reference. */
+async function paramsOf(
+  { stored, namespaced, converted, conversion }: Resource,
+  { name = "", namespace: named = "", selector = {}, parameterNotFoundAction }: ParamRef,
+  request: AdmissionRequest,
+): Promise<KubeObject[] | string> {
+  if (!namespaced && named !== "")
+    return "paramRef.namespace must not be provided for a cluster-scoped `paramKind`";
+  const namespace = namespaced ? named || namespaceName(request) : "";
+  if (namespaced && namespace === "")
+    return "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources";
+  const entries =
+    name === "" ? stored?.cache.list(namespace) : [stored?.cache.get(objectKey(stored, namespace, name))];
+  const found = (entries ?? [])
+    .flatMap((entry) => entry?.decode() ?? [])
+    .filter(({ metadata }) => matchesLabelSelector(selector, metadata.labels ?? {}));
+  if (found.length === 0 && parameterNotFoundAction === "Deny")
+    return "no params found for policy binding with `Deny` parameterNotFoundAction";
+  return Promise.all(
+    found.map(async (each) => converted?.toServed(each) ?? conversion?.fromStorage(each) ?? each),
+  );
+}

@@ -1,0 +1,91 @@
+/** What one mutation of a MutatingAdmissionPolicy makes of an object: an apply configuration merged in, or a JSON patch. */
+import { StatusError } from "#base/errors.ts";
+import { cloneJson } from "#base/json.ts";
+import type { JsonObject } from "#base/json.ts";
+import { internalError } from "#base/status.ts";
+import type { Variables } from "#cel/language/steps.ts";
+import { Failure, attempt, fail } from "#cel/language/values.ts";
+import type { List, Mapping, Value } from "#cel/language/values.ts";
+import { checkObjectNames } from "#cel/library/mutations.ts";
+import { objectBudget, outOfBudget } from "#cel/rule.ts";
+import { toJson } from "#cel/to-json.ts";
+import type { Mutation } from "#kinds/admissionregistration/mutating-admission-policy.ts";
+import type { PolicySpec } from "#kinds/admissionregistration/policy-spec.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { findSchema } from "#kinds/schemas.ts";
+import { mergeGranular } from "#patch/apply/merge-granular.ts";
+import { describeKind } from "#patch/apply/validate-typed.ts";
+import { PatchMisfit, applyJsonPatch } from "#patch/json-patch.ts";
+import { expectedKind, runDecode } from "#wire/body.ts";
+import { evaluate, failureText, withVariables } from "./expressions.ts";
+import type { MatchedRequest } from "./expressions.ts";
+
+/**
+ * A new object, with its defaults. A Failure is for the failure policy to judge; a JSON patch that leaves no object of
+ * the kind throws a StatusError whatever that says, as upstream has it.
+ */
+export function mutated(
+  matched: MatchedRequest,
+  spec: PolicySpec,
+  { applyConfiguration, jsonPatch }: Mutation,
+  context: Variables,
+): KubeObject | Failure {
+  const expression = (jsonPatch ?? applyConfiguration)?.expression ?? "";
+  const budget = { left: objectBudget };
+  const outcome = evaluate(expression, withVariables(context, spec, budget), budget);
+  if (budget.left < 0) return new Failure(outOfBudget);
+  if (outcome instanceof Failure) return new Failure(failureText(expression, outcome));
+  return attempt(() => (jsonPatch ? patched(matched, outcome as List) : merged(matched, outcome)));
+}
+
+function merged(matched: MatchedRequest, configuration: Value): KubeObject {
+  const { request, resource } = matched;
+  const object = matched.object as KubeObject;
+  checkObjectNames(configuration);
+  const schema = request.speaks
+    ? findSchema(request.speaks.schemaName)
+    : (resource.schema ?? findSchema(resource.kind.schemaName));
+  const json = toJson(configuration) as JsonObject;
+  let document: unknown;
+  try {
+    document = mergeGranular(object, json, schema);
+  } catch (error) {
+    throw error instanceof StatusError ? new Failure(`error applying patch: ${error.message}`) : error;
+  }
+  return asObject(matched, cloneJson(document), (problem) =>
+    fail(`unable to convert unstructured object to ${describeKind(object)}: ${problem}`),
+  );
+}
+
+function patched(matched: MatchedRequest, operations: List): KubeObject {
+  for (const each of operations) checkObjectNames((each as Mapping).get("value") ?? null);
+  let document: unknown;
+  try {
+    document = applyJsonPatch(matched.object, toJson(operations));
+  } catch (error) {
+    if (!(error instanceof PatchMisfit)) throw error;
+    return error.isFailedTest ? (matched.object as KubeObject) : fail(`JSON Patch: ${error.why}`);
+  }
+  return asObject(matched, document, (problem) => {
+    throw internalError(problem);
+  });
+}
+
+/** Its kind stays what it was. What a custom resource's schema doesn't know is pruned. */
+function asObject(
+  { request, resource, object }: MatchedRequest,
+  document: unknown,
+  refuse: (problem: string) => never,
+): KubeObject {
+  if (Array.isArray(document)) refuse("the patched document is a list");
+  const expected = request.speaks ?? expectedKind(resource);
+  const whole = { ...(document as JsonObject), apiVersion: object?.apiVersion, kind: object?.kind };
+  const { object: decoded, errors, unknownFields } = runDecode(whole, expected);
+  if (errors[0] !== undefined) refuse(errors[0]);
+  if (unknownFields.length > 0 && expected.decode === undefined)
+    refuse(`strict decoding error: ${unknownFields.map((each) => `unknown field "${each}"`).join(", ")}`);
+  const result = decoded as KubeObject;
+  result.metadata ??= {};
+  if (request.speaks === undefined) resource.kind.applyDefaults?.(result);
+  return result;
+}

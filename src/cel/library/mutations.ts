@@ -1,0 +1,64 @@
+/**
+ * What the mutations of admission policies are written with: `Object.spec{replicas: 1}`, `JSONPatch{op: 'add', …}` and
+ * `jsonpatch.escapeKey` (k8s.io/apiserver, pkg/cel/mutation). An object may have any field, of any type.
+ */
+import { goQuote } from "../go/texts.ts";
+import type { Library, MessageType } from "../language/environment.ts";
+import { costing, overload, traversal } from "../language/functions.ts";
+import { dynType, objectType } from "../language/types.ts";
+import type { Type } from "../language/types.ts";
+import { MadeMap, entriesOf, fail, isList, typeNameOf } from "../language/values.ts";
+import type { Value } from "../language/values.ts";
+
+export function mutations(): Library {
+  const operation = objectType("JSONPatch", { op: "string", from: "string", path: "string", value: "dyn" });
+  const escapeKey = (key: string) => key.replaceAll("~", "~0").replaceAll("/", "~1");
+  return {
+    overloads: [overload("jsonpatch.escapeKey", "string -> string", escapeKey, costing(traversal))],
+    message(name) {
+      if (name === operation.name) return { type: operation, fields: operation, make: makeOperation };
+      return /^Object(?:\.|$)/.test(name) ? objectMessage(name) : undefined;
+    },
+  };
+}
+
+function objectMessage(name: string): MessageType {
+  const type: Type = { name, parameters: [], field: () => dynType };
+  return { type, fields: type, make: (fields) => new MadeObject(name, fields) };
+}
+
+class MadeObject extends MadeMap {
+  readonly name: string;
+
+  constructor(name: string, fields: ReadonlyMap<string, Value>) {
+    super(fields);
+    this.name = name;
+  }
+}
+
+const goTypes: Readonly<Record<string, string>> = { int: "int64", uint: "uint64", double: "float64" };
+
+function makeOperation(fields: ReadonlyMap<string, Value>): Value {
+  for (const [field, value] of fields) {
+    const type = typeNameOf(value);
+    if (field !== "value" && type !== "string")
+      fail(`unexpected type ${goTypes[type] ?? type} for JSONPatchType '${field}' field`);
+  }
+  return new MadeMap([["op", ""], ["path", ""], ...fields]);
+}
+
+/** Fails where an object within this one is not named for the fields that lead to it. */
+export function checkObjectNames(value: Value): void {
+  const problems = value instanceof MadeObject ? misnamed(value, value.name) : [];
+  if (problems.length > 0) fail(`type mismatch: ${problems.join("\n")}`);
+}
+
+function misnamed(value: Value, expected: string): string[] {
+  if (isList(value)) return value.flatMap((each) => misnamed(each, expected));
+  if (!(value instanceof MadeMap)) return [];
+  if (!(value instanceof MadeObject)) return entriesOf(value).flatMap(([, each]) => misnamed(each, expected));
+  const inner = entriesOf(value).flatMap(([field, each]) => misnamed(each, `${expected}.${field as string}`));
+  if (value.name === expected) return inner;
+  const names = `${goQuote(value.name)}, expected ${goQuote(expected)}`;
+  return [`unexpected type name ${names}, which matches field name path from root Object type`, ...inner];
+}
