@@ -176,6 +176,7 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     );
     assert.ok(web.network.rxBytes > 0);
     assert.match((await get("/metrics/probes")).body, /probe_type="Readiness",result="successful"} [1-9]/);
+    assert.match((await get("/configz")).body, /^{"kubeletconfig":{.*"clusterDNS":\["10.43.0.10"\]/);
     await remove("web");
     assert.deepEqual(await readdir(join(dir, "agent", "pods")), []);
   });

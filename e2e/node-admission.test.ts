@@ -1,18 +1,32 @@
-/** What a node takes and refuses, what it keeps over a restart and a reboot, and how it weighs what it has taken. */
+/** What a node takes and refuses, what it keeps over a restart and a reboot, and how it weighs and resizes what it has taken. */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { after, afterEach, before, describe, test } from "node:test";
 import { Cgroups } from "#agent/cgroups.ts";
+import { podUidLabel } from "#agent/cri/labels.ts";
 import { cpuWeight } from "#agent/plan/resources.ts";
 import { allowedSysctlsAnnotation } from "#agent/plan/sysctls.ts";
 import { leases, nodes, pods } from "#agent/types.ts";
-import type { Pod, PodSpec, PodStatus } from "#agent/types.ts";
+import type { Node, Pod, PodSpec, PodStatus } from "#agent/types.ts";
 import { missingContainers } from "./containers.ts";
 import { waitFor } from "./harness.ts";
 import { createPod } from "./pods/play.ts";
 import { cgroupParent, nodeAddress, nodeName, startScratchNode } from "./pods/scratch-node.ts";
 import type { ScratchNode } from "./pods/scratch-node.ts";
-import { exec, idle, isOver, isReady, killSandbox, main, runs, stubborn } from "./pods/story.ts";
+import {
+  container,
+  exec,
+  idle,
+  isOver,
+  isReady,
+  isSettled,
+  killSandbox,
+  main,
+  once,
+  runs,
+  sized,
+  stubborn,
+} from "./pods/story.ts";
 import type { State } from "./pods/story.ts";
 
 const withPort = {
@@ -141,6 +155,103 @@ describe("a node", { skip: missingContainers }, () => {
     await weighs("burstable", 256);
     await remove("two", 1);
     await weighs("burstable", 2);
+  });
+
+  test("defers a resize until there is room, and goes on with it after a restart", async () => {
+    const resize = (spec: object) =>
+      node.client.patch(pods, "default", "growing", "strategic", { spec }, { subresource: "resize" });
+    const { status } = await node.client.get<Node>(nodes, undefined, nodeName);
+    const nearlyAll = `${Number(status?.allocatable?.["cpu"]) * 1000 - 200}m`;
+    await run("wide", {
+      terminationGracePeriodSeconds: 1,
+      ...main(idle, { resources: { requests: { cpu: nearlyAll } } }),
+    });
+    const { containerStatuses } = await run("growing", sized("100m", "64Mi"));
+    const { uid } = (await get("growing")).metadata;
+    const limits = async () => {
+      const cgroups = new Cgroups(cgroupParent);
+      const pod = await get("growing");
+      const [runtime] = await node.runtime.listContainers({ [podUidLabel]: uid! });
+      const quota = (await node.runtime.containerStatus(runtime!.id))?.resources?.linux?.cpuQuota;
+      return [
+        (await cgroups.limitsOf(pod)).cpuQuotaUs,
+        Number(quota),
+        pod.status?.resources?.limits?.["cpu"],
+      ];
+    };
+    const pendingAt =
+      (generation: number): State =>
+      (told) =>
+        told.observedGeneration === generation &&
+        told.conditions!.some(({ type, reason }) => type === "PodResizePending" && reason === "Deferred");
+
+    await resize(sized("300m", "64Mi"));
+    await until("growing", pendingAt(2));
+    await node.withoutAgent(() => resize(sized("400m", "48Mi")));
+    assert.deepEqual((await until("growing", pendingAt(3))).allocatedResources, {
+      cpu: "100m",
+      memory: "64Mi",
+    });
+    assert.deepEqual(await limits(), [10_000, 10_000, "100m"]);
+
+    await remove("wide");
+    await until("growing", isSettled(3));
+    assert.deepEqual(await limits(), [40_000, 40_000, "400m"]);
+    await node.withoutAgent(() => resize(sized("50m", "48Mi")));
+    assert.deepEqual((await until("growing", isSettled(4))).containerStatuses, containerStatuses);
+    assert.deepEqual(await limits(), [5_000, 5_000, "50m"]);
+    const { items } = await node.client.list(
+      { ...pods, plural: "events" },
+      { fieldSelector: `involvedObject.uid=${uid}` },
+    );
+    const reasons = items.map(({ reason }) => reason);
+    for (const reason of ["ResizeDeferred", "ResizeStarted", "ResizeCompleted"])
+      assert.ok(reasons.includes(reason), reason);
+  });
+
+  test("has seen the last of 500 generations of a pod", async () => {
+    await run("busy", {});
+    for (let generation = 2; generation <= 500; generation++)
+      await node.client.patch(pods, "default", "busy", "merge", {
+        spec: { activeDeadlineSeconds: 9_000 - generation },
+      });
+    const { conditions = [] } = await until("busy", isSettled(500));
+    assert.deepEqual(new Set(conditions.map(({ observedGeneration }) => observedGeneration)), new Set([500]));
+  });
+
+  test("begins a pod anew in its sandbox when a rule says so", async () => {
+    const restartPolicyRules = [
+      { action: "RestartAllContainers", exitCodes: { operator: "In", values: [42] } },
+    ];
+    const bothRan =
+      "until [ $(grep -c other /dev/shm/log) = $(grep -c init /dev/shm/log) ]; do sleep 0.1; done";
+    const { phase, containerStatuses = [] } = await run(
+      "anew",
+      {
+        restartPolicy: "Never",
+        initContainers: [container("init", "echo init >> /dev/shm/log")],
+        containers: [
+          container("main", `${bothRan}; ${once("exit 42", "cat /dev/shm/log > /dev/termination-log")}`, {
+            restartPolicy: "Never",
+            restartPolicyRules,
+          }),
+          container(
+            "other",
+            `[ -e /dev/shm/once ] && again=1; echo other >> /dev/shm/log; [ $again ] || ${stubborn}`,
+          ),
+        ],
+      },
+      isOver,
+    );
+    assert.equal(phase, "Succeeded");
+    assert.equal(containerStatuses[0]?.state?.terminated?.message, "init\nother\ninit\nother\n");
+    assert.deepEqual(
+      containerStatuses.map(({ restartCount, lastState }) => [restartCount, lastState?.terminated?.exitCode]),
+      [
+        [1, 42],
+        [1, 137],
+      ],
+    );
   });
 
   test("ends a pod at its deadline while a postStart hook hangs", async () => {

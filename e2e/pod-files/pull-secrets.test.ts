@@ -10,7 +10,7 @@ import type { PodSpec } from "#agent/types.ts";
 import { missingContainers } from "../containers.ts";
 import { must, waitFor } from "../harness.ts";
 import { startRegistry } from "./registry.ts";
-import { startScratchNode } from "./scratch-node.ts";
+import { shell, startScratchNode } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
 
 describe("pull secrets", { skip: missingContainers, concurrency: true }, () => {
@@ -62,6 +62,22 @@ describe("pull secrets", { skip: missingContainers, concurrency: true }, () => {
       "runs",
       "runs",
     ]);
+  });
+
+  test("also for the image of a volume", async () => {
+    const { status } = await node.run("volume", {
+      imagePullSecrets: [await secret("volume", plain)],
+      volumes: [plain, "registry.test"].map((host, index) => ({
+        name: `v${index}`,
+        image: { reference: `${host}/volume:1`, pullPolicy: "Always" },
+      })),
+      containers: [
+        shell({ volumeMounts: [{ name: "v0", mountPath: "/image" }] }),
+        shell({ name: "other", volumeMounts: [{ name: "v1", mountPath: "/image" }] }),
+      ],
+    });
+    assert.equal(await node.sh("volume", "ls /image"), "pause\n");
+    assert.match(JSON.stringify(status?.containerStatuses?.[1]?.state), /ErrImagePull.*401 Unauthorized/);
   });
 
   test("what they have pulled is shared with other nodes only by who brings all of it in an archive", async () => {

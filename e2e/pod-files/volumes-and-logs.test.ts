@@ -5,6 +5,8 @@ import { mkdir, readFile, readdir, readlink, rename, stat, symlink, writeFile } 
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { removeTree } from "#agent/files/remove-tree.ts";
+import { ctr } from "#agent/images/ctr.ts";
+import { demoImageName, importArchive, removeImage } from "#agent/images/images.ts";
 import { AgentPaths } from "#agent/paths.ts";
 import { podOf } from "#agent/plan/pod-fixture.test-suite.ts";
 import type { Pod } from "#agent/types.ts";
@@ -12,6 +14,7 @@ import { containerMounts } from "#agent/volumes/container-mounts.ts";
 import { mountTmpfs, mountsBelow } from "#agent/volumes/mounts.ts";
 import { missingContainers } from "../containers.ts";
 import { kubectlPath, must, waitFor } from "../harness.ts";
+import { layeredImage } from "./layered-image.ts";
 import { nodeName, shell, startScratchNode } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
 
@@ -46,6 +49,89 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     await node.kubectl.ok(["delete", "pod", metadata.name!]);
     assert.equal(existsSync(join(node.directory, "agent/pods", metadata.uid!)), false);
   }
+
+  test("an image is a read-only volume of any number of layers, which outlives the image and ends with its pod", async () => {
+    const [reference, socket] = ["trivet.local/layers:1", join(node.directory, "c.sock")];
+    const outside = await onNode("beside-image");
+    await importArchive(
+      socket,
+      await layeredImage(reference, [
+        // Their paths together are longer than the options of a mount may be.
+        ...Array.from({ length: 48 }, (_, index) => [
+          { path: `data/${index}`, type: "file" as const, data: `${index} ` },
+        ]),
+        [{ path: "out", type: "symlink", linkTarget: outside }],
+      ]),
+    );
+    const pod = await node.run("images", {
+      volumes: [
+        { name: "layers", image: { reference } },
+        { name: "single", image: { reference: demoImageName } },
+        { name: "absent", image: { reference: "trivet.local/none:1", pullPolicy: "Never" } },
+      ],
+      containers: [
+        shell({
+          volumeMounts: [
+            at("layers", "/all"),
+            at("layers", "/part", { subPath: "data" }),
+            at("single", "/one"),
+          ],
+        }),
+        shell({ name: "no-image", volumeMounts: [at("absent", "/none")] }),
+        shell({ name: "no-path", volumeMounts: [at("layers", "/none", { subPath: "none" })] }),
+        shell({ name: "no-way-out", volumeMounts: [at("layers", "/none", { subPath: "out" })] }),
+      ],
+    });
+    const [, absent, ...others] = pod.status!.containerStatuses!.map(({ state }) => state?.waiting);
+    assert.equal(absent?.reason, "ErrImageNeverPull");
+    assert.deepEqual(
+      others,
+      ["none", "out"].map((path) => ({
+        reason: "CreateContainerError",
+        message: `ImageVolumeMountFailed: volume "layers": subPath "${path}" is no directory of the image`,
+      })),
+    );
+    await removeImage(socket, reference);
+    const script =
+      "cat /all/data/0 /part/47; ls /one/bin/demo; touch /all/a /part/a /one/a 2>&1 | grep -c Read-only";
+    assert.equal(await node.sh("images", script), "0 47 /one/bin/demo\n3\n");
+    const hasSnapshots = async () => (await ctr(socket, ["snapshots", "list"])).includes(pod.metadata.uid!);
+    assert.ok(await hasSnapshots());
+    await remove(pod);
+    assert.ok(!(await hasSnapshots()));
+  });
+
+  test("variables come from a file that an init container wrote, and from no other", async () => {
+    const outside = await onNode("beside-variables");
+    await writeFile(join(outside, "secret"), "KEY='of the node'\n");
+    const from = (path: string, key = "KEY", optional = false) => ({
+      name: key,
+      valueFrom: { fileKeyRef: { volumeName: "made", path, key, optional } },
+    });
+    const pod = await node.run("variables", {
+      volumes: [{ name: "made", emptyDir: {} }],
+      initContainers: [
+        shell(
+          { name: "init", volumeMounts: [at("made", "/made")] },
+          `cd /made; echo "KEY='a b'" > env; ln -s ${outside}/secret link; mkfifo pipe`,
+        ),
+      ],
+      containers: [
+        shell({ env: [from("env"), from("env", "OTHER", true), from("none", "THIRD", true)] }),
+        shell({ name: "of-link", env: [from("link")] }),
+        shell({ name: "of-pipe", env: [from("pipe")] }),
+      ],
+    });
+    assert.equal(await node.sh("variables", "echo $KEY ${OTHER-unset} ${THIRD-unset}"), "a b unset unset\n");
+    assert.deepEqual(
+      pod.status!.containerStatuses!.slice(1).map(({ state }) => state?.waiting?.message),
+      [
+        'environment variable key "KEY" not found in file "link"',
+        'env file "pipe" is no regular file, or all together exceed 1 MiB',
+      ],
+    );
+    await remove(pod);
+  });
 
   test("what the agent writes is read-only, takes mounts, and is updated though another volume fails", async () => {
     await node.kubectl.apply(

@@ -1,6 +1,6 @@
 /** Plays the story of a pod on a node, and tells its outcome without what differs from one run to the next. */
 import { pods } from "#agent/types.ts";
-import type { Pod, PodStatus } from "#agent/types.ts";
+import type { ContainerStatus, Pod, PodStatus } from "#agent/types.ts";
 import type { ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { waitFor } from "../harness.ts";
@@ -99,13 +99,17 @@ function outcomeOf(
   const loops = JSON.stringify(history).includes("CrashLoopBackOff");
   // Containers are numbered, so that it shows which of them are the same.
   const ids: string[] = [];
-  const text = JSON.stringify(status ?? null, (key, value: unknown) => {
+  // The recorded kubelet is older than these two fields of a pod's status.
+  const compared = status && { ...status, resources: undefined, allocatedResources: undefined };
+  const text = JSON.stringify(compared ?? null, (key, value: unknown) => {
     if (key === "containerID")
       return `container ${ids.indexOf(String(value)) + 1 || ids.push(String(value))}`;
     if (key === "restartCount" && loops && value !== 0) return "some";
     if (typeof value === "string") return lasting(value);
     if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
-    return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
+    // Unlike later ones, the recorded kubelet forgets the end before the last whenever its garbage collection runs.
+    const settled = (value as ContainerStatus).state?.terminated ? { ...value, lastState: {} } : value;
+    return Object.fromEntries(Object.entries(settled).sort(([a], [b]) => (a < b ? -1 : 1)));
   });
   return {
     ...(status ? { status: JSON.parse(text) as PodStatus } : {}),
@@ -122,6 +126,8 @@ function lasting(text: string): string {
       .replace(/10\.199\.78\.\d+/g, "POD-IP")
       .replace(/^back-off \w+/, "back-off WAIT")
       .replace(/capacity: \d+/, "capacity: ALL")
+      .replace(/used: \d+/, "used: SOME")
+      .replace(/usage \(\d+\)/g, "usage (SOME)")
       // These words are containerd's and runc's, and change with their versions.
       .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS")
   );

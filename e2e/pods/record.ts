@@ -1,9 +1,9 @@
 /**
- * Has upstream's kubelet play the stories, and writes their outcomes to `recorded.yaml`. Needs root and a kernel without AppArmor.
+ * Has upstream's kubelet play the stories, and writes their outcomes to `recorded.yaml`. Needs root, cgroup v1, no AppArmor.
  *
  *   node e2e/pods/record.ts [PATTERN]     only the stories whose names match; the others stay as recorded
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { Document, isScalar, parse, visit } from "yaml";
 import { Semaphore } from "#agent/semaphore.ts";
@@ -11,7 +11,7 @@ import { runOnTestHost } from "../../scripts/test-host.ts";
 import { waitFor } from "../harness.ts";
 import { play, recordingPath } from "./play.ts";
 import type { Outcome, Played } from "./play.ts";
-import { startScratchNode } from "./scratch-node.ts";
+import { cgroupParent, startScratchNode } from "./scratch-node.ts";
 import { stories } from "./stories.ts";
 
 /** The kubelet doesn't say when it has written its last word. It compares its statuses with the API's every 10 s. */
@@ -23,7 +23,15 @@ if (process.env["TRIVET_RECORDING"] === undefined)
 
 const pattern = new RegExp(process.argv[2] ?? "");
 const outcomes = parse(readFileSync(recordingPath, "utf8")) as Record<string, Outcome>;
-const node = await startScratchNode("kubelet");
+// It resizes only pods that have a cgroup, and wants the one above them all to exist.
+for (const tree of readdirSync("/sys/fs/cgroup"))
+  mkdirSync(`/sys/fs/cgroup/${tree}${cgroupParent}`, { recursive: true });
+const node = await startScratchNode("kubelet", {
+  cgroupsPerQOS: true,
+  cgroupRoot: cgroupParent,
+  // On by default at Trivet's level.
+  featureGates: { ContainerRestartRules: true, HostnameOverride: true },
+});
 const limit = new Semaphore(16);
 const chosen = Object.entries(stories).filter(([name]) => pattern.test(name));
 await Promise.all(
@@ -55,7 +63,7 @@ function recordingText(): string {
   const document = new Document(
     Object.fromEntries(Object.keys(stories).map((name) => [name, outcomes[name]])),
   );
-  document.commentBefore = " What upstream's kubelet 1.32 wrote. Made by record.ts; not edited by hand.";
+  document.commentBefore = " What upstream's kubelet 1.34 wrote. Made by record.ts; not edited by hand.";
   visit(document, {
     Map: (key, map) => void (map.flow = typeof key === "number"),
     Seq: (_, list) => void (list.flow = list.items.length === 1 && !isScalar(list.items[0])),

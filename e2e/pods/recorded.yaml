@@ -1,16 +1,17 @@
-# What upstream's kubelet 1.32 wrote. Made by record.ts; not edited by hand.
+# What upstream's kubelet 1.34 wrote. Made by record.ts; not edited by hand.
 
 running:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -23,14 +24,15 @@ running:
 host-network:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: 10.199.79.1
     podIPs: [ { ip: 10.199.79.1 } ]
@@ -39,14 +41,15 @@ host-network:
 succeeds:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -55,14 +58,15 @@ succeeds:
 fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -71,16 +75,17 @@ fails:
 one-of-two-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
-      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -89,16 +94,17 @@ one-of-two-fails:
 one-fails-one-runs:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [alpha]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
-      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: alpha, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: zeta, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -107,14 +113,15 @@ one-fails-one-runs:
 on-failure-recovers:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -123,14 +130,15 @@ on-failure-recovers:
 on-failure-loops:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=on-failure-loops_default(UID), reason: CrashLoopBackOff } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, resources: {}, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=on-failure-loops_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -141,14 +149,15 @@ on-failure-loops:
 always-recovers:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, resources: {}, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -157,14 +166,15 @@ always-recovers:
 always-completes:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=always-completes_default(UID), reason: CrashLoopBackOff } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: false, resources: {}, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=always-completes_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -173,14 +183,15 @@ always-completes:
 out-of-memory:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: OOMKilled, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { allocatedResources: { memory: "0" }, containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: { limits: { memory: 32Mi }, requests: { memory: "0" } }, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: OOMKilled, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -189,14 +200,15 @@ out-of-memory:
 message-in-file:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "bye\n", reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "bye\n", reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -205,14 +217,15 @@ message-in-file:
 message-in-log:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, message: "one\ntwo\n", reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, message: "one\ntwo\n", reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -221,14 +234,15 @@ message-in-log:
 with-mounts:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, volumeMounts: [ { mountPath: /a, name: data, readOnly: true, recursiveReadOnly: Disabled }, { mountPath: /b, name: data } ] } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, volumeMounts: [ { mountPath: /a, name: data, readOnly: true, recursiveReadOnly: Disabled }, { mountPath: /b, name: data } ] } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -237,15 +251,16 @@ with-mounts:
 ephemeral-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
-    ephemeralContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: debug, ready: false, restartCount: 0, state: { terminated: { containerID: container 2, exitCode: 4, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    ephemeralContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: debug, ready: false, resources: {}, restartCount: 0, state: { terminated: { containerID: container 2, exitCode: 4, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -254,14 +269,15 @@ ephemeral-fails:
 no-command-never:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -270,14 +286,15 @@ no-command-never:
 no-command-always:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } }, name: main, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=no-command-always_default(UID), reason: CrashLoopBackOff } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } }, name: main, ready: false, resources: {}, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=main pod=no-command-always_default(UID), reason: CrashLoopBackOff } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -286,14 +303,15 @@ no-command-always:
 no-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -305,14 +323,15 @@ no-image:
 bad-image-name:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: a::b, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: "Failed to apply default image tag \"a::b\": couldn't parse image name \"a::b\": invalid reference format", reason: InvalidImageName } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -324,14 +343,15 @@ bad-image-name:
 no-config-map:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: configmap "none" not found, reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -342,14 +362,15 @@ no-config-map:
 no-secret:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: secret "none" not found, reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -360,14 +381,15 @@ no-secret:
 root-forbidden:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: 'container has runAsNonRoot and image will run as root (pod: "root-forbidden_default(UID)", container: main)', reason: CreateContainerConfigError } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -378,14 +400,15 @@ root-forbidden:
 no-seccomp-profile:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -396,14 +419,15 @@ no-seccomp-profile:
 no-seccomp-profile-of-pod:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: RUNTIME'S WORDS, reason: CreateContainerError } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -412,14 +436,15 @@ no-seccomp-profile-of-pod:
 no-volume:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: ContainerCreating } }, volumeMounts: [ { mountPath: /data, name: data } ] } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     qosClass: BestEffort
     startTime: TIME
@@ -428,16 +453,17 @@ no-volume:
 one-of-two-has-no-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
       - { image: trivet.local/none:1, imageID: "", lastState: {}, name: other, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } }
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -446,14 +472,15 @@ one-of-two-has-no-image:
 post-start-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -465,15 +492,16 @@ post-start-fails:
 post-start-not-found:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -484,16 +512,17 @@ post-start-not-found:
 one-of-two-has-no-command:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [other]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
-      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: other, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: other, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } }
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -502,14 +531,15 @@ one-of-two-has-no-command:
 image-changed-to-none:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -520,14 +550,15 @@ image-changed-to-none:
 image-mended:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -536,17 +567,18 @@ image-mended:
 init-runs:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } }
       - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -555,15 +587,16 @@ init-runs:
 init-done:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -572,15 +605,16 @@ init-done:
 init-done-app-succeeds:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -589,15 +623,16 @@ init-done-app-succeeds:
 init-done-app-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -606,15 +641,16 @@ init-done-app-fails:
 init-done-app-has-no-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -623,17 +659,18 @@ init-done-app-has-no-image:
 init-first-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
       - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -642,17 +679,18 @@ init-first-fails:
 init-second-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-1]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
-      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-1, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -661,17 +699,18 @@ init-second-fails:
 init-loops:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: init-0, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=init-0 pod=init-loops_default(UID), reason: CrashLoopBackOff } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: init-0, ready: false, resources: {}, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=init-0 pod=init-loops_default(UID), reason: CrashLoopBackOff } } }
       - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -680,15 +719,16 @@ init-loops:
 init-recovers:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 1, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -697,15 +737,16 @@ init-recovers:
 init-has-no-command:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 128, finishedAt: TIME, message: RUNTIME'S WORDS, reason: StartError, startedAt: 1970-01-01T00:00:00Z } } } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -714,15 +755,16 @@ init-has-no-command:
 init-has-no-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { waiting: { message: Container image "trivet.local/none:1" is not present with pull policy of Never, reason: ErrImageNeverPull } } } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -731,15 +773,16 @@ init-has-no-image:
 sidecar-runs:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -748,15 +791,16 @@ sidecar-runs:
 sidecar-ends-with-job:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -765,15 +809,16 @@ sidecar-ends-with-job:
 sidecar-killed-after-job:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -782,17 +827,18 @@ sidecar-killed-after-job:
 sidecar-then-init-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side init]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side init]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
-      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -801,15 +847,16 @@ sidecar-then-init-fails:
 sidecar-not-started:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { running: { startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: false, state: { running: { startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Pending
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -818,15 +865,16 @@ sidecar-not-started:
 sidecar-unready:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -835,15 +883,16 @@ sidecar-unready:
 sidecar-loops:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: side, ready: false, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=side pod=sidecar-loops_default(UID), reason: CrashLoopBackOff } } } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: side, ready: false, resources: {}, restartCount: some, started: false, state: { waiting: { message: back-off WAIT restarting failed container=side pod=sidecar-loops_default(UID), reason: CrashLoopBackOff } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -852,14 +901,15 @@ sidecar-loops:
 unready-exec:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -871,14 +921,15 @@ unready-exec:
 unready-exec-late:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -889,32 +940,34 @@ unready-exec-late:
 unready-exec-missing:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
-    - "Warning Unhealthy: Readiness probe errored: rpc error: code = Unknown desc = RUNTIME'S WORDS"
+    - "Warning Unhealthy: Readiness probe errored and resulted in unknown state: rpc error: code = Unknown desc = RUNTIME'S WORDS"
 unready-exec-variables:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -926,14 +979,15 @@ unready-exec-variables:
 unready-tcp:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -944,14 +998,15 @@ unready-tcp:
 unready-grpc:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -962,14 +1017,15 @@ unready-grpc:
 unready-http-refused:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -980,32 +1036,34 @@ unready-http-refused:
 unready-port-name:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
-    - 'Warning Unhealthy: Readiness probe errored: strconv.Atoi: parsing "none": invalid syntax'
+    - 'Warning Unhealthy: Readiness probe errored and resulted in unknown state: strconv.Atoi: parsing "none": invalid syntax'
 unready-http-500:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1016,14 +1074,15 @@ unready-http-500:
 redirected-in-circles:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 1, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1034,14 +1093,15 @@ redirected-in-circles:
 redirected-elsewhere:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1052,32 +1112,34 @@ redirected-elsewhere:
 liveness-port-name:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
     qosClass: BestEffort
     startTime: TIME
   events:
-    - 'Warning Unhealthy: Liveness probe errored: strconv.Atoi: parsing "none": invalid syntax'
+    - 'Warning Unhealthy: Liveness probe errored and resulted in unknown state: strconv.Atoi: parsing "none": invalid syntax'
 liveness-fails-never:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1090,14 +1152,15 @@ liveness-fails-never:
 liveness-fails-once:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } }, name: main, ready: true, resources: {}, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1108,14 +1171,15 @@ liveness-fails-once:
 startup-fails-never:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1128,14 +1192,15 @@ startup-fails-never:
 ready-later:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1144,14 +1209,15 @@ ready-later:
 gate-missing:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: corresponding condition of pod readiness gate "example.com/gate" does not exist., reason: ReadinessGatesNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: corresponding condition of pod readiness gate "example.com/gate" does not exist., observedGeneration: 1, reason: ReadinessGatesNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1161,14 +1227,15 @@ gate-opened:
   status:
     conditions:
       - { lastProbeTime: null, lastTransitionTime: null, status: "True", type: example.com/gate }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1177,14 +1244,15 @@ gate-opened:
 deleted-ends-well:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1195,14 +1263,15 @@ deleted-ends-well:
 deleted-is-killed:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1211,14 +1280,15 @@ deleted-is-killed:
 deleted-after-restart:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1227,14 +1297,15 @@ deleted-after-restart:
 deleted-in-back-off:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: some, started: false, state: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: some, started: false, state: { terminated: { containerID: container 1, exitCode: 2, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1243,14 +1314,15 @@ deleted-in-back-off:
 deleted-without-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1259,31 +1331,33 @@ deleted-without-image:
 deleted-without-volume:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } }, volumeMounts: [ { mountPath: /data, name: data } ] } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Failed
     qosClass: BestEffort
     startTime: TIME
 deleted-in-init:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0 init-1]", observedGeneration: 2, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } }
       - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: init-1, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1292,15 +1366,16 @@ deleted-in-init:
 deleted-after-init:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1309,17 +1384,18 @@ deleted-after-init:
 deleted-before-init:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init next]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init next]", observedGeneration: 2, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
       - { image: trivet.local/none:1, imageID: "", lastState: {}, name: init, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } }
       - { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: next, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1328,17 +1404,18 @@ deleted-before-init:
 deleted-between-inits:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [next]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [next]", observedGeneration: 2, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     initContainerStatuses:
-      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: true, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+      - { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: true, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
       - { image: trivet.local/none:1, imageID: "", lastState: {}, name: next, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } }
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1347,15 +1424,16 @@ deleted-between-inits:
 deleted-after-sidecar:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [side]", observedGeneration: 2, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [side main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1364,15 +1442,16 @@ deleted-after-sidecar:
 sandbox-dies-always:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: true, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: true, resources: {}, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 3, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, restartCount: 1, started: false, state: { terminated: { containerID: container 3, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 3, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: true, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 3, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1383,14 +1462,15 @@ sandbox-dies-always:
 sandbox-dies-never:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1399,14 +1479,15 @@ sandbox-dies-never:
 deleted-pre-stop-fails:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1414,17 +1495,35 @@ deleted-pre-stop-fails:
     startTime: TIME
   events:
     - "Warning FailedPreStopHook: PreStopHook failed"
+deleted-sleeps-not:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
 terminating-unready:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", reason: ContainersNotReady, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with unready status: [main]", observedGeneration: 2, reason: ContainersNotReady, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
     phase: Running
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1435,15 +1534,16 @@ terminating-unready:
 deadline-set:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1455,15 +1555,16 @@ deadline-set:
 deadline-lowered:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1475,16 +1576,17 @@ deadline-lowered:
 deadline-in-init:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0]", reason: ContainersNotInitialized, status: "False", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init-0]", observedGeneration: 2, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
-    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init-0, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
     message: Pod was active on the node longer than the specified deadline
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1496,15 +1598,16 @@ deadline-in-init:
 deadline-without-image:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodFailed, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
     containerStatuses: [ { image: trivet.local/none:1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { exitCode: 137, finishedAt: null, message: The container could not be located when the pod was terminated, reason: ContainerStatusUnknown, startedAt: null } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
     message: Pod was active on the node longer than the specified deadline
+    observedGeneration: 2
     phase: Failed
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1513,36 +1616,218 @@ deadline-without-image:
     startTime: TIME
   events:
     - "Normal DeadlineExceeded: Pod was active on the node longer than the specified deadline"
+own-policy-never:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Failed
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+own-policy-on-failure:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+rule-restarts:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 1, exitCode: 3, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Failed
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+init-rule-restarts:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: true, resources: {}, restartCount: 1, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+    observedGeneration: 1
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+init-policy-never:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, message: "containers with incomplete status: [init]", observedGeneration: 1, reason: ContainersNotInitialized, status: "False", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { image: trivet.local/demo:0.1, imageID: "", lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { waiting: { reason: PodInitializing } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: init, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 1, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    observedGeneration: 1
+    phase: Failed
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+resized:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses:
+      - { allocatedResources: { cpu: 150m, memory: 80Mi }, containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: { limits: { cpu: 150m, memory: 80Mi }, requests: { cpu: 150m, memory: 80Mi } }, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "15000\n83886080\n", reason: Completed, startedAt: TIME } } }
+      - { allocatedResources: { cpu: 50m, memory: 32Mi }, containerID: container 2, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: other, ready: false, resources: { limits: { cpu: 50m, memory: 32Mi }, requests: { cpu: 50m, memory: 32Mi } }, restartCount: 0, started: false, state: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } }
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: Guaranteed
+    startTime: TIME
+resized-by-restart:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { allocatedResources: { cpu: 50m, memory: 32Mi }, containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: { terminated: { containerID: container 2, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } }, name: main, ready: true, resources: { limits: { cpu: 50m, memory: 32Mi }, requests: { cpu: 50m, memory: 32Mi } }, restartCount: 1, started: true, state: { running: { startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    initContainerStatuses: [ { allocatedResources: { cpu: 100m, memory: 48Mi }, containerID: container 3, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: side, ready: true, resources: { limits: { cpu: 100m, memory: 48Mi }, requests: { cpu: 100m, memory: 48Mi } }, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    observedGeneration: 2
+    phase: Running
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: Guaranteed
+    startTime: TIME
+  events:
+    - "Normal Killing: Container main resize requires restart"
+resized-below-usage:
+  status:
+    conditions:
+      - { lastProbeTime: TIME, lastTransitionTime: TIME, message: 'cannot decrease memory limits: [attempting to set pod memory limit (6291456) below current usage (SOME), attempting to set container "main" memory limit (6291456) below current usage (SOME)]', observedGeneration: 2, reason: Error, status: "True", type: PodResizeInProgress }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 2, status: "True", type: PodScheduled }
+    containerStatuses: [ { allocatedResources: { cpu: 100m, memory: 6Mi }, containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: true, resources: { limits: { cpu: 100m, memory: 64Mi }, requests: { cpu: 100m, memory: 64Mi } }, restartCount: 0, started: true, state: { running: { startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 2
+    phase: Running
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: Guaranteed
+    startTime: TIME
+pod-level-limits:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "10000\n67108864\n", reason: Completed, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: Guaranteed
+    startTime: TIME
+relaxed-names:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "other.example.com POD-IP other.example.com search _tcp.example.com . set\n", reason: Completed, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Succeeded
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
 refused-cpu:
   status:
-    message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 5000000, used: 0, capacity: ALL"
+    message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 5000000, used: SOME, capacity: ALL"
+    observedGeneration: 1
     phase: Failed
     qosClass: Burstable
     reason: OutOfcpu
     startTime: TIME
   events:
-    - "Warning OutOfcpu: Node didn't have enough resource: cpu, requested: 5000000, used: 0, capacity: ALL"
+    - "Warning OutOfcpu: Node didn't have enough resource: cpu, requested: 5000000, used: SOME, capacity: ALL"
 refused-memory:
   status:
-    message: "Pod was rejected: Node didn't have enough resource: memory, requested: 109951162777600, used: 0, capacity: ALL"
+    message: "Pod was rejected: Node didn't have enough resource: memory, requested: 109951162777600, used: SOME, capacity: ALL"
+    observedGeneration: 1
     phase: Failed
     qosClass: Burstable
     reason: OutOfmemory
     startTime: TIME
   events:
-    - "Warning OutOfmemory: Node didn't have enough resource: memory, requested: 109951162777600, used: 0, capacity: ALL"
+    - "Warning OutOfmemory: Node didn't have enough resource: memory, requested: 109951162777600, used: SOME, capacity: ALL"
 refused-storage:
   status:
-    message: "Pod was rejected: Node didn't have enough resource: ephemeral-storage, requested: 1125899906842624, used: 0, capacity: ALL"
+    message: "Pod was rejected: Node didn't have enough resource: ephemeral-storage, requested: 1125899906842624, used: SOME, capacity: ALL"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: OutOfephemeral-storage
     startTime: TIME
   events:
-    - "Warning OutOfephemeral-storage: Node didn't have enough resource: ephemeral-storage, requested: 1125899906842624, used: 0, capacity: ALL"
+    - "Warning OutOfephemeral-storage: Node didn't have enough resource: ephemeral-storage, requested: 1125899906842624, used: SOME, capacity: ALL"
 refused-selector:
   status:
     message: "Pod was rejected: Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: NodeAffinity
@@ -1552,6 +1837,7 @@ refused-selector:
 refused-affinity:
   status:
     message: "Pod was rejected: Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: NodeAffinity
@@ -1561,6 +1847,7 @@ refused-affinity:
 refused-os:
   status:
     message: "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: PodOSNotSupported
@@ -1570,6 +1857,7 @@ refused-os:
 refused-os-label:
   status:
     message: "Pod was rejected: Failed to admit pod as the `kubernetes.io/os` label doesn't match node label"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: PodOSSelectorNodeLabelDoesNotMatch
@@ -1579,6 +1867,7 @@ refused-os-label:
 refused-sysctl:
   status:
     message: 'Pod was rejected: forbidden sysctl: "kernel.msgmax" not allowlisted'
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: SysctlForbidden
@@ -1588,23 +1877,35 @@ refused-sysctl:
 refused-apparmor:
   status:
     message: "Pod was rejected: Cannot enforce AppArmor: AppArmor is not enabled on the host"
+    observedGeneration: 1
     phase: Failed
     qosClass: BestEffort
     reason: AppArmor
     startTime: TIME
   events:
     - "Warning AppArmor: Cannot enforce AppArmor: AppArmor is not enabled on the host"
+refused-strict-groups:
+  status:
+    message: "Pod was rejected: SupplementalGroupsPolicy=Strict is not supported in this node"
+    observedGeneration: 1
+    phase: Failed
+    qosClass: BestEffort
+    reason: SupplementalGroupsPolicyNotSupported
+    startTime: TIME
+  events:
+    - "Warning SupplementalGroupsPolicyNotSupported: SupplementalGroupsPolicy=Strict is not supported in this node"
 safe-sysctl:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "17\n", reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, message: "17\n", reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]
@@ -1613,14 +1914,15 @@ safe-sysctl:
 unknown-extended-resource:
   status:
     conditions:
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "False", type: PodReadyToStartContainers }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "True", type: Initialized }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: Ready }
-      - { lastProbeTime: null, lastTransitionTime: TIME, reason: PodCompleted, status: "False", type: ContainersReady }
-      - { lastProbeTime: null, lastTransitionTime: TIME, status: "True", type: PodScheduled }
-    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodCompleted, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { allocatedResources: { example.com/licence: "1" }, containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: { limits: { example.com/licence: "1" }, requests: { example.com/licence: "1" } }, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 0, finishedAt: TIME, reason: Completed, startedAt: TIME } } } ]
     hostIP: 10.199.79.1
     hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
     phase: Succeeded
     podIP: POD-IP
     podIPs: [ { ip: POD-IP } ]

@@ -40,13 +40,13 @@ interface Ground {
   socket: string;
 }
 
-/** Resolves when the node takes pods. */
-export async function startScratchNode(program: "trivet" | "kubelet"): Promise<ScratchNode> {
+/** Resolves when the node takes pods. `settings`: more of a KubeletConfiguration. */
+export async function startScratchNode(program: "trivet" | "kubelet", settings = {}): Promise<ScratchNode> {
   const undo = new AsyncDisposableStack();
   try {
     const ground = await prepare(undo);
-    const start = program === "trivet" ? startTrivet : startKubelet;
-    let agent = await start(ground);
+    const start = () => (program === "trivet" ? startTrivet(ground) : startKubelet(ground, settings));
+    let agent = await start();
     undo.defer(() => agent.close());
     const runtime = undo.adopt(new RuntimeClient(ground.socket), (each) => each.close());
     const client = clientOf(ground.plane, "admin", "system:masters");
@@ -66,7 +66,7 @@ export async function startScratchNode(program: "trivet" | "kubelet"): Promise<S
       async withoutAgent(work) {
         await agent.close();
         await work();
-        agent = await start(ground);
+        agent = await start();
       },
       close: () => undo.disposeAsync(),
     };
@@ -129,7 +129,10 @@ function startTrivet({ directory, plane, socket }: Ground): Promise<{ close(): P
   });
 }
 
-async function startKubelet({ directory, plane, socket }: Ground): Promise<{ close(): Promise<void> }> {
+async function startKubelet(
+  { directory, plane, socket }: Ground,
+  settings: object,
+): Promise<{ close(): Promise<void> }> {
   const serving = await issue(plane.authority, {
     commonName: nodeName,
     hosts: [nodeName],
@@ -166,6 +169,7 @@ async function startKubelet({ directory, plane, socket }: Ground): Promise<{ clo
     clusterDNS: ["10.96.0.10"],
     clusterDomain: "cluster.local",
     syncFrequency: "3s",
+    ...settings,
   };
   return startUpstreamProgram("kubelet", directory, {
     kubeconfig: plane.kubeconfigPath,

@@ -12,11 +12,13 @@ import {
   inside,
   isOver,
   isReady,
+  isSettled,
   main,
   once,
   patch,
   runs,
   sidecar,
+  sized,
   killSandbox,
   stubborn,
   waits,
@@ -40,6 +42,16 @@ const short = { terminationGracePeriodSeconds: 1 };
 /** Started only when it is prepared for SIGTERM. */
 const prepared = { lifecycle: { postStart: exec("until [ -e /tmp/idle ]; do sleep 0.1; done") } };
 const endsWell = main(idle, prepared);
+
+const restartsAt42 = {
+  ...never,
+  restartPolicyRules: [{ action: "Restart", exitCodes: { operator: "In", values: [42] } }],
+};
+const [small, large] = [sized("50m", "32Mi"), sized("100m", "64Mi")];
+const awaitsGo = "until [ -e /dev/shm/go ]; do sleep 0.2; done";
+/** In the same words on cgroup v1 and v2. */
+const tellsLimits = `${awaitsGo}; cd /sys/fs/cgroup
+  cat cpu/cpu.cfs_quota_us memory/memory.limit_in_bytes cpu.max memory.max | cut -d' ' -f1 > /dev/termination-log`;
 
 const exits: Stories = {
   running: { end: isReady, events: /./ },
@@ -260,6 +272,11 @@ const endings: Stories = {
     ...deleted(main(idle, { lifecycle: { ...prepared.lifecycle, preStop: exec("exit 1") } }), isReady, 60),
     events: /Hook/,
   },
+  "deleted-sleeps-not": deleted(
+    main(idle, { lifecycle: { ...prepared.lifecycle, preStop: { sleep: { seconds: 0 } } } }),
+    isReady,
+    60,
+  ),
   "terminating-unready": {
     spec: main(stubborn, {
       readinessProbe: { ...often, ...exec("! [ -e /tmp/draining ]") },
@@ -273,6 +290,75 @@ const endings: Stories = {
   "deadline-lowered": overdue({ ...short, ...main(stubborn), activeDeadlineSeconds: 9999 }, isReady),
   "deadline-in-init": overdue({ ...short, ...inits(stubborn) }, runs("init-0")),
   "deadline-without-image": overdue(main(idle, noImage), waits("ErrImageNeverPull")),
+};
+
+const ownRestarts: Stories = {
+  "own-policy-never": { spec: main("exit 3", never), end: isOver },
+  "own-policy-on-failure": job(main(once("exit 2", "true"), onFailure)),
+  "rule-restarts": job(main(once("exit 42", "exit 3"), restartsAt42)),
+  "init-rule-restarts": job({
+    initContainers: [container("init", once("exit 42", "true"), restartsAt42)],
+    ...main("true"),
+  }),
+  "init-policy-never": { spec: { initContainers: [container("init", "exit 1", never)] }, end: isOver },
+};
+
+const sizes: Stories = {
+  resized: {
+    ...job({
+      ...short,
+      containers: [container("main", tellsLimits, small), container("other", awaitsGo, large)],
+    }),
+    steps: [
+      [
+        isReady,
+        resize({
+          containers: [
+            { name: "main", ...sized("150m", "80Mi") },
+            { name: "other", ...small },
+          ],
+        }),
+      ],
+      [isSettled(2), inside("touch /dev/shm/go")],
+    ],
+  },
+  "resized-by-restart": {
+    spec: {
+      ...short,
+      initContainers: [sidecar(idle, { ...large, ...restartsFor("cpu") })],
+      ...main(idle, { ...large, ...prepared, ...restartsFor("memory") }),
+    },
+    steps: [
+      [
+        isReady,
+        resize({
+          initContainers: [{ name: "side", ...sized("100m", "48Mi") }],
+          containers: [{ name: "main", ...small }],
+        }),
+      ],
+    ],
+    end: (status) => isSettled(2)(status) && runs("main", 1)(status),
+    events: /Killing/,
+  },
+  "resized-below-usage": {
+    spec: main(`head -c 8m /dev/zero > /dev/shm/held; ${idle}`, { ...large, ...prepared }),
+    steps: [[isReady, resize({ containers: [{ name: "main", ...sized("100m", "6Mi") }] })]],
+    end: ({ conditions = [] }) => conditions.some(({ message }) => message?.includes("below current usage")),
+  },
+  "pod-level-limits": job({ ...large, ...main(`touch /dev/shm/go; ${tellsLimits}`) }),
+};
+
+const names: Stories = {
+  "relaxed-names": job({
+    hostnameOverride: "other.example.com",
+    subdomain: "unused",
+    dnsPolicy: "None",
+    dnsConfig: { nameservers: ["10.96.0.10"], searches: ["_tcp.example.com", "."] },
+    ...main(
+      "{ hostname; tail -n 1 /etc/hosts; grep search /etc/resolv.conf; echo '$(1 a:b)'; } | xargs > /dev/termination-log",
+      { env: [{ name: "1 a:b", value: "set" }] },
+    ),
+  }),
 };
 
 const refusals: Stories = {
@@ -295,6 +381,7 @@ const refusals: Stories = {
   "refused-os-label": { ...refused({}), metadata: { labels: { "kubernetes.io/os": "windows" } } },
   "refused-sysctl": refused({ securityContext: { sysctls: [{ name: "kernel/msgmax", value: "9999" }] } }),
   "refused-apparmor": refused({ securityContext: { appArmorProfile: { type: "RuntimeDefault" } } }),
+  "refused-strict-groups": refused({ securityContext: { supplementalGroupsPolicy: "Strict" } }),
   "safe-sysctl": job({
     securityContext: { sysctls: [{ name: "net/ipv4/tcp_fin_timeout", value: "17" }] },
     ...main("cat /proc/sys/net/ipv4/tcp_fin_timeout > /dev/termination-log"),
@@ -308,11 +395,22 @@ export const stories: Stories = {
   ...initialization,
   ...probes,
   ...endings,
+  ...ownRestarts,
+  ...sizes,
+  ...names,
   ...refusals,
 };
 
 function job(spec: Spec): Story {
   return { spec: { ...never, ...spec }, end: isOver };
+}
+
+function resize(spec: Spec): ReturnType<typeof patch> {
+  return patch({ spec }, "resize");
+}
+
+function restartsFor(resourceName: string): Partial<Container> {
+  return { resizePolicy: [{ resourceName, restartPolicy: "RestartContainer" }] };
 }
 
 function stuck(reason: string, more: Partial<Container>): Story {

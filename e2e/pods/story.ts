@@ -75,6 +75,19 @@ export function has(name: string, check: (status: ContainerStatus) => boolean): 
   return (status) => containerStatuses(status).some((each) => each.name === name && check(each));
 }
 
+/** The node has seen this generation, and has no resize left to do. */
+export function isSettled(generation: number): State {
+  return (status) =>
+    status.observedGeneration === generation &&
+    isReady(status) &&
+    !status.conditions?.some(({ type }) => type.startsWith("PodResize"));
+}
+
+/** Requests that equal the limits. */
+export function sized(cpu: string, memory: string): Pick<Container, "resources"> {
+  return { resources: { requests: { cpu, memory }, limits: { cpu, memory } } };
+}
+
 export function deletion(gracePeriodSeconds: number): Action {
   return ({ client }, { metadata }) => client.delete(pods, "default", metadata.name!, { gracePeriodSeconds });
 }

@@ -179,6 +179,7 @@ class NodeAgent implements Agent {
       admission: new Admission({
         clock,
         hasAppArmor: machine.hasAppArmor,
+        allocatable: { cpu: machine.cpuCount * 1000, memory: node().allocatable.memory },
         knownNode: () => this.#registration.node,
         readNode: () => client.get(nodes, undefined, options.nodeName),
         preempt: (uid) => this.#workers.get(uid)?.preempt(),
@@ -194,7 +195,7 @@ class NodeAgent implements Agent {
         onWarning: (pod, name, reason, message) =>
           recordContainerEvent(this.#context, pod, name, { type: "Warning", reason, message }),
       }),
-      volumes: new VolumeManager({ client, paths, references, tokens, node }),
+      volumes: new VolumeManager({ client, runtime, paths, references, tokens, node }),
       references,
       tokens,
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),

@@ -14,6 +14,7 @@ function treeOf(context: TestContext, controllersOfV2?: string) {
   context.after(() => rmSync(root, { recursive: true }));
   if (controllersOfV2) writeFileSync(join(root, "cgroup.controllers"), `${controllersOfV2}\n`);
   return {
+    root,
     cgroups: new Cgroups("/kubepods", root),
     read: (path: string) => readFileSync(join(root, path), "utf8"),
   };
@@ -55,6 +56,22 @@ test("v2: a pod's limits include its overhead, and a limit of 0 is none", async 
   await cgroups.create(podOf({ containers: [limited("1M"), limited("0")] }));
   assert.equal(read("kubepods/burstable/podu-1/cpu.max"), "200000 100000");
   assert.throws(() => read("kubepods/burstable/podu-1/memory.max"), { code: "ENOENT" });
+});
+
+test("both versions tell a pod's limits, and none where there is none", async (context) => {
+  const limits = { cpuQuotaUs: 20_000, memoryLimitBytes: 4096 };
+  const none = { cpuQuotaUs: undefined, memoryLimitBytes: undefined };
+  for (const [controllers, files] of [
+    ["cpu memory pids", { "POD/cpu.max": "max 100000", "POD/memory.max": "max" }],
+    ["", { "cpu/POD/cpu.cfs_quota_us": "-1", "memory/POD/memory.limit_in_bytes": "9223372036854771712" }],
+  ] as const) {
+    const { cgroups, root } = treeOf(context, controllers);
+    await cgroups.limit(burstable, { cpuShares: 2, ...limits });
+    assert.deepEqual(await cgroups.limitsOf(burstable), limits);
+    for (const [path, text] of Object.entries(files))
+      writeFileSync(join(root, path.replace("POD", cgroups.podPath(burstable))), `${text}\n`);
+    assert.deepEqual(await cgroups.limitsOf(burstable), none);
+  }
 });
 
 test("v2: a controller that the kernel has switched off is named", async (context) => {

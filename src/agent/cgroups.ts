@@ -8,11 +8,13 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { sendSignal } from "#client/host-processes.ts";
+import { qosClassOf } from "#kinds/core/pod-requests.ts";
+import { ignoring } from "./files/pinned.ts";
 import type { Pod } from "./types.ts";
 import { claimed } from "./plan/admission.ts";
 import type { Claim } from "./plan/admission.ts";
-import { qosClass } from "./plan/qos.ts";
 import { cpuPeriodUs, cpuShares, cpuWeight, podLimits } from "./plan/resources.ts";
+import type { CgroupLimits } from "./plan/resources.ts";
 import { Semaphore } from "./semaphore.ts";
 
 const controllers = ["cpu", "memory", "pids"];
@@ -34,7 +36,7 @@ export class Cgroups {
 
   /** The cgroup of a pod, as the runtime wants it named. */
   podPath(pod: Pod): string {
-    const qos = qosClass(pod.spec);
+    const qos = qosClassOf(pod.spec);
     const middle = qos === "Guaranteed" ? "" : `/${qos.toLowerCase()}`;
     return `${this.#parent}${middle}/pod${pod.metadata.uid}`;
   }
@@ -58,9 +60,30 @@ export class Cgroups {
   }
 
   /** Makes the pod's cgroup with its limits. Idempotent. */
-  async create(pod: Pod): Promise<void> {
+  create(pod: Pod): Promise<void> {
+    return this.limit(pod, podLimits(pod.spec));
+  }
+
+  /** The limits that the pod's cgroup has. */
+  async limitsOf(pod: Pod): Promise<Omit<CgroupLimits, "cpuShares">> {
     const path = this.podPath(pod);
-    const { cpuShares: shares, cpuQuotaUs, memoryLimitBytes } = podLimits(pod.spec);
+    const [cpu, memory] =
+      this.version === 2 ? ["cpu.max", "memory.max"] : ["cpu.cfs_quota_us", "memory.limit_in_bytes"];
+    return {
+      cpuQuotaUs: await this.#read("cpu", path, cpu),
+      memoryLimitBytes: await this.#read("memory", path, memory),
+    };
+  }
+
+  /** Of the pod, or of one of its containers. With the page cache. */
+  async usedMemoryBytes(pod: Pod, id = ""): Promise<number> {
+    const file = this.version === 2 ? "memory.current" : "memory.usage_in_bytes";
+    return (await this.#read("memory", join(this.podPath(pod), id), file)) ?? 0;
+  }
+
+  /** Like `create`, with the given limits. None is ever lifted, since no resize can do that. */
+  async limit(pod: Pod, { cpuShares: shares, cpuQuotaUs, memoryLimitBytes }: CgroupLimits): Promise<void> {
+    const path = this.podPath(pod);
     await this.#make(path, shares);
     if (this.version === 2) {
       if (cpuQuotaUs !== undefined) await this.#write(path, "cpu.max", `${cpuQuotaUs} ${cpuPeriodUs}`);
@@ -136,6 +159,13 @@ export class Cgroups {
       current = join(current, step);
       await this.#write(current, "cgroup.subtree_control", controllers.map((each) => `+${each}`).join(" "));
     }
+  }
+
+  /** Undefined for a missing file, and for "max", -1 and 2^63 less a page, which all mean no limit. */
+  async #read(controller: string, path: string, file: string): Promise<number | undefined> {
+    const place = join(this.#root, this.version === 2 ? "" : controller, path, file);
+    const value = parseInt((await readFile(place, "utf8").catch(ignoring("ENOENT"))) ?? "");
+    return Number.isSafeInteger(value) && value >= 0 ? value : undefined;
   }
 
   #write(path: string, file: string, value: string | number): Promise<void> {

@@ -8,10 +8,10 @@ import type { ContainerConfig, SandboxConfig } from "./cri/messages.ts";
 import { errorDetails } from "./cri/runtime-client.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
+import type { ImageRequest } from "./image-puller.ts";
 import { linkContainerLog, prepareContainerLog } from "./log-directories.ts";
-import { containerFieldPath } from "./plan/containers.ts";
+import { containerFieldPath, imageVolumesOf } from "./plan/containers.ts";
 import { ContainerConfigError, containerEnvironment } from "./plan/environment.ts";
-import { qosClass } from "./plan/qos.ts";
 import { containerLimits, oomScoreAdjustment } from "./plan/resources.ts";
 import { latest } from "./plan/runtime-view.ts";
 import type { PodView } from "./plan/runtime-view.ts";
@@ -20,6 +20,7 @@ import type { StartStep } from "./plan/sync-plan.ts";
 import { heldByFencing } from "./plan/sync-plan.ts";
 import type { Pod } from "./types.ts";
 import { containerMounts } from "./volumes/container-mounts.ts";
+import { readEnvFiles } from "./volumes/env-files.ts";
 
 /** The container can't be started now. `reason` and message are shown in the pod's status. */
 export class StartError extends Error {
@@ -52,8 +53,18 @@ export async function startContainer(context: AgentContext, input: StartInput): 
   const { pod, step } = input;
   const event = (type: "Normal" | "Warning", reason: string, message: string) =>
     recordPodEvent(context, pod, type, reason, message, containerFieldPath(step));
-  const image = await ensureImage(context, input, event);
-  const config = await describe(context, input, image).catch((error: unknown) => {
+  const image = await ensureImage(context, input, step.container, event);
+  const prepare = async () => {
+    for (const { name, image: source } of imageVolumesOf(pod.spec, step.container)) {
+      const wanted = { image: source?.reference, imagePullPolicy: source?.pullPolicy };
+      await context.volumes.images.mount(pod.metadata.uid ?? "", name, () =>
+        ensureImage(context, input, wanted, event),
+      );
+    }
+    return describe(context, input, image);
+  };
+  const config = await prepare().catch((error: unknown) => {
+    if (error instanceof StartError || input.signal.aborted) throw error;
     const text = error instanceof Error ? error.message : String(error);
     event("Warning", "Failed", `Error: ${text}`);
     throw new StartError(
@@ -107,12 +118,17 @@ export function recordPodEvent(
 
 type Recorder = (type: "Normal" | "Warning", reason: string, message: string) => void;
 
-async function ensureImage(context: AgentContext, input: StartInput, event: Recorder) {
-  const { pod, step } = input;
+async function ensureImage(
+  context: AgentContext,
+  input: StartInput,
+  container: ImageRequest["container"],
+  event: Recorder,
+) {
+  const { pod } = input;
   try {
     return await context.images.ensure({
       pod,
-      container: step.container,
+      container,
       sandbox: input.sandboxConfig,
       secret: (name) => context.references.secret(pod.metadata.namespace ?? "", name),
       event,
@@ -143,6 +159,7 @@ async function describe(
     services: context.services(),
     configMap: (name) => context.references.configMap(namespace, name),
     secret: (name) => context.references.secret(namespace, name),
+    files: await readEnvFiles(container, input.volumes),
   });
   const target = "targetContainerName" in container ? container.targetContainerName : undefined;
   const targetId = target ? (latest(input.view, target)?.id ?? "") : "";
@@ -157,18 +174,18 @@ async function describe(
     environment,
     paths: context.paths,
   });
-  const qos = qosClass(pod.spec);
   return containerConfig({
     pod,
     container,
     restartCount: step.restartCount,
+    round: step.round,
     imageRef: image.id,
     environment,
     mounts,
     devices: [],
     security,
-    limits: containerLimits(container),
-    oomScoreAdj: oomScoreAdjustment(qos, container, context.memoryCapacityBytes),
+    limits: containerLimits(pod.spec, container),
+    oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),
     cgroupVersion: context.cgroups.version,
   });
 }

@@ -7,6 +7,9 @@ import { parseEnv } from "node:util";
 import { FatalError } from "#base/errors.ts";
 import { findCniPlugins, findProgram, programDirectories } from "#client/host-paths.ts";
 
+/** What keeps the files of images and containers. */
+export const snapshotter = "overlayfs";
+
 export interface ContainerdSettings {
   /** Holds root/, state/, config.toml, containerd.log and containerd.pid. */
   dir: string;
@@ -16,7 +19,6 @@ export interface ContainerdSettings {
   cniConfDir: string;
   /** Where the CNI plugins are. Default: where they are found. */
   cniBinDir?: string;
-  snapshotter?: string;
   /** Per-registry configuration (hosts.toml), searched before the machine's. Default DIR/certs.d. */
   registryConfigDir?: string;
   containerdPath?: string;
@@ -93,7 +95,7 @@ oom_score = ${mayProtect ? -999 : 0}
     config_path = ${quote(`${registry}:/etc/containerd/certs.d`)}
 
   [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = ${quote(options.snapshotter ?? "overlayfs")}
+    snapshotter = ${quote(snapshotter)}
     default_runtime_name = "runc"
 
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]

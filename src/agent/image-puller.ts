@@ -12,7 +12,7 @@ import { backoffLeftMs, goDuration, nextBackoff } from "./plan/backoff.ts";
 import type { BackoffEntry } from "./plan/backoff.ts";
 import { fullImageName, isValidImageName, pullPolicy } from "./plan/image-policy.ts";
 import { credentialsFor } from "./plan/keyring.ts";
-import type { AnyContainer, Pod, Secret } from "./types.ts";
+import type { Pod, Secret } from "./types.ts";
 import { unlessAborted } from "./unless-aborted.ts";
 
 /** The image can't be had now. `reason` is what the container waits with. */
@@ -38,7 +38,8 @@ export type ContainerEvent = (type: "Normal" | "Warning", reason: string, messag
 
 export interface ImageRequest {
   pod: Pod;
-  container: AnyContainer;
+  /** Or an image volume in its place. */
+  container: { image?: string | undefined; imagePullPolicy?: string | undefined };
   sandbox: SandboxConfig | undefined;
   secret(name: string): Secret | undefined;
   event: ContainerEvent;

@@ -11,6 +11,7 @@ export interface ContainerInput {
   pod: Pod;
   container: AnyContainer;
   restartCount: number;
+  round: number;
   imageRef: string;
   environment: ReadonlyMap<string, string>;
   mounts: Mount[];
@@ -35,7 +36,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     mounts: input.mounts,
     devices: input.devices,
     labels: containerLabels(input.pod, container),
-    annotations: containerAnnotations(input.pod, container, restartCount),
+    annotations: containerAnnotations(input.pod, container, restartCount, input.round),
     logPath: containerLogPath(container.name, restartCount),
     stdin: container.stdin === true,
     stdinOnce: container.stdinOnce === true,
@@ -44,12 +45,18 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
   };
 }
 
-function linuxResources({ limits, oomScoreAdj, cgroupVersion }: ContainerInput): LinuxResources {
+export function linuxLimits(limits: CgroupLimits): LinuxResources {
   return {
     cpuShares: limits.cpuShares,
     cpuPeriod: cpuPeriodUs,
     ...(limits.cpuQuotaUs === undefined ? {} : { cpuQuota: limits.cpuQuotaUs }),
     ...(limits.memoryLimitBytes === undefined ? {} : { memoryLimitInBytes: limits.memoryLimitBytes }),
+  };
+}
+
+function linuxResources({ limits, oomScoreAdj, cgroupVersion }: ContainerInput): LinuxResources {
+  return {
+    ...linuxLimits(limits),
     oomScoreAdj,
     // One process killed for memory takes its container with it, as upstream does on cgroup v2.
     ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1" } } : {}),

@@ -2,7 +2,9 @@
  * The labels and annotations by which sandboxes and containers are found again: kubelet's, so that
  * crictl and other tools of the field feel at home, and so that a restarted agent adopts what runs.
  */
+import { resizable } from "../plan/allocation.ts";
 import { containerHash } from "../plan/container-hash.ts";
+import { restartsFor } from "../plan/resize.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 
 export const podNameLabel = "io.kubernetes.pod.name";
@@ -16,6 +18,8 @@ export const messagePolicyAnnotation = "io.kubernetes.container.terminationMessa
 export const gracePeriodAnnotation = "io.kubernetes.pod.terminationGracePeriod";
 const preStopAnnotation = "io.kubernetes.container.preStopHandler";
 const portsAnnotation = "io.kubernetes.container.ports";
+export const roundAnnotation = "trivet.dev/round";
+export const resourcesAnnotation = "trivet.dev/resources";
 
 export function podLabels(pod: Pod): Record<string, string> {
   return {
@@ -33,6 +37,7 @@ export function containerAnnotations(
   pod: Pod,
   container: AnyContainer,
   restartCount: number,
+  round: number,
 ): Record<string, string> {
   const annotations: Record<string, string> = {
     [hashAnnotation]: containerHash(container),
@@ -44,5 +49,8 @@ export function containerAnnotations(
   if (container.lifecycle?.preStop)
     annotations[preStopAnnotation] = JSON.stringify({ preStop: container.lifecycle.preStop });
   if (container.ports) annotations[portsAnnotation] = JSON.stringify(container.ports);
+  if (round > 0) annotations[roundAnnotation] = String(round);
+  if (resizable.some((name) => restartsFor(container, name)))
+    annotations[resourcesAnnotation] = JSON.stringify(container.resources ?? {});
   return annotations;
 }

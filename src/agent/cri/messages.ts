@@ -150,6 +150,7 @@ export interface RuntimeContainerStatus {
   labels: Record<string, string>;
   annotations: Record<string, string>;
   logPath: string;
+  resources: { linux: Record<"cpuShares" | "cpuQuota" | "memoryLimitInBytes", string> | null } | null;
 }
 
 export interface RuntimeImage {
@@ -187,4 +188,11 @@ export interface RuntimeCondition {
   status: boolean;
   reason: string;
   message: string;
+}
+
+/** How a snapshot of containerd's is mounted: the arguments of mount(8). */
+export interface SnapshotMount {
+  type: string;
+  source: string;
+  options: string[];
 }

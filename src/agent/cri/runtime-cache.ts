@@ -14,7 +14,9 @@ import {
   podNameLabel,
   podNamespaceLabel,
   podUidLabel,
+  resourcesAnnotation,
   restartCountAnnotation,
+  roundAnnotation,
 } from "./labels.ts";
 import type { RuntimeContainer, RuntimeContainerStatus, Sandbox } from "./messages.ts";
 import { isUnavailable } from "./runtime-client.ts";
@@ -94,6 +96,11 @@ export class RuntimeCache {
     if (pod) this.#pods.set(uid, pod);
     else this.#pods.delete(uid);
     return pod ?? emptyView;
+  }
+
+  /** The container has changed though its state has not: the next look asks for its details. */
+  doubt(containerId: string): void {
+    this.#containers.delete(containerId);
   }
 
   close(): void {
@@ -236,6 +243,8 @@ const phases: Readonly<Record<RuntimeContainerStatus["state"], ContainerPhase>> 
 };
 
 function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): ContainerView {
+  const linux = status.resources?.linux;
+  const startedWith = container.annotations[resourcesAnnotation];
   return {
     id: container.id,
     name: container.labels[containerNameLabel] ?? container.metadata.name,
@@ -251,6 +260,15 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
     image: status.image?.image ?? "",
     imageId: status.imageRef,
     hash: container.annotations[hashAnnotation] ?? "",
+    round: Number(container.annotations[roundAnnotation] ?? 0),
+    limits: linux
+      ? {
+          cpuShares: Number(linux.cpuShares),
+          cpuQuotaUs: Number(linux.cpuQuota) || undefined,
+          memoryLimitBytes: Number(linux.memoryLimitInBytes) || undefined,
+        }
+      : undefined,
+    startedWith: startedWith ? (JSON.parse(startedWith) as ContainerView["startedWith"]) : undefined,
   };
 }
 

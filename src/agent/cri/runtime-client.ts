@@ -5,10 +5,12 @@
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { snapshotter } from "../containerd-config.ts";
 import type {
   ContainerConfig,
   ContainerStats,
   ImageAuth,
+  LinuxResources,
   RuntimeCondition,
   RuntimeContainer,
   RuntimeContainerStatus,
@@ -16,6 +18,7 @@ import type {
   Sandbox,
   SandboxConfig,
   SandboxStatus,
+  SnapshotMount,
 } from "./messages.ts";
 
 const deadlineMs = 120_000;
@@ -40,6 +43,7 @@ export class RuntimeClient {
   #events: Service;
   #containers: Service | undefined;
   #tasks: Service | undefined;
+  #snapshots: Service | undefined;
   readonly #socketPath: string;
 
   /** @param socketPath containerd's socket. No connection is made before the first call. */
@@ -108,6 +112,11 @@ export class RuntimeClient {
 
   async startContainer(containerId: string): Promise<void> {
     await call(this.#runtime, "StartContainer", { containerId });
+  }
+
+  /** What is left out stays as it is. */
+  async updateContainer(containerId: string, linux: LinuxResources): Promise<void> {
+    await orMissing(call(this.#runtime, "UpdateContainerResources", { containerId, linux }));
   }
 
   /** SIGTERM, then SIGKILL after the timeout. Returns when the container has stopped. */
@@ -225,6 +234,25 @@ export class RuntimeClient {
     await call(this.#images, "RemoveImage", { image: { image } });
   }
 
+  /** Makes a read-only snapshot of the image's files, which keeps them until `removeSnapshot`, whatever becomes of the image. */
+  async viewImage(key: string, image: string): Promise<SnapshotMount[]> {
+    const request = { image: { image }, verbose: true };
+    const { info } = await call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
+    const { chainID } = JSON.parse(info.info ?? "{}") as { chainID?: string };
+    if (chainID === undefined) throw new Error(`image ${JSON.stringify(image)} is not present`);
+    const labels = { "containerd.io/gc.root": "trivet" };
+    return (await this.#askSnapshots("View", { key, parent: chainID, labels })).mounts;
+  }
+
+  /** Undefined when there is no such snapshot. */
+  async snapshotMounts(key: string): Promise<SnapshotMount[] | undefined> {
+    return (await orMissing(this.#askSnapshots("Mounts", { key })))?.mounts;
+  }
+
+  async removeSnapshot(key: string): Promise<void> {
+    await orMissing(this.#askSnapshots("Remove", { key }));
+  }
+
   /** Where images are stored, and how much they take. */
   async imageFilesystem(): Promise<{ mountpoint: string; usedBytes: number }> {
     const response = await call<{
@@ -268,6 +296,14 @@ export class RuntimeClient {
     }
   }
 
+  #askSnapshots(method: string, request: object): Promise<{ mounts: SnapshotMount[] }> {
+    this.#snapshots ??= this.#open(
+      "containerd-snapshots.proto",
+      "containerd.services.snapshots.v1.Snapshots",
+    );
+    return call(this.#snapshots, method, { snapshotter, ...request });
+  }
+
   #open(file: string, name: string): Service {
     const Constructor = serviceConstructor(file, name.split("."));
     return new Constructor(`unix://${this.#socketPath}`, grpc.credentials.createInsecure(), channelOptions);
@@ -300,6 +336,7 @@ export class RuntimeClient {
     this.#events.close();
     this.#containers?.close();
     this.#tasks?.close();
+    this.#snapshots?.close();
   }
 }
 

@@ -52,7 +52,7 @@ export async function dockerArchive(image: ImageDescription): Promise<Buffer> {
 
 const epoch = new Date(0);
 
-async function tar(entries: readonly LayerEntry[]): Promise<Buffer> {
+export async function tar(entries: readonly LayerEntry[]): Promise<Buffer> {
   const archive = pack();
   for (const { path, type, mode, data, linkTarget } of entries) {
     const header = {
@@ -73,6 +73,6 @@ async function tar(entries: readonly LayerEntry[]): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-function sha256(data: Uint8Array): string {
+export function sha256(data: Uint8Array): string {
   return createHash("sha256").update(data).digest("hex");
 }

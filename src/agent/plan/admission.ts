@@ -4,14 +4,13 @@
  */
 import { collides, hostPorts } from "#kinds/core/host-ports.ts";
 import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
-import { podRequests } from "#kinds/core/pod-requests.ts";
+import { podRequests, qosClassOf } from "#kinds/core/pod-requests.ts";
+import type { QosClass } from "#kinds/core/pod-requests.ts";
 import { isExtendedResource } from "#kinds/core/resource-list.ts";
 import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
 import type { Quantity } from "#kinds/quantity.ts";
 import type { Node, Pod } from "../types.ts";
 import { allContainers } from "./containers.ts";
-import { qosClass } from "./qos.ts";
-import type { QosClass } from "./qos.ts";
 import { appArmorProfile } from "./security.ts";
 import { allowedSysctlsAnnotation, forbiddenSysctl } from "./sysctls.ts";
 
@@ -42,7 +41,7 @@ export function claimOf(pod: Pod): Claim {
   const amounts = new Map([["pods", 1]]);
   for (const [name, quantity] of podRequests(pod.spec)) amounts.set(name, amountOf(name, quantity));
   const { priority = 0 } = pod.spec;
-  return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClass(pod.spec) };
+  return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod.spec) };
 }
 
 export function claimed(claims: readonly Claim[], resource: string): number {
@@ -51,7 +50,7 @@ export function claimed(claims: readonly Claim[], resource: string): number {
 
 /** The first reason against the pod; undefined when it may run. */
 export function refusalOf(pod: Pod, host: Host): Failure | undefined {
-  for (const rule of [sysctls, operatingSystem, resources, affinity, ports, taints, appArmor]) {
+  for (const rule of [sysctls, operatingSystem, groupsPolicy, resources, affinity, ports, taints, appArmor]) {
     const refusal = rule(pod, host);
     if (refusal) return refusal;
   }
@@ -73,6 +72,14 @@ function operatingSystem({ metadata, spec }: Pod): Failure | undefined {
   return {
     reason: "PodOSNotSupported",
     message: "Failed to admit pod as the OS field doesn't match node OS",
+  };
+}
+
+function groupsPolicy({ spec }: Pod): Failure | undefined {
+  if (spec.securityContext?.supplementalGroupsPolicy !== "Strict") return undefined;
+  return {
+    reason: "SupplementalGroupsPolicyNotSupported",
+    message: "SupplementalGroupsPolicy=Strict is not supported in this node",
   };
 }
 

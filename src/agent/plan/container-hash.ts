@@ -1,6 +1,7 @@
 /**
  * The hash that tells whether a running container still is what its pod describes. As upstream, only
- * name and image count: nothing else of a running pod's container can change.
+ * name and image count: resources change in place (`resize.ts`), and nothing else can. Running containers carry this
+ * hash across upgrades, so it must stay as it is.
  */
 
 /** FNV-1a, 32 bits, of the JSON of the two fields, as hexadecimal. */

@@ -55,5 +55,8 @@ function instanceOf(status: ContainerStatus, view: PodView): ContainerView {
     image,
     imageId: imageID,
     hash: "",
+    round: 0,
+    limits: undefined,
+    startedWith: undefined,
   };
 }

@@ -2,12 +2,14 @@
  * The status of one container, from its newest instances in the runtime. A container that waits says why
  * (an image that can't be pulled, a back-off); one that was restarted keeps how it ended the last time.
  */
-import type { ContainerStatus, Pod } from "../types.ts";
+import { restartsAfter } from "#kinds/core/container-restart.ts";
+import type { AnyContainer, ContainerStatus, Pod } from "../types.ts";
 import { containerStatuses } from "./container-history.ts";
-import type { ContainerSort, SortedContainer } from "./containers.ts";
+import type { SortedContainer } from "./containers.ts";
+import { actualResources } from "./resize.ts";
+import { isOfEarlierRound } from "./rounds.ts";
 import { isRunning } from "./runtime-view.ts";
 import type { ContainerView, PodView } from "./runtime-view.ts";
-import { shouldStart } from "./sync-plan.ts";
 import type { WaitingReason } from "./sync-plan.ts";
 import { timestamp } from "./timestamp.ts";
 
@@ -35,10 +37,10 @@ export function containerStatus(
   }));
   return {
     name: container.name,
-    ...states(container.name, sort, instances, input),
+    ...states({ container, sort }, instances, input),
     ready:
       sort === "init"
-        ? hasSucceeded(newest)
+        ? hasSucceeded(newest) && !isOfEarlierRound(input.pod, input.view, newest)
         : sort !== "ephemeral" && isRunning(newest) && input.ready(newest.id),
     restartCount: newest?.restartCount ?? 0,
     image: newest?.image || container.image || "",
@@ -46,19 +48,36 @@ export function containerStatus(
     ...(newest ? { containerID: `containerd://${newest.id}` } : {}),
     ...(sort === "ephemeral" ? {} : { started: isRunning(newest) && input.started(newest.id) }),
     ...(volumeMounts.length > 0 ? { volumeMounts } : {}),
+    ...(newest ? size(input.pod, container, newest) : {}),
+  };
+}
+
+/** The API takes a running container without them for one that can't be resized. */
+function size(
+  pod: Pod,
+  container: AnyContainer,
+  instance: ContainerView,
+): Pick<ContainerStatus, "allocatedResources" | "resources"> {
+  if (isRunning(instance) && !instance.limits) return {};
+  const allocatedResources = container.resources?.requests;
+  return {
+    resources: actualResources(pod, container, instance),
+    ...(allocatedResources && { allocatedResources }),
   };
 }
 
 function states(
-  name: string,
-  sort: ContainerSort,
+  sorted: SortedContainer,
   [newest, ...older]: readonly ContainerView[],
-  { pod, ended, waiting: reasons }: ContainerKnowledge,
+  { pod, view, ended, waiting: reasons }: ContainerKnowledge,
 ): Pick<ContainerStatus, "state" | "lastState"> {
+  const { name } = sorted.container;
   const waiting = ended ? undefined : reasons.get(name);
-  if (newest?.phase === "exited") {
-    if (ended || !runsAgain(pod, sort, newest)) return { state: terminated(newest), lastState: {} };
-    if (waiting) return { state: { waiting }, lastState: terminated(newest) };
+  if (newest?.phase === "exited" && !ended) {
+    const isOutdated = isOfEarlierRound(pod, view, newest);
+    const why = waiting ?? (isOutdated ? { reason: "RestartingAllContainers" } : undefined);
+    if (why && (isOutdated || runsAgain(pod, sorted, newest)))
+      return { state: { waiting: why }, lastState: terminated(newest) };
   }
   const previous = older.find((each) => each.phase === "exited");
   const lastState = previous ? terminated(previous) : rememberedLastState(pod, name, newest);
@@ -69,12 +88,12 @@ function states(
   return { state: { waiting: waiting ?? { reason } }, lastState };
 }
 
-function runsAgain(pod: Pod, sort: ContainerSort, instance: ContainerView): boolean {
+function runsAgain(pod: Pod, { container, sort }: SortedContainer, instance: ContainerView): boolean {
   if (sort === "ephemeral" || (sort === "init" && hasSucceeded(instance))) return false;
-  return sort === "sidecar" || shouldStart(pod, instance);
+  return restartsAfter(instance.exitCode, container, pod.spec);
 }
 
-function hasSucceeded(instance: ContainerView | undefined): boolean {
+function hasSucceeded(instance: ContainerView | undefined): instance is ContainerView & { exitCode: 0 } {
   return instance?.phase === "exited" && instance.exitCode === 0;
 }
 

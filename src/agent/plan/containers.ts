@@ -1,4 +1,5 @@
 /** The containers of a pod by their sorts: init, sidecar (an init container that keeps running), app, ephemeral. */
+import type { Volume } from "kubernetes-types/core/v1.js";
 import type { AnyContainer, Container, PodSpec } from "../types.ts";
 
 export type ContainerSort = "init" | "sidecar" | "app" | "ephemeral";
@@ -40,4 +41,19 @@ export function containerFieldPath(sorted: SortedContainer): string {
     ephemeral: "ephemeralContainers",
   };
   return `spec.${list[sorted.sort]}{${sorted.container.name}}`;
+}
+
+/** The image volumes that the container mounts. */
+export function imageVolumesOf({ volumes = [] }: PodSpec, container: AnyContainer | undefined): Volume[] {
+  return volumes.filter(
+    ({ name, image }) => image && container?.volumeMounts?.some((each) => each.name === name),
+  );
+}
+
+/** All that the container needs to start: its own, and those of its volumes. */
+export function imagesOf(spec: PodSpec, name: string): string[] {
+  const container = findContainer(spec, name)?.container;
+  return [container?.image, ...imageVolumesOf(spec, container).map(({ image }) => image?.reference)].filter(
+    (each) => each !== undefined,
+  );
 }

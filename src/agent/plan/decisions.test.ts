@@ -7,10 +7,12 @@ import { ContainerConfigError, containerEnvironment } from "./environment.ts";
 import type { EnvironmentInput } from "./environment.ts";
 import { expand } from "./expansion.ts";
 import { garbage } from "./garbage.ts";
+import { allContainers } from "./containers.ts";
+import { parseEnvFile } from "./env-file.ts";
+import type { PodSpec } from "../types.ts";
 import { isValidImageName, pullPolicy, registryOf } from "./image-policy.ts";
 import { container, exited, instance, podOf, sandbox, viewOf } from "./pod-fixture.test-suite.ts";
 import { afterProbe, initialProbeState, isFatal } from "./probe-state.ts";
-import { qosClass } from "./qos.ts";
 import { milliCpu, quantityBytes } from "./quantity.ts";
 import { containerLimits, cpuWeight, oomScoreAdjustment, podLimits } from "./resources.ts";
 import { containerSecurity } from "./security.ts";
@@ -56,36 +58,62 @@ test("quantities", () => {
   assert.equal(milliCpu("one"), undefined);
 });
 
-test("quality of service", () => {
-  const limits = { cpu: "1", memory: "1Gi" };
-  assert.equal(qosClass(podOf({}).spec), "BestEffort");
-  assert.equal(qosClass({ containers: [container("a", { resources: { limits } })] }), "Guaranteed");
-  assert.equal(
-    qosClass({ containers: [container("a", { resources: { limits, requests: { cpu: "500m" } } })] }),
-    "Burstable",
-  );
-  assert.equal(
-    qosClass({ containers: [container("a", { resources: { limits } }), container("b")] }),
-    "Burstable",
-  );
-});
-
 test("requests and limits become the kernel's numbers", () => {
   const resources = { requests: { cpu: "100m" }, limits: { cpu: "250m", memory: "64Mi" } };
-  assert.deepEqual(containerLimits({ resources }), {
+  assert.deepEqual(containerLimits(podOf({}).spec, { resources }), {
     cpuShares: 102,
     cpuQuotaUs: 25_000,
     memoryLimitBytes: 67_108_864,
   });
-  assert.deepEqual(containerLimits({}), { cpuShares: 2, cpuQuotaUs: undefined, memoryLimitBytes: undefined });
+  assert.deepEqual(containerLimits(podOf({}).spec, {}), {
+    cpuShares: 2,
+    cpuQuotaUs: undefined,
+    memoryLimitBytes: undefined,
+  });
   const spec = podOf({ containers: [container("a", { resources }), container("b")] }).spec;
   assert.deepEqual(podLimits(spec), { cpuShares: 102, cpuQuotaUs: undefined, memoryLimitBytes: undefined });
   assert.equal(cpuWeight(1024), 39);
-  assert.equal(
-    oomScoreAdjustment("Burstable", { resources: { requests: { memory: "1Gi" } } }, 4 * 2 ** 30),
-    750,
+});
+
+test("a pod's own limits bound its cgroup and its containers that have none", () => {
+  const bounded = container("a", { resources: { requests: { cpu: "100m" }, limits: { cpu: "200m" } } });
+  const resources = { requests: { cpu: "500m" }, limits: { cpu: "1", memory: "1M" } };
+  const { spec } = podOf({ resources, containers: [bounded, container("b")] });
+  assert.deepEqual(
+    [podLimits(spec), ...spec.containers.map((each) => containerLimits(spec, each))].map(Object.values),
+    [
+      [512, 100_000, 1e6],
+      [102, 20_000, 1e6],
+      [1024, 100_000, 1e6],
+    ],
   );
-  assert.equal(oomScoreAdjustment("Guaranteed", {}, 1), -997);
+});
+
+test("who asks for more memory is killed later, and a sidecar not before its apps", () => {
+  const asking = (memory: string) => ({ resources: { requests: { memory } } });
+  const scores = (spec: Partial<PodSpec>) => {
+    const whole = podOf(spec).spec;
+    return allContainers(whole).map((each) => oomScoreAdjustment(whole, each, 4 * 2 ** 30));
+  };
+  const containers = [container("a", asking("1Gi")), container("b", asking("2Gi"))];
+  const initContainers = [container("side", { restartPolicy: "Always" }), container("init")];
+  assert.deepEqual(scores({ containers, initContainers }), [750, 999, 750, 500]);
+  assert.deepEqual(scores({ containers, ...asking("4Gi") }), [625, 375]);
+  const all = { cpu: "1", memory: "1Gi" };
+  assert.deepEqual(scores({ resources: { requests: all, limits: all } }), [-997]);
+  assert.deepEqual([scores({}), scores({ priorityClassName: "system-node-critical" })], [[1000], [-997]]);
+});
+
+test("a file of variables has quoted values and comments, and is read up to its first fault", () => {
+  const text =
+    "# note\n\n  A='one' # why\nB='two\n$A'\r\nEMPTY=''\nNONE= # yet\nA='again'\n\nC=bare\nD='late'";
+  assert.deepEqual(parseEnvFile(text), {
+    values: new Map(Object.entries({ A: "one", B: "two\n$A", EMPTY: "", NONE: "" })),
+    fault: "line 10 is not NAME='VALUE'",
+  });
+  assert.deepEqual(parseEnvFile("A='one'"), { values: new Map([["A", "one"]]) });
+  for (const bad of ["A ='x'", "A='x", "A='x'y", "A= 'x'", "='x'", "A"])
+    assert.ok(parseEnvFile(bad).fault, bad);
 });
 
 describe("environment", () => {
@@ -93,6 +121,7 @@ describe("environment", () => {
     pod: podOf({}),
     container: container("main"),
     podIps: ["10.42.0.5"],
+    files: new Map(),
     node: {
       nodeName: "n",
       hostIps: ["192.0.2.1"],

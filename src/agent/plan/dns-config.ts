@@ -76,15 +76,16 @@ export function parseResolvConf(text: string): DnsConfig {
   return config;
 }
 
-/** The hostname inside of the pod: its own, or its name cut to 63 characters. */
+/** The hostname inside of the pod: its own, or its name cut to 63 characters. An override is taken as it is, and has no domain. */
 export function podHostname(pod: Pod): string {
+  if (pod.spec.hostnameOverride) return pod.spec.hostnameOverride;
   const name = pod.spec.hostname || (pod.metadata.name ?? "");
   return name.length > 63 ? name.slice(0, 63).replace(/[-.]+$/, "") : name;
 }
 
 export function podDomain(pod: Pod, clusterDomain: string): string {
-  const { subdomain } = pod.spec;
-  return subdomain ? `${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}` : "";
+  const { subdomain, hostnameOverride } = pod.spec;
+  return subdomain && !hostnameOverride ? `${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}` : "";
 }
 
 /** The text of /etc/hosts. `hostFile`: the node's own, for a host-network pod. */

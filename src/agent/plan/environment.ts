@@ -3,7 +3,9 @@
  * value may refer to what came before. Pure: ConfigMaps and Secrets are given; a missing one that isn't
  * optional throws ContainerConfigError, which becomes CreateContainerConfigError in the pod's status.
  */
+import type { FileKeySelector } from "kubernetes-types/core/v1.js";
 import type { AnyContainer, ConfigMap, EnvVar, Pod, Secret, Service } from "../types.ts";
+import type { EnvFile } from "./env-file.ts";
 import { expand } from "./expansion.ts";
 import { fieldValue, resourceValue } from "./field-ref.ts";
 import type { NodeFacts } from "./field-ref.ts";
@@ -21,6 +23,8 @@ export interface EnvironmentInput {
   /** Where pods reach the API, for the kubernetes Service's variables. */
   configMap(name: string): ConfigMap | undefined;
   secret(name: string): Secret | undefined;
+  /** The files that exist, by the very references in the container. */
+  files: ReadonlyMap<FileKeySelector, EnvFile>;
 }
 
 export function containerEnvironment(input: EnvironmentInput): Map<string, string> {
@@ -111,6 +115,7 @@ function variableValue(
   const where = `${pod.metadata.namespace}/`;
   if (from.fieldRef) return fieldValue(from.fieldRef.fieldPath, pod, input.podIps, input.node);
   if (from.resourceFieldRef) return resourceValue(from.resourceFieldRef, pod, container.name, input.node);
+  if (from.fileKeyRef) return fileValue(from.fileKeyRef, input.files.get(from.fileKeyRef));
   const reference = from.configMapKeyRef ?? from.secretKeyRef;
   if (!reference) return "";
   const name = reference.name ?? "";
@@ -125,6 +130,16 @@ function variableValue(
   if (reference.optional) return undefined;
   const title = kind === "secret" ? "Secret" : "ConfigMap";
   throw new ContainerConfigError(`couldn't find key ${reference.key} in ${title} ${where}${name}`);
+}
+
+function fileValue({ key, path, optional }: FileKeySelector, file: EnvFile | undefined): string | undefined {
+  const value = file?.values.get(key);
+  if (value === undefined && file?.fault)
+    throw new ContainerConfigError(`couldn't parse env file ${JSON.stringify(path)}: ${file.fault}`);
+  if (value !== undefined || optional) return value;
+  throw new ContainerConfigError(
+    `environment variable key ${JSON.stringify(key)} not found in file ${JSON.stringify(path)}`,
+  );
 }
 
 function decode(base64: string): string {

@@ -65,8 +65,11 @@ export function resourceValue(
   const resource = rest.join(".");
   if (kind !== "limits" && kind !== "requests")
     throw new Error(`unsupported container resource : ${reference.resource}`);
-  const fallback = kind === "limits" ? node.allocatable[resource as keyof NodeFacts["allocatable"]] : 0;
-  const value = quantityValue(container.resources?.[kind]?.[resource]) ?? fallback ?? 0;
+  const ceiling =
+    quantityValue(pod.spec.resources?.limits?.[resource]) ||
+    node.allocatable[resource as keyof NodeFacts["allocatable"]];
+  const value =
+    quantityValue(container.resources?.[kind]?.[resource]) ?? (kind === "limits" ? ceiling : 0) ?? 0;
   const divisor = quantityValue(reference.divisor) || 1;
   return String(Math.ceil(Number((value / divisor).toFixed(6))));
 }

@@ -1,5 +1,6 @@
 /** The node's status: capacity, conditions, addresses, and what it says about itself. Pure. */
 import type { NodeCondition, NodeStatus } from "kubernetes-types/core/v1.js";
+import { initContainerResize, podLevelResize } from "#kinds/core/declared-features.ts";
 import type { RuntimeCondition } from "../cri/messages.ts";
 import { timestamp } from "./timestamp.ts";
 
@@ -71,6 +72,7 @@ export function nodeStatus(
     capacity,
     allocatable,
     conditions: nodeConditions(health, old, nowMs),
+    declaredFeatures: [podLevelResize, initContainerResize, "RestartAllContainersOnContainerExits"],
     daemonEndpoints: { kubeletEndpoint: { Port: facts.agentPort } },
     images: images.map(({ names, sizeBytes }) => ({ names, sizeBytes })),
     nodeInfo: {

@@ -1,8 +1,12 @@
 /** The conditions of a pod that its node answers for, in upstream's order and words. */
+import { mayRestartAll } from "#kinds/core/container-restart.ts";
 import type { ContainerStatus, Pod, PodCondition } from "../types.ts";
 import type { ContainerKnowledge } from "./container-status.ts";
 import { isSidecar } from "./containers.ts";
 import { hasBeenStarted } from "./pod-phase.ts";
+import { resizeConditions } from "./resize-status.ts";
+import type { ResizeState } from "./resize-status.ts";
+import { stragglers } from "./rounds.ts";
 import { timestamp } from "./timestamp.ts";
 
 const ownTypes = new Set([
@@ -11,6 +15,9 @@ const ownTypes = new Set([
   "Ready",
   "ContainersReady",
   "PodScheduled",
+  "PodResizePending",
+  "PodResizeInProgress",
+  "AllContainersRestarting",
 ]);
 
 /** All others, such as readiness gates, are written by others. */
@@ -20,7 +27,7 @@ export function isOwnCondition({ type }: { type: string }): boolean {
 
 /** Statuses in the order of the spec. */
 export function podConditions(
-  input: ContainerKnowledge & { nowMs: number },
+  input: ContainerKnowledge & { nowMs: number; resize: ResizeState },
   phase: string,
   init: readonly ContainerStatus[],
   apps: readonly ContainerStatus[],
@@ -36,30 +43,42 @@ export function podConditions(
     readyCondition(pod, containersReady),
     containersReady,
     { type: "PodScheduled", status: "True" },
+    ...(mayRestartAll(pod.spec) ? [restartingCondition(input, phase)] : []),
   ];
-  const others = old.filter((each) => !isOwnCondition(each));
+  const since = ({ type, status }: PodCondition) =>
+    old.find((each) => each.type === type && each.status === status)?.lastTransitionTime || timestamp(nowMs);
   return [
-    ...others,
-    ...own.map((condition) => {
-      const before = old.find((each) => each.type === condition.type);
-      const same = before?.status === condition.status;
-      return {
-        type: condition.type,
-        status: condition.status,
-        lastProbeTime: null as unknown as string,
-        lastTransitionTime: same && before?.lastTransitionTime ? before.lastTransitionTime : timestamp(nowMs),
-        ...("reason" in condition && condition.reason ? { reason: condition.reason } : {}),
-        ...("message" in condition && condition.message ? { message: condition.message } : {}),
-      };
-    }),
+    ...old.filter((each) => !isOwnCondition(each)),
+    ...resizeConditions(input.ended ? {} : input.resize).map((each) => ({
+      ...each,
+      lastProbeTime: since(each),
+      lastTransitionTime: since(each),
+    })),
+    ...own.map((each) => ({
+      ...each,
+      ...observed(pod),
+      lastProbeTime: null as unknown as string,
+      lastTransitionTime: since(each),
+    })),
   ];
 }
 
-interface BareCondition {
-  type: string;
-  status: string;
-  reason?: string;
-  message?: string;
+/** For a status or a condition. A pod that an older release has stored may have no generation. */
+export function observed({ metadata }: Pod): { observedGeneration?: number } {
+  return metadata.generation ? { observedGeneration: metadata.generation } : {};
+}
+
+function restartingCondition({ pod, view }: ContainerKnowledge, phase: string): PodCondition {
+  const type = "AllContainersRestarting";
+  if (phase === "Succeeded") return { type, status: "False", reason: "PodCompleted" };
+  if (phase === "Failed") return { type, status: "False", reason: "PodFailed" };
+  if (stragglers(pod, view).length === 0) return { type, status: "False" };
+  return {
+    type,
+    status: "True",
+    reason: "RestartAllContainersStarted",
+    message: "container exited with restart policy rule",
+  };
 }
 
 function initializedCondition(
@@ -67,7 +86,7 @@ function initializedCondition(
   phase: string,
   init: readonly ContainerStatus[],
   apps: readonly ContainerStatus[],
-): BareCondition {
+): PodCondition {
   const type = "Initialized";
   const list = pod.spec.initContainers ?? [];
   if (phase === "Succeeded") return { type, status: "True", reason: "PodCompleted" };
@@ -90,7 +109,7 @@ function containersReadyCondition(
   phase: string,
   init: readonly ContainerStatus[],
   apps: readonly ContainerStatus[],
-): BareCondition {
+): PodCondition {
   const type = "ContainersReady";
   if (phase === "Succeeded") return { type, status: "False", reason: "PodCompleted" };
   if (phase === "Failed") return { type, status: "False", reason: "PodFailed" };
@@ -106,7 +125,7 @@ function containersReadyCondition(
   };
 }
 
-function readyCondition(pod: Pod, containersReady: BareCondition): BareCondition {
+function readyCondition(pod: Pod, containersReady: PodCondition): PodCondition {
   if (containersReady.status !== "True") return { ...containersReady, type: "Ready" };
   const missing: string[] = [];
   for (const { conditionType } of pod.spec.readinessGates ?? []) {

@@ -1,6 +1,7 @@
 /** Small pods and runtime views for tests of the decisions. */
 import type { Container, Pod, PodSpec } from "../types.ts";
 import { containerHash } from "./container-hash.ts";
+import { containerLimits } from "./resources.ts";
 import type { ContainerView, PodView, SandboxView } from "./runtime-view.ts";
 
 export function podOf(spec: Partial<PodSpec>, metadata: Partial<Pod["metadata"]> = {}): Pod {
@@ -36,6 +37,9 @@ export function instance(name: string, more: Partial<ContainerView> = {}): Conta
     image: "trivet.local/demo:1",
     imageId: "sha256:1",
     hash: containerHash(container(name)),
+    round: 0,
+    limits: containerLimits(podOf({}).spec, {}),
+    startedWith: undefined,
     ...more,
   };
 }

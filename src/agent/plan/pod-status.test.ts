@@ -15,6 +15,7 @@ function status(pod: Pod, view: PodView, more: Partial<StatusInput> = {}): PodSt
     hostIps: ["192.0.2.1"],
     ended: false,
     failure: undefined,
+    resize: {},
     waiting: new Map(),
     ready: () => true,
     started: () => true,

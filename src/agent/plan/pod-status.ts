@@ -2,6 +2,7 @@
  * The status of a pod, computed from what the runtime shows and what the agent knows beside it. Pure. What upstream's
  * kubelet writes in the same cases stands in e2e/pods/recorded.yaml.
  */
+import { qosClassOf } from "#kinds/core/pod-requests.ts";
 import type { ContainerStatus, Pod, PodCondition, PodStatus } from "../types.ts";
 import type { Failure } from "./admission.ts";
 import { unknownEnd } from "./container-history.ts";
@@ -9,9 +10,10 @@ import { containerStatus } from "./container-status.ts";
 import type { ContainerKnowledge } from "./container-status.ts";
 import { allContainers } from "./containers.ts";
 import type { ContainerSort } from "./containers.ts";
-import { isOwnCondition, podConditions } from "./pod-conditions.ts";
+import { isOwnCondition, observed, podConditions } from "./pod-conditions.ts";
 import { isTerminal, podPhase } from "./pod-phase.ts";
-import { qosClass } from "./qos.ts";
+import { podSize } from "./resize-status.ts";
+import type { ResizeState } from "./resize-status.ts";
 import { timestamp } from "./timestamp.ts";
 
 export interface StatusInput extends ContainerKnowledge {
@@ -19,6 +21,7 @@ export interface StatusInput extends ContainerKnowledge {
   hostIps: readonly string[];
   /** Why the agent ends the pod itself: makes it Failed. */
   failure: Failure | undefined;
+  resize: ResizeState;
 }
 
 export function computePodStatus(input: StatusInput): PodStatus {
@@ -35,9 +38,11 @@ export function computePodStatus(input: StatusInput): PodStatus {
   if (ended) giveUp(init, apps, [...conditions, ...(old.conditions ?? [])]);
   const { reason, message } = ended && failure ? failure : old;
   return {
+    ...observed(pod),
+    ...podSize(pod, ended ? {} : input.resize),
     phase: toldPhase(phase, before, ended),
     conditions,
-    qosClass: old.qosClass ?? qosClass(pod.spec),
+    qosClass: old.qosClass ?? qosClassOf(pod.spec),
     startTime: old.startTime ?? timestamp(input.nowMs),
     containerStatuses: apps.toSorted(byName),
     ...(init.length > 0 ? { initContainerStatuses: init } : {}),
@@ -51,10 +56,11 @@ export function computePodStatus(input: StatusInput): PodStatus {
 /** Of a pod that was not admitted: it says nothing of containers, conditions or addresses. */
 export function refusedStatus(pod: Pod, { reason, message }: Failure, nowMs: number): PodStatus {
   return {
+    ...observed(pod),
     phase: "Failed",
     reason,
     message: `Pod was rejected: ${message}`,
-    qosClass: pod.status?.qosClass ?? qosClass(pod.spec),
+    qosClass: pod.status?.qosClass ?? qosClassOf(pod.spec),
     startTime: timestamp(nowMs),
   };
 }

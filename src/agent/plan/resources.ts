@@ -2,9 +2,16 @@
  * Requests and limits turned into the kernel's numbers, for a container and for its pod's own cgroup.
  * The rules are upstream's: 2 to 262144 shares, 100 ms periods, a quota of at least 1 ms.
  */
-import type { Container, PodSpec } from "../types.ts";
-import { isSidecar } from "./containers.ts";
-import type { QosClass } from "./qos.ts";
+import {
+  containerTotals,
+  podLimits as summedLimits,
+  podRequests,
+  qosClassOf,
+} from "#kinds/core/pod-requests.ts";
+import type { Sized } from "#kinds/core/pod-requests.ts";
+import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
+import type { PodSpec } from "../types.ts";
+import type { SortedContainer } from "./containers.ts";
 import { milliCpu, quantityBytes } from "./quantity.ts";
 
 export const cpuPeriodUs = 100_000;
@@ -30,65 +37,54 @@ export function cpuWeight(shares: number): number {
   return Math.floor(1 + ((shares - 2) * 9999) / 262_142);
 }
 
-export function containerLimits(container: { resources?: Container["resources"] }): CgroupLimits {
-  const limits = container.resources?.limits;
-  const cpuLimit = milliCpu(limits?.["cpu"]) ?? 0;
-  const cpuRequest = milliCpu(container.resources?.requests?.["cpu"]) ?? cpuLimit;
-  const memory = quantityBytes(limits?.["memory"]);
+/** A container without a limit of its own has its pod's, where that names one. */
+export function containerLimits(spec: PodSpec, container: Sized): CgroupLimits {
+  const limit = (name: string, read: typeof milliCpu) =>
+    read(container.resources?.limits?.[name]) || read(spec.resources?.limits?.[name]) || 0;
+  const cpuLimit = limit("cpu", milliCpu);
   return {
-    cpuShares: cpuShares(cpuRequest),
+    cpuShares: cpuShares(milliCpu(container.resources?.requests?.["cpu"]) ?? cpuLimit),
     cpuQuotaUs: cpuQuotaUs(cpuLimit),
-    memoryLimitBytes: memory === undefined || memory === 0 ? undefined : memory,
+    memoryLimitBytes: limit("memory", quantityBytes) || undefined,
   };
 }
 
-/** The pod's own cgroup: the sum of its containers, or more where an init container asks for more, and its overhead. */
+/** The pod's own cgroup: its own resources or what its containers add up to, and its overhead. */
 export function podLimits(spec: PodSpec): CgroupLimits {
-  const requested = effective(
-    spec,
-    ({ resources }) => milliCpu(resources?.requests?.["cpu"] ?? resources?.limits?.["cpu"]) ?? 0,
-  );
-  const cpuRequest = requested + (milliCpu(spec.overhead?.["cpu"]) ?? 0);
-  const cpuLimit = podLimit(spec, "cpu", milliCpu);
-  const memory = podLimit(spec, "memory", quantityBytes);
+  const limits = summedLimits(spec);
+  // One container without a limit leaves the pod without one.
+  const limit = (name: string) => {
+    const isLimited = ({ resources }: Sized) => quantityValue(resources?.limits?.[name] ?? 0) > 0;
+    const isBound = isLimited(spec) || [...spec.containers, ...(spec.initContainers ?? [])].every(isLimited);
+    return (isBound && limits.get(name)) || 0;
+  };
   return {
-    cpuShares: cpuShares(cpuRequest),
-    cpuQuotaUs: cpuQuotaUs(cpuLimit),
-    memoryLimitBytes: memory === 0 ? undefined : memory,
+    cpuShares: cpuShares(quantityMilliValue(podRequests(spec).get("cpu") ?? 0)),
+    cpuQuotaUs: cpuQuotaUs(quantityMilliValue(limit("cpu"))),
+    memoryLimitBytes: quantityValue(limit("memory")) || undefined,
   };
 }
 
-/** Who is killed first when memory runs out: -997 never, 1000 first. */
+/** Who is killed first when memory runs out: -997 never, 1000 first. A sidecar is not before the apps that it serves. */
 export function oomScoreAdjustment(
-  qos: QosClass,
-  container: { resources?: Container["resources"] },
+  spec: PodSpec,
+  { container, sort }: SortedContainer,
   memoryCapacityBytes: number,
 ): number {
-  if (qos === "Guaranteed") return -997;
+  const qos = qosClassOf(spec);
+  if (qos === "Guaranteed" || spec.priorityClassName === "system-node-critical") return -997;
   if (qos === "BestEffort") return 1000;
-  const request = quantityBytes(container.resources?.requests?.["memory"]) ?? 0;
-  const score = 1000 - Math.floor((1000 * request) / memoryCapacityBytes);
-  if (score < 3) return 3;
-  return score === 1000 ? 999 : score;
-}
-
-/** 0 for none: one container without a limit leaves the pod without one. */
-function podLimit(spec: PodSpec, resource: string, read: typeof milliCpu): number {
-  const limitOf = ({ resources }: Container) => read(resources?.limits?.[resource]) ?? 0;
-  if ([...spec.containers, ...(spec.initContainers ?? [])].some((each) => limitOf(each) === 0)) return 0;
-  return effective(spec, limitOf) + (read(spec.overhead?.[resource]) ?? 0);
-}
-
-function effective(spec: PodSpec, amount: (container: Container) => number): number {
-  let regular = 0;
-  for (const container of spec.containers) regular += amount(container);
-  let sidecars = 0;
-  let initPeak = 0;
-  for (const container of spec.initContainers ?? []) {
-    if (isSidecar(container)) {
-      sidecars += amount(container);
-      initPeak = Math.max(initPeak, sidecars);
-    } else initPeak = Math.max(initPeak, sidecars + amount(container));
-  }
-  return Math.max(regular + sidecars, initPeak);
+  const requestOf = ({ resources }: Sized) => quantityBytes(resources?.requests?.["memory"]) ?? 0;
+  const own = Math.max(
+    requestOf(container),
+    sort === "sidecar" ? Math.min(...spec.containers.map(requestOf)) : 0,
+  );
+  // What the pod asks for beyond its containers is shared evenly.
+  const spare = Math.max(
+    0,
+    requestOf(spec) - quantityValue(containerTotals(spec, "requests").get("memory") ?? 0),
+  );
+  const share = Math.floor(spare / (spec.containers.length + (spec.initContainers?.length ?? 0)));
+  const score = 1000 - Math.floor((1000 * (own + share)) / memoryCapacityBytes);
+  return Math.min(Math.max(score, 3), 999);
 }

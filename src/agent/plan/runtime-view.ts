@@ -2,6 +2,8 @@
  * What the runtime shows of one pod, as data for the decisions: its sandboxes and its containers, each
  * list newest first. Filled by `cri/pod-view.ts`, which knows CRI; nothing here does.
  */
+import type { ResourceRequirements } from "kubernetes-types/core/v1.js";
+import type { CgroupLimits } from "./resources.ts";
 
 export interface SandboxView {
   id: string;
@@ -30,6 +32,12 @@ export interface ContainerView {
   imageId: string;
   /** Hash of the part of the container's description whose change asks for a restart. */
   hash: string;
+  /** See `rounds.ts`. */
+  round: number;
+  /** What its cgroup has. Undefined: the runtime doesn't tell, as containerd before 1.6.9. */
+  limits: CgroupLimits | undefined;
+  /** Its resources at its start. Kept only where a resize would restart it. */
+  startedWith: ResourceRequirements | undefined;
 }
 
 export interface PodView {

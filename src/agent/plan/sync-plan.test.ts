@@ -169,3 +169,41 @@ test("ephemeral containers start once and never again", () => {
   assert.deepEqual(plan(pod, viewOf([instance("main")])).starts, ["ephemeral debug 0"]);
   assert.deepEqual(plan(pod, viewOf([exited("debug", 1), instance("main")])).starts, []);
 });
+
+describe("a rule that restarts all containers", () => {
+  const restartPolicyRules = [
+    { action: "RestartAllContainers", exitCodes: { operator: "NotIn", values: [0] } },
+  ];
+  const apps = ["main", "other"].map((name) =>
+    container(name, { restartPolicy: "Never", restartPolicyRules }),
+  );
+  const pod = podOf({ restartPolicy: "Never", initContainers: [container("init")], containers: apps });
+  const first = [exited("main", 1), exited("init", 0)];
+
+  test("kills the others, and only then begins with the first init container", () => {
+    const { stop, starts } = plan(pod, viewOf([instance("other"), ...first]));
+    assert.deepEqual(
+      [stop.map((each) => [each.container.name, each.isAbrupt]), starts],
+      [[["other", true]], []],
+    );
+    assert.deepEqual(plan(pod, viewOf([exited("other", 137), ...first])).starts, ["init init 1"]);
+  });
+
+  test("does not match again for the ends that it has caused", () => {
+    const again = exited("init", 0, { id: "init-1", restartCount: 1, round: 1 });
+    const { start } = plan(pod, viewOf([again, exited("other", 137), ...first]));
+    assert.deepEqual(
+      start.map((each) => [each.container.name, each.round]),
+      [
+        ["main", 1],
+        ["other", 1],
+      ],
+    );
+  });
+});
+
+test("after the death of the sandbox each container's own policy says whether it runs again", () => {
+  const containers = [container("once"), container("kept", { restartPolicy: "Always" })];
+  const view = viewOf([instance("once"), instance("kept")], [sandbox({ ready: false })]);
+  assert.deepEqual(plan(podOf({ restartPolicy: "Never", containers }), view).starts, ["app kept 1"]);
+});

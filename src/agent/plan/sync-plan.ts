@@ -3,12 +3,16 @@
  * to start, and when to look again. Pure: the same pod, view and clock give the same plan. How steps are
  * done, in which order calls are made and what they answer is `../pod/runner.ts`'s.
  */
+import { restartsAfter } from "#kinds/core/container-restart.ts";
 import type { AnyContainer, Container, Pod } from "../types.ts";
 import { backoffLeftMs, goDuration } from "./backoff.ts";
 import type { BackoffEntry } from "./backoff.ts";
 import { containerHash } from "./container-hash.ts";
+import { unknownEnd } from "./container-history.ts";
 import { isSidecar } from "./containers.ts";
 import type { ContainerSort } from "./containers.ts";
+import { needsRestart } from "./resize.ts";
+import { currentRound, isOfEarlierRound, stragglers } from "./rounds.ts";
 import { isRunning, latest } from "./runtime-view.ts";
 import type { ContainerView, PodView, SandboxView } from "./runtime-view.ts";
 
@@ -30,6 +34,8 @@ export interface StopStep {
   message: string;
   /** A failed probe may bring its own grace period. */
   probe: "liveness" | "startup" | undefined;
+  /** It is killed, without a hook or a grace period. */
+  isAbrupt?: boolean;
 }
 
 export interface StartStep {
@@ -37,6 +43,8 @@ export interface StartStep {
   sort: ContainerSort;
   /** Number of earlier instances. */
   restartCount: number;
+  /** See `rounds.ts`. */
+  round: number;
   /** The earlier instance failed or ended: the next back-off grows. */
   afterExit: boolean;
 }
@@ -66,8 +74,15 @@ export interface SyncPlan {
   wakeAfterMs: number | undefined;
 }
 
-export function planPodSync(input: SyncInput): SyncPlan {
-  const { pod, view } = input;
+/** `view` has the instances of the current round, `history` all. */
+interface RoundInput extends SyncInput {
+  history: PodView;
+}
+
+export function planPodSync(given: SyncInput): SyncPlan {
+  const { pod, view } = given;
+  const containers = view.containers.filter((each) => !isOfEarlierRound(pod, view, each));
+  const input = { ...given, view: { ...view, containers }, history: view };
   const sandbox = usableSandbox(pod, view);
   const plan: SyncPlan = {
     stopPod: false,
@@ -82,6 +97,14 @@ export function planPodSync(input: SyncInput): SyncPlan {
     planNewSandbox(input, plan);
     return plan;
   }
+  for (const container of stragglers(pod, view))
+    plan.stop.push({
+      container,
+      message: `Stopping container ${container.name}`,
+      probe: undefined,
+      isAbrupt: true,
+    });
+  if (plan.stop.length > 0) return plan;
   planEphemeral(input, plan);
   const init = planInit(input, sandbox, plan);
   if (init === "done") planApps(input, sandbox, plan);
@@ -93,17 +116,18 @@ export function planPodSync(input: SyncInput): SyncPlan {
   return plan;
 }
 
-/** The restart policy's word on a container that ended or was never started. */
-export function shouldStart(pod: Pod, container: ContainerView | undefined): boolean {
-  if (!container) return true;
-  if (container.phase === "running") return false;
-  if (container.phase === "unknown" || container.phase === "created") return true;
-  if (pod.spec.restartPolicy === "Never") return false;
-  return pod.spec.restartPolicy !== "OnFailure" || container.exitCode !== 0;
+/** The word of its rules and policy on a container that ended or was never started. */
+function shouldStart({ spec }: Pod, container: Container, instance: ContainerView | undefined): boolean {
+  if (instance?.phase === "exited") return restartsAfter(instance.exitCode, container, spec);
+  return !isRunning(instance);
+}
+
+function policyOf({ spec }: Pod, container: Container): string | undefined {
+  return container.restartPolicy ?? spec.restartPolicy;
 }
 
 /** True once an app container of this sandbox has been made: init containers won't run again. */
-export function hasStartedApps(pod: Pod, view: PodView, sandboxId: string): boolean {
+function hasStartedApps(pod: Pod, view: PodView, sandboxId: string): boolean {
   const names = new Set(pod.spec.containers.map((each) => each.name));
   return view.containers.some((each) => each.sandboxId === sandboxId && names.has(each.name));
 }
@@ -114,14 +138,14 @@ function usableSandbox(pod: Pod, view: PodView): SandboxView | undefined {
   return pod.spec.hostNetwork === true || newest.ips.length > 0 ? newest : undefined;
 }
 
-function planNewSandbox(input: SyncInput, plan: SyncPlan): void {
+function planNewSandbox(input: RoundInput, plan: SyncPlan): void {
   const { pod, view } = input;
   const newest = view.sandboxes[0];
   plan.stopPod = newest !== undefined || view.containers.length > 0;
-  if (pod.spec.restartPolicy === "Never" && view.containers.length > 0) return;
   const again = pod.spec.containers.filter((each) => {
     const last = latest(view, each.name);
-    return !(pod.spec.restartPolicy === "OnFailure" && last?.phase === "exited" && last.exitCode === 0);
+    if (!last) return policyOf(pod, each) !== "Never" || view.containers.length === 0;
+    return restartsAfter((last.phase === "exited" ? last : unknownEnd).exitCode, each, pod.spec);
   });
   // A pod whose containers are done needs no sandbox again: it would only be started to be stopped.
   if (again.length === 0) return;
@@ -134,15 +158,15 @@ function planNewSandbox(input: SyncInput, plan: SyncPlan): void {
   for (const container of again) pushStart(input, plan, container, "app");
 }
 
-function planEphemeral({ pod, view }: SyncInput, plan: SyncPlan): void {
+function planEphemeral({ pod, view }: RoundInput, plan: SyncPlan): void {
   for (const container of pod.spec.ephemeralContainers ?? []) {
     if (latest(view, container.name)) continue;
-    plan.start.push({ container, sort: "ephemeral", restartCount: 0, afterExit: false });
+    plan.start.push({ container, sort: "ephemeral", restartCount: 0, round: 0, afterExit: false });
   }
 }
 
 /** Plans init containers and sidecars. The app containers may run when they are done. */
-function planInit(input: SyncInput, sandbox: SandboxView, plan: SyncPlan): "done" | "pending" | "failed" {
+function planInit(input: RoundInput, sandbox: SandboxView, plan: SyncPlan): "done" | "pending" | "failed" {
   const { pod, view } = input;
   const initialized = hasStartedApps(pod, view, sandbox.id);
   for (const container of pod.spec.initContainers ?? []) {
@@ -158,7 +182,7 @@ function planInit(input: SyncInput, sandbox: SandboxView, plan: SyncPlan): "done
     }
     if (instance?.phase === "exited" && instance.exitCode === 0) continue;
     if (isRunning(instance)) return "pending";
-    if (instance?.phase === "exited" && pod.spec.restartPolicy === "Never") return "failed";
+    if (!shouldStart(pod, container, instance)) return "failed";
     pushStart(input, plan, container, "init");
     return "pending";
   }
@@ -167,7 +191,7 @@ function planInit(input: SyncInput, sandbox: SandboxView, plan: SyncPlan): "done
 
 /** True when the sidecar runs and has started, so that the next container may follow. */
 function planSidecar(
-  input: SyncInput,
+  input: RoundInput,
   container: Container,
   instance: ContainerView | undefined,
   plan: SyncPlan,
@@ -183,22 +207,22 @@ function planSidecar(
   return input.started(instance.id);
 }
 
-function planApps(input: SyncInput, sandbox: SandboxView, plan: SyncPlan): void {
+function planApps(input: RoundInput, sandbox: SandboxView, plan: SyncPlan): void {
   for (const container of input.pod.spec.containers) {
     const instance = latest(input.view, container.name);
     if (!isRunning(instance) || instance.sandboxId !== sandbox.id) {
-      if (shouldStart(input.pod, instance)) pushStart(input, plan, container, "app");
+      if (shouldStart(input.pod, container, instance)) pushStart(input, plan, container, "app");
       continue;
     }
     if (!stopIfNeeded(input, container, instance, plan)) continue;
-    const changed = instance.hash !== containerHash(container);
-    if (!changed && input.pod.spec.restartPolicy === "Never") continue;
-    pushStart(input, plan, container, "app");
+    const hasFailedProbe = plan.stop.at(-1)?.probe !== undefined;
+    if (!hasFailedProbe || policyOf(input.pod, container) !== "Never")
+      pushStart(input, plan, container, "app");
   }
 }
 
 function stopIfNeeded(
-  input: SyncInput,
+  input: RoundInput,
   container: Container,
   instance: ContainerView,
   plan: SyncPlan,
@@ -210,8 +234,12 @@ function stopIfNeeded(
     return true;
   }
   const probe = input.probeFailed(instance.id);
-  if (!probe) return false;
-  const restarts = input.pod.spec.restartPolicy !== "Never" || isSidecar(container);
+  if (!probe) {
+    if (!needsRestart(input.pod, container, instance)) return false;
+    plan.stop.push({ container: instance, message: `Container ${name} resize requires restart`, probe });
+    return true;
+  }
+  const restarts = policyOf(input.pod, container) !== "Never";
   const isLast = !input.pod.spec.containers.some(
     (each) => each !== container && isRunning(latest(input.view, each.name)),
   );
@@ -223,8 +251,8 @@ function stopIfNeeded(
 }
 
 /** Starts the container now, or says that it is held back. */
-function pushStart(input: SyncInput, plan: SyncPlan, container: Container, sort: ContainerSort): void {
-  const { pod, view, nowMs } = input;
+function pushStart(input: RoundInput, plan: SyncPlan, container: Container, sort: ContainerSort): void {
+  const { pod, history: view, nowMs } = input;
   const previous = latest(view, container.name);
   // For an instance that is only now being stopped, the end of the one before it counts.
   const exited = view.containers.find((each) => each.name === container.name && each.phase === "exited");
@@ -242,11 +270,17 @@ function pushStart(input: SyncInput, plan: SyncPlan, container: Container, sort:
     }
   }
   const restartCount = previous ? previous.restartCount + 1 : 0;
-  plan.start.push({ container, sort, restartCount, afterExit: exited !== undefined });
+  plan.start.push({
+    container,
+    sort,
+    restartCount,
+    round: currentRound(pod, view),
+    afterExit: exited !== undefined,
+  });
 }
 
 /** All app containers have ended and none will be started again. */
-function isFinished({ pod, view }: SyncInput, plan: SyncPlan): boolean {
+function isFinished({ pod, view }: RoundInput, plan: SyncPlan): boolean {
   if (plan.start.some((each) => each.sort === "app")) return false;
   return pod.spec.containers.every((container) => {
     const instance = latest(view, container.name);

@@ -12,6 +12,7 @@ function admissionOf(readNode: () => Promise<Node>, monotonicMs = () => 0): Admi
   return new Admission({
     clock: { monotonicMs },
     hasAppArmor: false,
+    allocatable: { cpu: 1000, memory: 0 },
     knownNode: () => known,
     readNode,
     preempt: () => undefined,

@@ -1,8 +1,10 @@
-/** Keeps account of the pods that the node has taken, and judges new ones in the order of their arrival. */
+/** Keeps account of the pods that the node has taken, and judges new ones in the order of their arrival, and resizes. */
 import type { Clock } from "#base/ports.ts";
 import { remember } from "#client/event-recorder.ts";
 import { claimOf, refusalOf } from "../plan/admission.ts";
 import type { Claim, Failure, Host } from "../plan/admission.ts";
+import { nextToResize, postponementOf } from "../plan/allocation.ts";
+import type { Postponement, Room } from "../plan/allocation.ts";
 import { backoffLeftMs, nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { victimsFor } from "../plan/preemption.ts";
@@ -12,6 +14,7 @@ import type { Node, Pod } from "../types.ts";
 export interface AdmissionOptions {
   clock: Pick<Clock, "monotonicMs">;
   hasAppArmor: boolean;
+  allocatable: Room["allocatable"];
   /** The Node as last seen, and as the API has it now. */
   knownNode(): Node | undefined;
   readNode(): Promise<Node>;
@@ -33,6 +36,7 @@ export class Admission {
   readonly #claims = new Map<string, Claim>();
   /** By the uid of the pods' controller. */
   readonly #refusals = new Map<string, BackoffEntry>();
+  readonly #deferred = new Map<string, { pod: Pod; onRoom: () => void }>();
   readonly #turn = new Semaphore(1);
 
   constructor(options: AdmissionOptions) {
@@ -59,11 +63,48 @@ export class Admission {
   /** Counts the pod without judging it. */
   hold(pod: Pod): void {
     this.#claims.set(pod.metadata.uid ?? "", claimOf(pod));
-    this.#options.onChange([...this.#claims.values()]);
+    this.#changed();
+  }
+
+  /**
+   * Without a postponement the pod holds its new size. For a deferred one `onRoom` is called once when it is worth asking
+   * again, unless it was withdrawn.
+   */
+  resize(pod: Pod, onRoom: () => void): Postponement | undefined {
+    const uid = pod.metadata.uid ?? "";
+    const postponement = postponementOf(pod, this.#room());
+    if (postponement?.reason === "Deferred") this.#deferred.set(uid, { pod, onRoom });
+    else this.withdrawResize(uid);
+    if (!postponement) this.hold(pod);
+    return postponement;
+  }
+
+  withdrawResize(uid: string): void {
+    this.#deferred.delete(uid);
   }
 
   release(uid: string): void {
-    if (this.#claims.delete(uid)) this.#options.onChange([...this.#claims.values()]);
+    this.withdrawResize(uid);
+    if (this.#claims.delete(uid)) this.#changed();
+  }
+
+  #changed(): void {
+    this.#options.onChange([...this.#claims.values()]);
+    for (;;) {
+      const waiting = [...this.#deferred.values()];
+      const pod = nextToResize(
+        waiting.map((each) => each.pod),
+        this.#room(),
+      );
+      const next = waiting.find((each) => each.pod === pod);
+      if (!next) return;
+      this.withdrawResize(next.pod.metadata.uid ?? "");
+      next.onRoom();
+    }
+  }
+
+  #room(): Room {
+    return { allocatable: this.#options.allocatable, claims: [...this.#claims.values()] };
   }
 
   /** A controller replaces a refused pod at once, often by one that is refused too: unchecked, that fills the datastore. */

@@ -4,12 +4,14 @@ import type { Failure } from "../plan/admission.ts";
 import { containerStatuses, withForgotten } from "../plan/container-history.ts";
 import { findContainer } from "../plan/containers.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
+import { observed } from "../plan/pod-conditions.ts";
 import { computePodStatus, knownStatus, refusedStatus } from "../plan/pod-status.ts";
 import { isRunning } from "../plan/runtime-view.ts";
 import type { PodView } from "../plan/runtime-view.ts";
 import type { WaitingReason } from "../plan/sync-plan.ts";
 import { timestamp } from "../plan/timestamp.ts";
 import type { Pod, PodCondition, PodStatus } from "../types.ts";
+import type { PodResizer } from "./resizer.ts";
 import { podAddresses } from "./sandbox.ts";
 import { StatusPublisher } from "./status-publisher.ts";
 
@@ -20,15 +22,16 @@ export class PodReporter {
   readonly starting = new Set<string>();
   readonly #context: AgentContext;
   readonly #publisher: StatusPublisher;
-  #pod: Pod;
+  readonly #resizer: PodResizer;
   #status: PodStatus | undefined;
   #failure: Failure | undefined;
   /** Nothing more is to be told. */
   #isFinal: boolean;
 
-  constructor(context: AgentContext, pod: Pod) {
+  constructor(context: AgentContext, resizer: PodResizer) {
+    const { pod } = resizer;
     this.#context = context;
-    this.#pod = pod;
+    this.#resizer = resizer;
     this.#status = pod.status;
     this.#publisher = new StatusPublisher(context.client, context.clock, context.logger, pod);
     // Who saw it end knew more: termination messages have gone with the pod's files.
@@ -36,8 +39,9 @@ export class PodReporter {
       isTerminal(pod.status?.phase) && !containerStatuses(pod.status).some(({ state }) => state?.running);
   }
 
+  /** With the resources that were granted. */
   get pod(): Pod {
-    return this.#pod;
+    return this.#resizer.pod;
   }
 
   get status(): PodStatus | undefined {
@@ -46,12 +50,11 @@ export class PodReporter {
 
   /** What the runtime has of the pod, and what it had. */
   get view(): PodView {
-    return withForgotten(this.#context.cache.view(this.#pod.metadata.uid ?? ""), this.#status);
+    return withForgotten(this.#context.cache.view(this.pod.metadata.uid ?? ""), this.#status);
   }
 
   /** The pod as the API has it now. */
   observe(pod: Pod): void {
-    this.#pod = pod;
     this.#publisher.observe(pod);
   }
 
@@ -68,7 +71,9 @@ export class PodReporter {
   /** One that the agent does not keep up afterwards. */
   addCondition(condition: PodCondition): Promise<void> {
     return this.#publisher.patch({
-      conditions: [{ ...condition, lastTransitionTime: timestamp(this.#context.clock.nowMs()) }],
+      conditions: [
+        { ...condition, ...observed(this.pod), lastTransitionTime: timestamp(this.#context.clock.nowMs()) },
+      ],
     });
   }
 
@@ -80,7 +85,7 @@ export class PodReporter {
 
   /** The only report of a pod that was not admitted. */
   refuse(refusal: Failure): void {
-    this.#status = refusedStatus(this.#pod, refusal, this.#context.clock.nowMs());
+    this.#status = refusedStatus(this.pod, refusal, this.#context.clock.nowMs());
     this.#publisher.publish(this.#status);
     this.#isFinal = true;
   }
@@ -101,12 +106,13 @@ export class PodReporter {
     const { view } = this;
     this.watchProbes(view);
     this.#status = computePodStatus({
-      pod: { ...this.#pod, status: knownStatus(this.#pod.status, this.#status) },
+      pod: { ...this.pod, status: knownStatus(this.pod.status, this.#status) },
       view,
       nowMs: clock.nowMs(),
       hostIps: node().hostIps,
       ended,
       failure: this.#failure,
+      resize: this.#resizer.state,
       waiting: this.waiting,
       ready: (id) => probes.ready(id),
       started: (id) => probes.started(id),
@@ -118,7 +124,7 @@ export class PodReporter {
   watchProbes(view: PodView): void {
     if (this.#isFinal) return;
     const { probes } = this.#context;
-    const pod = this.#pod;
+    const { pod } = this;
     const live = view.containers.filter(isRunning);
     probes.retain(pod.metadata.uid ?? "", new Set(live.map((each) => each.id)));
     const [podIp = ""] = podAddresses(this.#context, pod);

@@ -3,22 +3,24 @@ import { StartError, recordPodEvent, startContainer } from "../container-starter
 import type { AgentContext } from "../context.ts";
 import { nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
-import { findContainer } from "../plan/containers.ts";
+import { findContainer, imagesOf } from "../plan/containers.ts";
 import { fullImageName } from "../plan/image-policy.ts";
 import { heldByFencing, planPodSync } from "../plan/sync-plan.ts";
-import type { StartStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
+import type { StartStep, StopStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
 import { gracePeriodSeconds } from "../plan/termination.ts";
 import { collectGarbage } from "./clean-up.ts";
 import { recordContainerEvent } from "./events.ts";
 import { mayStart } from "./fencing.ts";
 import type { PodReporter } from "./reporter.ts";
+import type { PodResizer } from "./resizer.ts";
 import { prepareSandbox, prepareVolumes } from "./sandbox.ts";
 import type { PreparedSandbox } from "./sandbox.ts";
 import { stopContainer, stopPod } from "./stopper.ts";
 
 /** What the earlier starts of a container mean for the next. */
 interface Attempts {
-  image: string | undefined;
+  /** Its image and resources. */
+  version: string;
   backoff?: BackoffEntry;
   retryAtMs?: number;
 }
@@ -30,22 +32,26 @@ const fencingLookMs = 1_000;
 export class PodRunner {
   readonly #context: AgentContext;
   readonly #reporter: PodReporter;
+  readonly #resizer: PodResizer;
   readonly #signal: AbortSignal;
   readonly #attempts = new Map<string, Attempts>();
 
   /** @param signal once it is aborted, nothing more is started. */
-  constructor(context: AgentContext, reporter: PodReporter, signal: AbortSignal) {
+  constructor(context: AgentContext, reporter: PodReporter, resizer: PodResizer, signal: AbortSignal) {
     this.#context = context;
     this.#reporter = reporter;
+    this.#resizer = resizer;
     this.#signal = signal;
   }
 
   /** Ends the pause after a failed start for the containers of this image, by its full name. False if there are none. */
   retryWith(image: string): boolean {
-    const paused = [...this.#attempts.values()].filter(
-      (each) => each.retryAtMs !== undefined && fullImageName(each.image ?? "") === image,
+    const { spec } = this.#reporter.pod;
+    const paused = [...this.#attempts].filter(
+      ([name, { retryAtMs }]) =>
+        retryAtMs !== undefined && imagesOf(spec, name).map(fullImageName).includes(image),
     );
-    for (const each of paused) delete each.retryAtMs;
+    for (const [, each] of paused) delete each.retryAtMs;
     return paused.length > 0;
   }
 
@@ -71,16 +77,9 @@ export class PodRunner {
       );
       await stopPod(context, pod, view, gracePeriodSeconds(pod));
     }
-    for (const { container, message, probe } of plan.stop) {
-      const failed = probe && findContainer(pod.spec, container.name)?.container[`${probe}Probe`];
-      await stopContainer(
-        context,
-        pod,
-        container,
-        gracePeriodSeconds(pod, failed?.terminationGracePeriodSeconds),
-        message,
-      );
-    }
+    for (const step of plan.stop) await this.#stop(step);
+    if (plan.stop.length > 0) await context.cache.refresh(pod.metadata.uid ?? "");
+    const resizeLeftMs = await this.#resizer.apply(this.#reporter.view);
     const due = plan.start.filter((step) => this.#retryLeftMs(step) === 0);
     const starts = due.length > 0 || plan.createSandbox !== undefined;
     if (this.#signal.aborted) return Infinity;
@@ -95,6 +94,7 @@ export class PodRunner {
     const hasTokens = (pod.spec.volumes ?? []).some((each) => each.projected);
     return Math.min(
       plan.wakeAfterMs ?? Infinity,
+      resizeLeftMs,
       hasTokens ? tokenLookMs : Infinity,
       ...plan.start.map((step) => this.#retryLeftMs(step)),
     );
@@ -123,6 +123,13 @@ export class PodRunner {
       const message = `Back-off restarting failed container ${name} in pod ${podName}_${namespace}(${uid})`;
       recordContainerEvent(this.#context, pod, name, { type: "Warning", reason: "BackOff", message });
     }
+  }
+
+  async #stop({ container, message, probe, isAbrupt }: StopStep): Promise<void> {
+    const { pod } = this.#reporter;
+    const failed = probe && findContainer(pod.spec, container.name)?.container[`${probe}Probe`];
+    const graceSeconds = isAbrupt ? 0 : gracePeriodSeconds(pod, failed?.terminationGracePeriodSeconds);
+    await stopContainer(this.#context, pod, container, graceSeconds, message);
   }
 
   async #start(plan: SyncPlan, due: readonly StartStep[]): Promise<void> {
@@ -158,11 +165,12 @@ export class PodRunner {
     }
   }
 
-  /** Another image is a new beginning. */
+  /** Another image or size is a new beginning. */
   #attemptsOf(name: string): Attempts {
-    const image = findContainer(this.#reporter.pod.spec, name)?.container.image;
+    const { image, resources } = findContainer(this.#reporter.pod.spec, name)?.container ?? {};
+    const version = JSON.stringify([image, resources]);
     const known = this.#attempts.get(name);
-    const attempts = known && known.image === image ? known : { image };
+    const attempts = known?.version === version ? known : { version };
     this.#attempts.set(name, attempts);
     return attempts;
   }

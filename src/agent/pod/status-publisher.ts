@@ -108,13 +108,20 @@ function agrees(stored: PodStatus | undefined, sent: PodStatus): boolean {
   return stored?.phase === sent.phase && own(stored) === own(sent);
 }
 
+const notOnlyOurs = [
+  "nominatedNodeName",
+  "resize",
+  "conditions",
+  "resourceClaimStatuses",
+  "extendedResourceClaimStatus",
+];
+
 /** The strategic merge patch from one status to the next. Conditions of others are left alone. */
 export function statusPatch(before: PodStatus | undefined, after: PodStatus): Record<string, unknown> {
   const patch: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(after)) if (value !== undefined) patch[key] = value;
   for (const key of Object.keys(before ?? {})) {
-    const kept = ["nominatedNodeName", "resize", "conditions"].includes(key);
-    if (!kept && patch[key] === undefined) patch[key] = null;
+    if (!notOnlyOurs.includes(key) && patch[key] === undefined) patch[key] = null;
   }
   const own = (after.conditions ?? []).filter(isOwnCondition);
   const dropped = (before?.conditions ?? []).filter(

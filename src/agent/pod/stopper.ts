@@ -50,7 +50,7 @@ export async function stopContainer(
   recordContainerEvent(context, pod, instance.name, { type: "Normal", reason: "Killing", message });
   context.probes.windDown(instance.id);
   const begunMs = context.clock.monotonicMs();
-  await preStop(context, pod, instance, graceSeconds);
+  if (graceSeconds > 0) await preStop(context, pod, instance, graceSeconds);
   const usedSeconds = Math.floor((context.clock.monotonicMs() - begunMs) / 1000);
   const leftSeconds =
     usedSeconds > 0 ? Math.max(graceSeconds - usedSeconds, minimumStopSeconds) : graceSeconds;

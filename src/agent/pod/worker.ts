@@ -14,6 +14,7 @@ import { deadlineExceeded, deadlineLeftMs, gracePeriodSeconds } from "../plan/te
 import type { Pod, PodStatus } from "../types.ts";
 import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
 import { PodReporter } from "./reporter.ts";
+import { PodResizer } from "./resizer.ts";
 import { PodRunner } from "./runner.ts";
 import { stopPod } from "./stopper.ts";
 
@@ -27,9 +28,12 @@ export class PodWorker {
   readonly uid: string;
   readonly #context: AgentContext;
   readonly #reporter: PodReporter;
+  readonly #resizer: PodResizer;
   readonly #runner: PodRunner;
   readonly #onFinished: () => void;
   readonly #abort = new AbortController();
+  /** As the API has it, which may be with other resources than were granted. */
+  #wanted: Pod;
   #stage: Stage = "new";
   /** The API no longer has the pod: nothing is to be reported or deleted there. */
   #removed = false;
@@ -49,16 +53,19 @@ export class PodWorker {
   constructor(context: AgentContext, pod: Pod, onFinished: () => void) {
     this.#context = context;
     this.uid = pod.metadata.uid ?? "";
-    this.#reporter = new PodReporter(context, pod);
-    this.#runner = new PodRunner(context, this.#reporter, this.#abort.signal);
+    this.#wanted = pod;
+    this.#resizer = new PodResizer(context, pod, () => this.update(this.#wanted));
+    this.#reporter = new PodReporter(context, this.#resizer);
+    this.#runner = new PodRunner(context, this.#reporter, this.#resizer, this.#abort.signal);
     this.#onFinished = onFinished;
     // What an earlier agent has admitted is not judged again: labels, taints and resources may have changed under it.
     if (pod.status?.startTime !== undefined || context.cache.view(this.uid).sandboxes.length > 0) {
       this.#stage = "running";
-      if (!isTerminal(pod.status?.phase)) context.admission.hold(pod);
+      if (!isTerminal(pod.status?.phase)) context.admission.hold(this.pod);
     }
   }
 
+  /** With the resources that were granted. */
   get pod(): Pod {
     return this.#reporter.pod;
   }
@@ -70,11 +77,19 @@ export class PodWorker {
 
   /** The pod as the API has it now. */
   update(pod: Pod): void {
+    const hasNewSpec = pod.metadata.generation !== this.#wanted.metadata.generation;
+    this.#wanted = pod;
+    this.#resizer.keepSize(pod);
     this.#reporter.observe(pod);
     const isOver = isTerminal(pod.status?.phase);
     // The scheduler gives away its share from now on.
     if (isOver) this.#context.admission.release(this.uid);
     if (isOver || pod.metadata.deletionTimestamp !== undefined) this.#terminate();
+    if (this.#stage === "running") {
+      this.#resizer.ask(pod);
+      // A sync may be waiting for a pull, a hook or a grace period.
+      if (hasNewSpec) this.#reporter.report();
+    }
     this.#watchDeadline();
     this.poke();
   }
@@ -202,6 +217,7 @@ export class PodWorker {
   }
 
   async #admit(): Promise<void> {
+    this.#resizer.assume(this.#wanted);
     const { refusal, waitMs } = await this.#context.admission.admit(this.pod);
     if (this.#stage !== "new") return;
     if (waitMs !== undefined) this.#wake(waitMs);
@@ -211,6 +227,7 @@ export class PodWorker {
       this.#reporter.refuse(refusal);
     } else {
       this.#stage = "running";
+      this.#resizer.ask(this.#wanted);
       this.#reporter.report();
       this.#watchDeadline();
     }

@@ -51,8 +51,8 @@ export class PodWorkers {
     const workers = pods
       .list()
       .toSorted((a, b) => createdMs(a) - createdMs(b))
-      .map((pod) => this.#add(pod));
-    for (const worker of workers) worker.update(worker.pod);
+      .map((pod) => ({ pod, worker: this.#add(pod) }));
+    for (const { pod, worker } of workers) worker.update(pod);
     pods.onChange((pod, old) => this.#onPod(pod, old));
     cache.onChange((uid) => {
       const worker = this.get(uid);

@@ -63,7 +63,10 @@ test("a runtime that is away changes no verdict", async (context) => {
     throw new Error("away");
   });
   await period();
-  assert.deepEqual(events.sort(), ["Liveness probe errored: away", "Readiness probe errored: away"]);
+  assert.deepEqual(events.sort(), [
+    "Liveness probe errored and resulted in unknown state: away",
+    "Readiness probe errored and resulted in unknown state: away",
+  ]);
   assert.deepEqual([probes.ready("c"), probes.failed("c")], [true, undefined]);
 });
 

@@ -161,7 +161,7 @@ export class ProbeManager {
         target.pod,
         target.container.name,
         reason,
-        `${titleOf(kind)} probe ${outcome}: ${message}`,
+        `${titleOf(kind)} probe ${outcome}${outcome === "errored" ? " and resulted in unknown state" : ""}: ${message}`,
       );
     }
     // No container is restarted because the runtime was away.

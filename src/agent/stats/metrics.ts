@@ -131,7 +131,7 @@ function podLabelsOf({ metadata }: Pod): { namespace: string; pod: string } {
 
 function limitsOf({ name, pod: { spec } }: ContainerUsage): CgroupLimits {
   const all = [...spec.containers, ...(spec.initContainers ?? [])];
-  return containerLimits(all.find((each) => each.name === name) ?? {});
+  return containerLimits(spec, all.find((each) => each.name === name) ?? {});
 }
 
 const counter = (name: string, help: string, samples: Sample[]): Family => ({

@@ -139,6 +139,7 @@ async function handle(
   const url = new URL(request.url ?? "/", "https://agent");
   const [, verb] = url.pathname.split("/");
   if (url.pathname === "/healthz") answer(response, 200, "ok");
+  else if (url.pathname === "/configz") answerJson(response, { kubeletconfig: configuration(context) });
   else if (url.pathname === "/pods")
     answerJson(response, { kind: "PodList", apiVersion: "v1", metadata: {}, items: node.pods() });
   else if (url.pathname === "/stats/summary")
@@ -155,6 +156,22 @@ async function handle(
   else if (["exec", "attach", "portForward"].includes(verb ?? ""))
     throw new StatusError("BadRequest", "Upgrade request required");
   else answer(response, 404, "404 page not found\n");
+}
+
+/** The fields of a KubeletConfiguration that programs in the cluster look for. */
+function configuration({ clusterDns, paths }: AgentContext): object {
+  return {
+    apiVersion: "kubelet.config.k8s.io/v1beta1",
+    kind: "KubeletConfiguration",
+    authentication: { anonymous: { enabled: false }, webhook: { enabled: true } },
+    authorization: { mode: "Webhook" },
+    readOnlyPort: 0,
+    cgroupDriver: "cgroupfs",
+    cgroupsPerQOS: true,
+    clusterDNS: clusterDns.servers,
+    clusterDomain: clusterDns.domain,
+    podLogsDir: paths.sharedLogs?.pods ?? paths.logDir,
+  };
 }
 
 function route(node: NodeView, url: URL): Route {

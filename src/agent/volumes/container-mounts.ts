@@ -10,7 +10,8 @@ import { ContainerConfigError } from "../plan/environment.ts";
 import { expand } from "../plan/expansion.ts";
 import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
-import { bindSubPath, ensureInside } from "./sub-path.ts";
+import { ImageVolumeError } from "./image-volumes.ts";
+import { bindSubPath, ensureInside, findDirectoryInside } from "./sub-path.ts";
 
 type VolumeMount = NonNullable<AnyContainer["volumeMounts"]>[number];
 
@@ -31,10 +32,16 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
   for (const [index, wanted] of (container.volumeMounts ?? []).entries()) {
     const volume = pod.spec.volumes?.find(({ name }) => name === wanted.name);
     const isWritten = volume !== undefined && isMadeOfObjects(volume);
+    if (wanted.recursiveReadOnly === "Enabled")
+      throw new ContainerConfigError(
+        `volume ${JSON.stringify(wanted.name)} requested recursive read-only mode, which is not implemented`,
+      );
+    const isImage = volume?.image !== undefined;
     const mount = {
       containerPath: resolve("/", wanted.mountPath),
-      hostPath: await sourceOf(input, wanted, index),
-      readonly: isWritten || wanted.readOnly === true || volume?.persistentVolumeClaim?.readOnly === true,
+      hostPath: await sourceOf(input, wanted, index, isImage),
+      readonly:
+        isWritten || isImage || wanted.readOnly === true || volume?.persistentVolumeClaim?.readOnly === true,
       propagation: propagations[wanted.mountPropagation ?? "None"] ?? "PROPAGATION_PRIVATE",
     };
     mounts.push(mount);
@@ -71,7 +78,12 @@ function plainMount(containerPath: string, hostPath: string): Mount {
   return { containerPath, hostPath, readonly: false, propagation: "PROPAGATION_PRIVATE" };
 }
 
-async function sourceOf(input: ContainerMountsInput, mount: VolumeMount, index: number): Promise<string> {
+async function sourceOf(
+  input: ContainerMountsInput,
+  mount: VolumeMount,
+  index: number,
+  isImage: boolean,
+): Promise<string> {
   const { pod, container, volumes, paths } = input;
   const [volumeName, containerName] = [mount.name, container.name].map((name) => JSON.stringify(name));
   const volume = volumes.get(mount.name);
@@ -82,15 +94,24 @@ async function sourceOf(input: ContainerMountsInput, mount: VolumeMount, index: 
   const subPath = subPathOf(mount, input.environment);
   if (subPath === "") return volume;
   const target = paths.subPath(pod.metadata.uid ?? "", mount.name, container.name, index);
-  // The reason is not shown: it would tell the pod's owner of the node's files.
-  await bindSubPath(volume, subPath, target, mount.mountPropagation === "Bidirectional").catch(
-    (cause: unknown) => {
-      throw new ContainerConfigError(
-        `failed to prepare subPath for volumeMount ${volumeName} of container ${containerName}`,
-        { cause },
+  try {
+    await using source = await (isImage
+      ? findDirectoryInside(volume, subPath)
+      : ensureInside(volume, subPath, "directory"));
+    await bindSubPath(source, target, mount.mountPropagation === "Bidirectional");
+  } catch (cause) {
+    // The reason is not shown: it would tell the pod's owner of the node's files.
+    if (isImage)
+      throw new ImageVolumeError(
+        mount.name,
+        `subPath ${JSON.stringify(subPath)} is no directory of the image`,
+        cause,
       );
-    },
-  );
+    throw new ContainerConfigError(
+      `failed to prepare subPath for volumeMount ${volumeName} of container ${containerName}`,
+      { cause },
+    );
+  }
   return target;
 }
 

@@ -1,7 +1,9 @@
 /** The kernel's mount table and the mount command: all that the agent mounts or unmounts goes through here. */
 import { execFile } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
+import { dirname, relative } from "node:path";
 import { promisify } from "node:util";
+import type { SnapshotMount } from "../cri/messages.ts";
 import { ignoring, Pinned } from "../files/pinned.ts";
 import { mountTable } from "../host-mounts.ts";
 
@@ -28,6 +30,27 @@ export async function isMountPoint(directory: string): Promise<boolean> {
 export async function mountTmpfs(path: string, sizeBytes: number | undefined, mode: string): Promise<void> {
   const options = [`mode=${mode}`, ...(sizeBytes === undefined ? [] : [`size=${sizeBytes}`])].join(",");
   await run("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path]);
+}
+
+/** Read-only, and nothing in it acts as a device or runs as its owner. */
+export async function mountSnapshot({ type, source, options }: SnapshotMount, target: string): Promise<void> {
+  // All options must fit in one page, so layers are named from the directory that has them all (SNAPSHOTS/N/fs).
+  const layers = options
+    .find((each) => each.startsWith("lowerdir="))
+    ?.slice("lowerdir=".length)
+    .split(":");
+  const cwd = dirname(dirname(layers?.[0] ?? source));
+  const all = [
+    ...options.filter((each) => !each.startsWith("lowerdir=")),
+    ...(layers ? [`lowerdir=${layers.map((each) => relative(cwd, each)).join(":")}`] : []),
+    "ro,nodev,nosuid",
+  ];
+  // With the kernel's newer calls, mount(8) takes no more than 256 bytes for one option.
+  const env = { ...process.env, LIBMOUNT_FORCE_MOUNT2: "always" };
+  await run("mount", ["-t", type === "bind" ? "none" : type, "-o", all.join(","), source, target], {
+    cwd,
+    env,
+  });
 }
 
 /**

@@ -5,18 +5,12 @@
  */
 import { chown, mkdir, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { Pinned, ignoring, stepsOf } from "../files/pinned.ts";
+import { Pinned, fileError, ignoring, stepsOf } from "../files/pinned.ts";
 import { removeTree } from "../files/remove-tree.ts";
 import { bindMount, unmountBelow } from "./mounts.ts";
 
-/** Mounts the sub-path at `target`; one that is missing is made as a directory. */
-export async function bindSubPath(
-  volume: string,
-  subPath: string,
-  target: string,
-  isBidirectional: boolean,
-): Promise<void> {
-  await using source = await ensureInside(volume, subPath, "directory");
+/** Mounts what was found of a sub-path at `target`. */
+export async function bindSubPath(source: Pinned, target: string, isBidirectional: boolean): Promise<void> {
   // The container's last instance had the file of its time, which an update may have replaced.
   await unmountBelow(target);
   await removeTree(target);
@@ -44,6 +38,14 @@ export async function ensureInside(
     await writeFile(parent.at(name), "", { flag: "wx" });
     return root.resolveInside(walked.join("/"));
   });
+}
+
+/** Pins a directory that the volume has, by the same rule for links. */
+export async function findDirectoryInside(volume: string, path: string): Promise<Pinned> {
+  await using root = await Pinned.trusted(volume);
+  await using found = await root.resolveInside(path);
+  if (!found.stats.isDirectory()) throw fileError("ENOTDIR", `${path} is not a directory`);
+  return await Pinned.trusted(found.path);
 }
 
 /** So that the same users may write there. */

@@ -8,6 +8,7 @@ import { chmod, mkdir, readdir, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { Pinned, ignoring } from "../files/pinned.ts";
 import { removeTree } from "../files/remove-tree.ts";
 import type { AgentPaths } from "../paths.ts";
@@ -21,6 +22,7 @@ import { persistentVolumeClaims, persistentVolumes } from "../types.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
 import { ensureHostPath, pinHostPath } from "./host-path.ts";
+import { ImageVolumes } from "./image-volumes.ts";
 import { isMountPoint, mountTmpfs, unmountBelow } from "./mounts.ts";
 import { giveToGroup } from "./ownership.ts";
 
@@ -38,6 +40,7 @@ export class VolumeError extends Error {
 
 export interface VolumeManagerOptions {
   client: Client;
+  runtime: RuntimeClient;
   paths: AgentPaths;
   references: References;
   tokens: Tokens;
@@ -45,12 +48,15 @@ export interface VolumeManagerOptions {
 }
 
 export class VolumeManager {
+  /** These are mounted only when a container needs them, since they may have to be pulled. */
+  readonly images: ImageVolumes;
   #options: VolumeManagerOptions;
   /** By pod and volume, the digest of what was written: a sync that changes nothing reads no files. */
   #written = new Map<string, Map<string, string>>();
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
+    this.images = new ImageVolumes(options.runtime, options.paths);
   }
 
   /** Once per node start: the place for secrets, in memory only. */
@@ -86,10 +92,10 @@ export class VolumeManager {
   async remove(uid: string): Promise<void> {
     const { paths } = this.#options;
     this.#written.delete(uid);
-    for (const directory of [paths.pod(uid), paths.podMemory(uid)]) {
-      await unmountBelow(directory);
-      await removeTree(directory);
-    }
+    const directories = [paths.pod(uid), paths.podMemory(uid)];
+    for (const directory of directories) await unmountBelow(directory);
+    await this.images.release(uid);
+    for (const directory of directories) await removeTree(directory);
   }
 
   /** Uids that still have something on this node's disk. */
@@ -103,6 +109,7 @@ export class VolumeManager {
     const uid = pod.metadata.uid ?? "";
     const group = pod.spec.securityContext?.fsGroup;
     if (volume.emptyDir) return this.#emptyDir(pod, volume);
+    if (volume.image) return this.images.path(uid, volume.name);
     if (volume.hostPath) return ensureHostPath(volume.hostPath.path, volume.hostPath.type);
     if (isMadeOfObjects(volume)) {
       const directory =

@@ -1,0 +1,22 @@
+/** An image of many layers, as a docker archive. It is there to be mounted, and has no program. */
+import { sha256, tar } from "#agent/images/docker-archive.ts";
+import type { LayerEntry } from "#agent/images/docker-archive.ts";
+import { hostArchitecture } from "#agent/images/images.ts";
+
+export async function layeredImage(name: string, layers: readonly LayerEntry[][]): Promise<Buffer> {
+  const files = await Promise.all(
+    layers.map(async (entries, index) => ({ path: `${index}.tar`, data: await tar(entries) })),
+  );
+  const rootfs = { type: "layers", diff_ids: files.map(({ data }) => `sha256:${sha256(data)}`) };
+  const manifest = [{ Config: "config.json", RepoTags: [name], Layers: files.map(({ path }) => path) }];
+  return tar(
+    [
+      ...files,
+      {
+        path: "config.json",
+        data: JSON.stringify({ architecture: hostArchitecture(), os: "linux", rootfs }),
+      },
+      { path: "manifest.json", data: JSON.stringify(manifest) },
+    ].map((each) => ({ ...each, type: "file" })),
+  );
+}

@@ -1,0 +1,59 @@
+/**
+ * Volumes that show an image's files (KEP-4639). containerd mounts these itself only from 2.1 on, so the agent does it for
+ * every version: it mounts a read-only snapshot in the pod's directory. The pod keeps that snapshot for its whole life.
+ */
+import { mkdir, readdir } from "node:fs/promises";
+import { errorDetails } from "../cri/runtime-client.ts";
+import type { RuntimeClient } from "../cri/runtime-client.ts";
+import { ignoring } from "../files/pinned.ts";
+import type { AgentPaths } from "../paths.ts";
+import { isMountPoint, mountSnapshot } from "./mounts.ts";
+
+/** The message begins as that of runtimes, by which clients know it. */
+export class ImageVolumeError extends Error {
+  override name = "ImageVolumeError";
+
+  constructor(volume: string, why: string, cause: unknown) {
+    super(`ImageVolumeMountFailed: volume ${JSON.stringify(volume)}: ${why}`, { cause });
+  }
+}
+
+export class ImageVolumes {
+  readonly #runtime: RuntimeClient;
+  readonly #paths: AgentPaths;
+
+  constructor(runtime: RuntimeClient, paths: AgentPaths) {
+    this.#runtime = runtime;
+    this.#paths = paths;
+  }
+
+  path(uid: string, volume: string): string {
+    return this.#paths.volume(uid, "image", volume);
+  }
+
+  /** Idempotent. `image` is called only if the pod has no snapshot for the volume yet; its errors pass through. */
+  async mount(uid: string, volume: string, image: () => Promise<{ id: string }>): Promise<void> {
+    const [directory, key] = [this.path(uid, volume), snapshotKey(uid, volume)];
+    // Before the snapshot: by this directory `release` knows of it.
+    await mkdir(directory, { recursive: true });
+    if (await isMountPoint(directory)) return;
+    const kept = await this.#runtime.snapshotMounts(key);
+    const id = kept ? "" : (await image()).id;
+    try {
+      for (const mount of kept ?? (await this.#runtime.viewImage(key, id)))
+        await mountSnapshot(mount, directory);
+    } catch (error) {
+      throw new ImageVolumeError(volume, errorDetails(error), error);
+    }
+  }
+
+  /** Removes the pod's snapshots, which must be unmounted. */
+  async release(uid: string): Promise<void> {
+    for (const volume of (await readdir(this.path(uid, "")).catch(ignoring("ENOENT"))) ?? [])
+      await this.#runtime.removeSnapshot(snapshotKey(uid, volume));
+  }
+}
+
+function snapshotKey(uid: string, volume: string): string {
+  return `image-volume/${uid}/${volume}`;
+}
