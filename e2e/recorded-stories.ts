@@ -6,7 +6,7 @@ import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 
 const recorded = join(recordings, "outcomes");
-const runner = join(recorded, "outcomes.mjs");
+export const runner = join(recorded, "outcomes.mjs");
 export const missingStories = existsSync(runner) ? false : needs.golden;
 
 /** Where stories are: `scenarios/NAME.json` and `outcomes/NAME.json`. */

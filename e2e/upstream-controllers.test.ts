@@ -15,10 +15,11 @@ import { corpora, missingStories, replay } from "./recorded-stories.ts";
 if (hasUpstream) keepToLoopback();
 
 const skip = hasUpstream ? missingStories : needs.condaForge;
+/** None with words that have changed since these programs' release: see `record-outcomes.ts`. */
 const stories = [
   "deploy-roll-1-1",
   "job-indexed",
-  "sts-create-ordered",
+  "sts-claims",
   "ds-create",
   "gc-foreground",
   "ns-created",

@@ -62,6 +62,9 @@ export function startUpstreamControllers(options: {
     kubeconfig: kubeconfigPath,
     "kube-api-qps": "300",
     "kube-api-burst": "600",
+    // On by default at Trivet's level.
+    "feature-gates":
+      "DeploymentReplicaSetTerminatingReplicas=true,HPAConfigurableTolerance=true,NominatedNodeNameForExpectation=true",
     "leader-elect": "false",
     "secure-port": "0",
   };
@@ -84,6 +87,8 @@ export async function startUpstream(options: {
   port: number;
   serviceCidr: string;
   controllers: boolean;
+  /** Further flags of the API server. */
+  flags?: Readonly<Record<string, string>>;
   /** The API server's flags for the datastore. Default: an etcd of its own. */
   datastore?: Readonly<Record<string, string>>;
   /** Serves MutatingAdmissionPolicies, which this release has as v1beta1 behind a gate. */
@@ -130,6 +135,7 @@ export async function startUpstream(options: {
       "authorization-mode": "Node,RBAC",
       "enable-admission-plugins": "NodeRestriction",
       "service-cluster-ip-range": options.serviceCidr,
+      ...options.flags,
       "service-account-issuer": "https://kubernetes.default.svc.cluster.local",
       "service-account-key-file": file("tokens.pub", tokens.publicKey),
       "service-account-signing-key-file": tokenKey,
