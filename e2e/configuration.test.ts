@@ -129,6 +129,11 @@ taints: [gpu=a100:NoSchedule]
     assert.equal(processOf("n3"), process);
   });
 
+  test("history names the author of a write that another node has served", async () => {
+    await kubectl.ok("create secret generic signed --as=jane --as-group=system:masters".split(" "));
+    assert.match(await trivet("n2", "history", "secret", "signed"), /kubectl-create +by \S+ as jane\n/);
+  });
+
   test("the cluster's settings follow, and what commands have set stays", async () => {
     const process = processOf("n1");
     edit("n1", /backup-.*/g, "");

@@ -9,7 +9,7 @@ import { createAuthority, issue } from "#cluster/certificates.ts";
 import { defaultPorts } from "#cluster/identity.ts";
 import { readAuthorities } from "#cluster/pki.ts";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
-import { Kubectl, must } from "./harness.ts";
+import { Kubectl, must, waitFor } from "./harness.ts";
 
 const { api, agent, peer } = defaultPorts;
 
@@ -111,6 +111,19 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
       new Set([api, agent, peer, dns, proxyHealth]),
     );
   });
+
+  await t.test(
+    "1.2.16 to 1.2.19, 3.2: the audit log says who touched a Secret, and not what it holds",
+    async () => {
+      await kubectl.ok("create secret generic cis --from-literal=key=hidden".split(" "));
+      await kubectl.ok("delete secret cis".split(" "));
+      const deleted = /"requestURI":"[^"]*secrets\/cis","verb":"delete","user":\{"username":"[^"]+"/;
+      await waitFor("the audit event", () => deleted.test(read("audit/audit.log")));
+      assert.doesNotMatch(read("audit/audit.log"), /requestObject|responseObject/);
+      for (const file of ["audit", "audit/audit.log"])
+        assert.equal(statSync(join(dataDir, file)).mode & 0o077, 0, file);
+    },
+  );
 
   await t.test("2.4 to 2.7: the datastore has a CA of its own, and demands a certificate", async () => {
     await assert.rejects(status(peer, "/"), /certificate required/);

@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { createApiServer } from "#api/server.ts";
 import type { AgentDialer } from "#api/options.ts";
 import type { ApiServer } from "#api/server.ts";
+import type { Auditor } from "#audit/auditor.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
@@ -38,6 +39,7 @@ export async function startApiOnly(options: {
   serviceCidr: string;
   /** Default: none, so that no node's agent can be reached. */
   agentDialer?: AgentDialer;
+  auditor?: Auditor;
 }): Promise<ApiOnly> {
   const authority = await createAuthority("trivet-test", 2);
   const hosts = ["127.0.0.1", "localhost"];
@@ -60,6 +62,7 @@ export async function startApiOnly(options: {
     random: systemRandom,
     logger: standardErrorLogger,
     serviceCidr: options.serviceCidr,
+    auditor: options.auditor,
     frontProxy: createFrontProxy(authority, () => systemClock.nowMs()),
     ...(options.agentDialer === undefined ? {} : { agentDialer: options.agentDialer }),
     serviceAccounts: {

@@ -2,6 +2,7 @@
  * The admission chain: plugins that may change an object before it is validated, and plugins that may
  * refuse it after. They run in upstream's order; each is one file in this folder.
  */
+import type { AuditTrail } from "#audit/trail.ts";
 import type { HttpUser } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { managersProblem } from "#patch/apply/managers.ts";
@@ -32,8 +33,8 @@ export interface AdmissionRequest {
   dryRun: boolean;
   /** Texts for Warning headers. */
   warnings: string[];
-  /** Undefined where the request has no audit events. */
-  audit?: { annotate(key: string, value: string): void } | undefined;
+  /** Where the request is recorded in the audit log. */
+  audit?: Pick<AuditTrail, "annotate"> | undefined;
   /** RFC 3339. */
   now: string;
   /** Set in `validate` by ResourceQuota, whose usage is stored together with the object. */

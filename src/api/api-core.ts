@@ -2,6 +2,7 @@
  * What every request handler of the server shares: the store, the registry, the ports and the options.
  * Made once by `createApiServer`; it owns no behaviour.
  */
+import type { AuditTrail } from "#audit/trail.ts";
 import type { Backend } from "#base/backend.ts";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
@@ -36,6 +37,8 @@ export interface ApiRequest {
   user: HttpUser;
   /** Texts for Warning headers, in order. */
   warnings: string[];
+  /** Where the request is recorded; set by authentication. */
+  audit?: AuditTrail | undefined;
 }
 
 /** A request for a resource that exists. */

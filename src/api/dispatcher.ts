@@ -5,9 +5,13 @@
 import { Readable } from "node:stream";
 import { createGzip, gzip } from "node:zlib";
 import { StatusError } from "#base/errors.ts";
-import type { HttpRequest, HttpResponse, HttpRoute } from "#base/http.ts";
+import type { HttpRequest, HttpResponse, HttpRoute, HttpUser } from "#base/http.ts";
+import { AuditError } from "#audit/auditor.ts";
+import type { Auditor } from "#audit/auditor.ts";
 import type { Aggregator } from "./aggregation/aggregator.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "./api-core.ts";
+import { auditIdOf } from "#audit/event.ts";
+import { auditAnswer, auditResponse } from "./audit-events.ts";
 import { attributesOf, AuthorizationError, forbidden } from "#auth/authorizer.ts";
 import type { Authenticator, Peer } from "#auth/authenticate.ts";
 import { wantedUser } from "#auth/impersonation-headers.ts";
@@ -47,6 +51,7 @@ export interface DispatcherOptions {
   core: ApiCore;
   authenticator: Authenticator;
   impersonator: Impersonator;
+  auditor: Auditor | undefined;
   discovery: DiscoveryPages;
   special: SpecialHandlers;
   aggregator: Aggregator;
@@ -88,16 +93,20 @@ export class Dispatcher {
     const query = new URLSearchParams(http.query);
     const info = parseRequestInfo(http.method, http.path, query);
     const warnings: string[] = [];
+    const asked: Omit<ApiRequest, "user"> = { http, query, info, warnings, audit: undefined };
     let response: HttpResponse;
     try {
-      response = await this.#serve({ http, query, info, warnings }, peer);
+      response = await this.#serve(asked, peer);
     } catch (error) {
+      if (!(error instanceof AuthorizationError)) asked.audit?.failed(error);
       response = this.#errorResponse(http, query, error);
     }
+    if (peer !== undefined) response.headers["audit-id"] = asked.audit?.id ?? auditIdOf(http);
     if (warnings.length > 0) response.headers["warning"] = warningHeaders(warnings);
     response.headers["cache-control"] ??= "no-cache, private";
     this.#measure(http, query, info, response, startedMs);
-    return compress(http, response);
+    response = await compress(http, response);
+    return asked.audit === undefined ? response : auditResponse(asked.audit, asked, response);
   }
 
   /** Requests that are being served now, without streams. */
@@ -132,10 +141,8 @@ export class Dispatcher {
   }
 
   /** Who asks and whether they may: what `handle` does first, for upgraded connections. */
-  async admitRequest(http: HttpRequest, peer: Peer | undefined): Promise<ApiRequest> {
-    const query = new URLSearchParams(http.query);
-    const info = parseRequestInfo(http.method, http.path, query);
-    return this.#authorize({ http, query, info, warnings: [] }, peer);
+  admitRequest(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<ApiRequest> {
+    return this.#authorize(asked, peer);
   }
 
   async #serve(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<HttpResponse> {
@@ -145,7 +152,7 @@ export class Dispatcher {
       const user =
         extra.authorize === true
           ? (await this.#authorize(asked, peer)).user
-          : await this.#options.authenticator.authenticate(http, peer, true);
+          : await this.#authenticate(asked, peer, true);
       return extra.handler({ ...http, user });
     }
     const timeoutMs = requestedTimeoutMs(asked.info, asked.query);
@@ -170,13 +177,15 @@ export class Dispatcher {
   async #authorize(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<ApiRequest> {
     const { http, info } = asked;
     if (peer !== undefined && !isHealthPath(http.path)) await this.#options.whenStarted();
-    const realUser = await this.#options.authenticator.authenticate(http, peer);
+    const realUser = await this.#authenticate(asked, peer, false);
     const wanted = wantedUser(http);
     const acting = wanted && (await this.#options.impersonator.actAs(wanted, attributesOf(realUser, info)));
+    if (acting) asked.audit?.actsAs(acting);
     const user = acting?.user ?? realUser;
     const attributes = attributesOf(user, info);
     const answer = this.#core.authorizer.authorize(attributes);
     const decision = answer instanceof Promise ? await answer : answer;
+    asked.audit?.decided(decision);
     if (!decision.allowed) {
       if (decision.error !== undefined) throw new AuthorizationError(decision.error);
       const refusal = forbidden(attributes, decision.reason);
@@ -184,6 +193,24 @@ export class Dispatcher {
       throw refusal;
     }
     return { ...asked, user };
+  }
+
+  /** Once it is known who asks, or that nobody valid does, the request gets its audit trail. */
+  async #authenticate(
+    asked: Omit<ApiRequest, "user">,
+    peer: Peer | undefined,
+    isOpen: boolean,
+  ): Promise<HttpUser> {
+    const { authenticator, auditor } = this.#options;
+    const { http, info } = asked;
+    const receivedMs = this.#core.clock.nowMs();
+    let user: HttpUser | undefined;
+    try {
+      return (user = await authenticator.authenticate(http, peer, isOpen));
+    } finally {
+      asked.audit = auditor?.trailOf({ http, info, receivedMs, user, address: peer?.address });
+      if (asked.audit !== undefined) await asked.audit.begin();
+    }
   }
 
   async #route(request: ApiRequest): Promise<HttpResponse> {
@@ -211,6 +238,7 @@ export class Dispatcher {
       now: timestamp(nowMs),
     };
     request.warnings.push(...(resource.kind.deprecations ?? []));
+    request.audit?.routed(resource);
     const isCollection = info.parts.length === 1;
     const { [info.subresource]: subresource } = resource.kind.subresources ?? {};
     const { verbs } = subresource ?? resource.kind;
@@ -227,7 +255,9 @@ export class Dispatcher {
       return watchObjects(this.#core, resourceRequest, representation);
     }
     const answer = await servedAnswer(await handler(this.#core, resourceRequest));
-    return encodeAnswer(answer, representation, { query: request.query, nowMs, clock: this.#core.clock });
+    const context = { query: request.query, nowMs, clock: this.#core.clock };
+    if (request.audit !== undefined) await auditAnswer(request.audit, answer, representation, context);
+    return encodeAnswer(answer, representation, context);
   }
 
   #handlerFor(request: ApiRequest, resource: Resource): SpecialHandler {
@@ -291,7 +321,7 @@ export class Dispatcher {
   }
 
   #errorResponse(http: HttpRequest, query: URLSearchParams, error: unknown): HttpResponse {
-    if (error instanceof AuthorizationError) {
+    if (error instanceof AuthorizationError || error instanceof AuditError) {
       const text = `Internal Server Error: ${JSON.stringify(http.path)}: ${error.message}\n`;
       return {
         status: 500,

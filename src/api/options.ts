@@ -5,6 +5,7 @@ import type { Backend } from "#base/backend.ts";
 import type { HttpRoute, HttpUser } from "#base/http.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { AnyKind } from "#kinds/kind.ts";
+import type { Auditor } from "#audit/auditor.ts";
 import type { SignOn } from "#auth/access.ts";
 import type { ServiceAccountKeys } from "#auth/service-account-tokens.ts";
 
@@ -41,6 +42,8 @@ export interface ApiServerOptions {
   advertise?: { address: string; port: number };
   /** Default: certificates and service account tokens, authorized as nodes or by RBAC. */
   signOn?: SignOn | undefined;
+  /** Default: nothing is recorded. Whoever made it closes it. */
+  auditor?: Auditor | undefined;
   /** The first routes, such as the cluster's management; more may come with `ApiServer.addRoute`. */
   extraRoutes?: readonly HttpRoute[];
   /** Default: none, and what needs an agent answers that it can't be reached. */

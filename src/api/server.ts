@@ -156,6 +156,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       const own = serverFamilies({ meter: core.meter, registry, inFlight, revision: hub.revision });
       return (
         exposition([...own, ...admissionMeter.families(), ...(options.signOn?.families() ?? [])]) +
+        exposition(options.auditor?.families() ?? []) +
         ((await options.moreMetrics?.()) ?? "")
       );
     },
@@ -166,6 +167,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     core,
     authenticator,
     impersonator: new Impersonator(authorizer),
+    auditor: options.auditor,
     discovery,
     aggregator,
     special: specialHandlers({ tokens, authenticator, rbac, agents }),

@@ -10,6 +10,7 @@ import { aggregate } from "./authorizer.ts";
 export interface Peer {
   /** From a client certificate that the client CA has signed; in the group system:authenticated. */
   certificateUser: HttpUser | undefined;
+  address: string;
 }
 
 /** `audiences`: those of the wanted ones that the token is good for. */

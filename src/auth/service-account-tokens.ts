@@ -112,7 +112,7 @@ export class ServiceAccountTokens {
    * token that a pod mounts by itself is renewed by that time, but holds for a year: many programs read it
    * only once (upstream's --service-account-extend-token-expiration).
    */
-  async issue(claims: TokenClaims): Promise<{ token: string; expiresMs: number }> {
+  async issue(claims: TokenClaims): Promise<{ token: string; id: string; expiresMs: number }> {
     const nowSeconds = Math.floor(this.#clock.nowMs() / 1000);
     const kubernetes: KubernetesClaim = {
       namespace: claims.namespace,
@@ -131,6 +131,7 @@ export class ServiceAccountTokens {
       claims.audiences.every((each) => this.defaultAudiences.includes(each));
     if (isExtended) kubernetes.warnafter = expiresSeconds;
     const { SignJWT } = await jose();
+    const id = newUid(this.#random);
     const token = await new SignJWT({ "kubernetes.io": kubernetes })
       .setProtectedHeader({ alg: this.#algorithm, kid: key === undefined ? "" : await keyId(key) })
       .setIssuer(this.#keys.issuer)
@@ -139,9 +140,9 @@ export class ServiceAccountTokens {
       .setIssuedAt(nowSeconds)
       .setNotBefore(nowSeconds)
       .setExpirationTime(isExtended ? nowSeconds + extendedSeconds : expiresSeconds)
-      .setJti(newUid(this.#random))
+      .setJti(id)
       .sign(this.#privateKey);
-    return { token, expiresMs: expiresSeconds * 1000 };
+    return { token, id, expiresMs: expiresSeconds * 1000 };
   }
 
   /** Who a token speaks for; undefined unless this cluster has signed it. */

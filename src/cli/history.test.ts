@@ -16,6 +16,16 @@ const object = (kind: string, manager: string, content: object): KubeObject => (
   ...content,
 });
 
+test("a version has an author where the audit log has its revision", () => {
+  const rows = [5, 7].map((revision) => ({ revision, time: "t", object: object("Secret", "kubectl", {}) }));
+  const author = { auditID: "id", user: "jane", as: "joe" };
+  const versions = toVersions(rows, [{ revision: 7, ...author }]);
+  assert.deepEqual(
+    versions.map((each) => each.author),
+    [undefined, author],
+  );
+});
+
 test("each version says who changed what", () => {
   const versions = toVersions([
     {

@@ -1,4 +1,5 @@
 /** `trivet history`: each version of an object that is kept, when and by whom it was made, and what it changed. */
+import type { Author } from "#audit/authors.ts";
 import { allKinds } from "#kinds/all.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { readJournal } from "#undo/journal/read.ts";
@@ -6,6 +7,7 @@ import { journalDirectory } from "#undo/journal/segments.ts";
 import { describeChanges } from "#undo/object-changes.ts";
 import { formatTime } from "#undo/plan/moment.ts";
 import type { Change } from "#undo/plan/timeline.ts";
+import { askForAuthors } from "./authors.ts";
 import type { CommandContext } from "./context.ts";
 import { askState } from "./sql.ts";
 import { requireRoot } from "./system.ts";
@@ -30,6 +32,8 @@ export interface Version {
   time: string;
   /** The field manager that wrote last; empty where nobody signed. */
   by: string;
+  /** Where the audit log has the write. */
+  author?: Omit<Author, "revision">;
   changes: string[];
 }
 
@@ -63,9 +67,18 @@ export async function historyCommand(
     time: String(time ?? ""),
     object: object === null ? undefined : (JSON.parse(String(object)) as KubeObject),
   }));
-  const versions = toVersions([...olderRows(changes, recent[0]), ...recent]);
+  const all = [...olderRows(changes, recent[0]), ...recent];
+  // The revision of a row without a time is only an upper bound: another object's write.
+  const exact = all.filter(({ time }) => time !== "").map(({ revision }) => revision);
+  const { authors, silent } = await askForAuthors(flags.dataDir, exact);
+  const versions = toVersions(all, authors);
   if (flags.format === "json") context.print(JSON.stringify(versions, undefined, 2));
-  else context.print(versions.map(toText).join("\n"));
+  else {
+    const notes = silent.map(
+      (node) => `${node} does not answer: the authors of writes through it are missing`,
+    );
+    context.print([...versions.map(toText), ...notes].join("\n"));
+  }
 }
 
 /** The versions that only the undo journal still has. What a change made is what the next one found. */
@@ -82,11 +95,13 @@ export function olderRows(changes: readonly Change[], oldest: Row | undefined): 
 }
 
 /** What each version has changed against the one before. */
-export function toVersions(rows: readonly Row[]): Version[] {
+export function toVersions(rows: readonly Row[], authors: readonly Author[] = []): Version[] {
+  const known = new Map(authors.map(({ revision, ...author }) => [revision, { author }]));
   return rows.map(({ revision, time, object }, at) => ({
     revision,
     time,
     by: object === undefined ? "" : lastManager(object),
+    ...known.get(revision),
     changes:
       object === undefined
         ? ["deleted"]
@@ -110,7 +125,9 @@ function lastManager({ metadata }: KubeObject): string {
   return entries.toSorted((a, b) => ((a.time ?? "") < (b.time ?? "") ? 1 : -1))[0]?.manager ?? "";
 }
 
-function toText({ revision, time, by, changes }: Version): string {
-  const head = [`revision ${revision}`, time, by].filter((part) => part !== "").join("  ");
+function toText({ revision, time, by, author, changes }: Version): string {
+  const who =
+    author === undefined ? "" : `by ${author.user}${author.as === undefined ? "" : ` as ${author.as}`}`;
+  const head = [`revision ${revision}`, time, by, who].filter((part) => part !== "").join("  ");
   return [head, ...changes.map((change) => `    ${change}`)].join("\n");
 }

@@ -1,5 +1,6 @@
 /** The API server's flags of this node, and the reloading of the files that they name. */
 import { ConfigReloader } from "#apiconfig/reloader.ts";
+import type { ReloaderOptions } from "#apiconfig/reloader.ts";
 import type { Logger } from "#base/ports.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
@@ -11,6 +12,8 @@ import { readNodeSettings } from "#cluster/node-settings.ts";
 export interface ApiFiles {
   flags: ApiServerFlags;
   reloader: ConfigReloader;
+  /** Records an Event of the Node. */
+  onEvent: ReloaderOptions["onEvent"];
 }
 
 /** Reloads become Events of the Node, from the moment that `serving` has a client. */
@@ -21,16 +24,12 @@ export function apiFiles(
   logger: Logger,
 ): ApiFiles {
   let recorder: EventRecorder | undefined;
-  const reloader = new ConfigReloader({
-    clock,
-    logger,
-    node,
-    onEvent(type, reason, message) {
-      const { client } = serving;
-      recorder ??=
-        client && createEventRecorder({ client, clock, logger, component: "kube-apiserver", host: node });
-      recorder?.event({ apiVersion: "v1", kind: "Node", name: node, uid: node }, type, reason, message);
-    },
-  });
-  return { flags: readNodeSettings(dataDir).apiServer ?? {}, reloader };
+  const onEvent: ApiFiles["onEvent"] = (type, reason, message) => {
+    const { client } = serving;
+    recorder ??=
+      client && createEventRecorder({ client, clock, logger, component: "kube-apiserver", host: node });
+    recorder?.event({ apiVersion: "v1", kind: "Node", name: node, uid: node }, type, reason, message);
+  };
+  const reloader = new ConfigReloader({ clock, logger, node, onEvent });
+  return { flags: readNodeSettings(dataDir).apiServer ?? {}, reloader, onEvent };
 }

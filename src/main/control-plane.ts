@@ -35,6 +35,7 @@ import { tlsAgentDialer } from "./agent-dialer.ts";
 import { ApiDetour } from "./api-detour.ts";
 import type { ApiFiles } from "./api-files.ts";
 import { apiFiles } from "./api-files.ts";
+import { auditAuthorsRoute, nodeAudit } from "./audit.ts";
 import { startBackups } from "./backups.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
@@ -85,7 +86,14 @@ export async function startControlPlane(
     const serving: ServingNode = {};
     const files = apiFiles(dataDir, identity.name, serving, logger);
     running.push({ close: async () => files.reloader.close() });
-    const api = await startApi(identity, present, replica, logger, { ...options, machines, files }, serving);
+    const api = await startApi(
+      identity,
+      present,
+      replica,
+      logger,
+      { ...options, dataDir, machines, files },
+      serving,
+    );
     running.push({ close: () => api.close() });
     const handlerFor =
       (user: HttpUser): HttpHandler =>
@@ -204,13 +212,15 @@ async function startApi(
   present: PresentPki,
   replica: ReplicaHandle,
   logger: Logger,
-  options: ControlPlaneOptions & { machines: KnownMachines; files: ApiFiles },
+  options: ControlPlaneOptions & { dataDir: string; machines: KnownMachines; files: ApiFiles },
   serving: ServingNode,
 ): Promise<ServingApi> {
   const { settings, address, ports } = identity;
   const { pki } = present;
   const management = createManagement(managementOptions(identity, pki, replica, serving, logger));
-  const server = createApiServer({
+  const audit = await nodeAudit(options.dataDir, options.files, () => server.registry, logger);
+  const server: ApiServer = createApiServer({
+    auditor: audit.auditor,
     backend: replica.backend,
     kinds: allKinds,
     clock: systemClock,
@@ -229,6 +239,7 @@ async function startApi(
       { prefix: "/trivet/v1/", handler: management },
       { prefix: "/trivet/v1/backup", handler: backupRoute(identity, pki, replica) },
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },
+      auditAuthorsRoute(audit),
     ],
     moreMetrics: async () =>
       exposition(options.files.reloader.families()) +
@@ -257,6 +268,7 @@ async function startApi(
     port: listening.address.port,
     management,
     setCertificate: (cert, key) => listening.setCertificate(cert, key),
+    close: () => server.close().finally(() => audit.auditor.close()),
   };
 }
 

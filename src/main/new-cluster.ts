@@ -1,5 +1,6 @@
 /** The defaults that only new clusters get. Updated and restored ones go on behaving as they did. */
 import { changeEnabled } from "#addons/state.ts";
+import { auditKey } from "#audit/default-policy.ts";
 import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
 import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -20,5 +21,6 @@ export async function settleNewCluster(
   if (nodes.items.length > 0) return;
   await writePodFailover(client, initial.podFailoverSeconds);
   await writeSetting(client, retentionKey, retentionOfNewClusters);
+  await writeSetting(client, auditKey, "on");
   await changeEnabled(client, (enabled) => new Set([...enabled, ...enabledAddons]));
 }

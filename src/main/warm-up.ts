@@ -13,6 +13,8 @@ await Promise.all([
   import("#manager/manager.ts"),
   import("#addons/custom/follower.ts"),
   import("#auth/sign-on/sign-on.ts"),
+  import("#audit/policy-file.ts"),
+  import("#audit/webhook.ts"),
   import("jose"),
   import("yaml"),
   import("#cluster/signing.ts"),

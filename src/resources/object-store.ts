@@ -28,6 +28,8 @@ export interface WriteControl {
   /** Refuse unless this raft term still leads. */
   fenceTerm?: number | undefined;
   dryRun?: boolean;
+  /** Is told the revision of what was really written. */
+  witness?: { wrote(revision: number): void } | undefined;
 }
 
 export interface UpdateDecision {
@@ -97,6 +99,7 @@ export class ObjectStore {
       if (control.companions === undefined || existing !== undefined) throw taken(place, existing);
       throw new ReservationTaken();
     }
+    control.witness?.wrote(result.revision);
     return this.#written(place, key, value, result.revision);
   }
 
@@ -187,6 +190,7 @@ export class ObjectStore {
       ...(control.fenceTerm === undefined ? {} : { fenceTerm: control.fenceTerm }),
     });
     if (!result.succeeded) return undefined;
+    control.witness?.wrote(result.revision);
     const isDelete = decision.type === "delete";
     return {
       // A deleted object is shown with the version that it had, as upstream does.

@@ -2,7 +2,7 @@
  * PodSecurity: holds pods to the Pod Security Standards that their namespace's labels ask for. Pods are
  * refused or warned about; what makes pods (Deployments, Jobs, …) is only warned about, as its pods are
  * checked when they come. A namespace's labels are checked too, and a stricter level lists the pods that
- * already break it. The audit level is read and checked; there is no audit log to write it to yet.
+ * already break it. What breaks the audit level is noted in the request's audit event.
  */
 import type { Node, PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { deepEqual } from "#kinds/equality.ts";
@@ -17,8 +17,8 @@ import { baselineChecks } from "./baseline.ts";
 import type { Check } from "./baseline.ts";
 import { viewOf } from "./pod-view.ts";
 import type { PodView, Violation } from "./pod-view.ts";
-import { describe, isStricter, policyOf } from "./policy.ts";
-import type { LevelVersion } from "./policy.ts";
+import { describe, isStricter, policyOf, prefix } from "./policy.ts";
+import type { LevelVersion, NamespacePolicy } from "./policy.ts";
 import { restrictedChecks } from "./restricted.ts";
 
 const latestMinor = Number(kubernetesLevel.split(".")[1]);
@@ -47,34 +47,51 @@ export function podSecurity(registry: ResourceRegistry): AdmissionPlugin {
       else if (resource === "pods") checkPod(registry, request, request.object);
       else if (templated.has(resource) && request.subresource === "") {
         const view = templateOf(request.object);
-        if (view !== undefined) warn(view, policyIn(registry, request.namespace).warn, request);
+        if (view !== undefined) tell(view, policyIn(registry, request.namespace), request);
       }
     },
   };
 }
 
-function policyIn(registry: ResourceRegistry, namespace: string): ReturnType<typeof policyOf> {
+function policyIn(registry: ResourceRegistry, namespace: string): NamespacePolicy {
   const stored = registry.builtIn("", "namespaces").stored;
   return policyOf(stored?.cache.get(objectKey(stored, "", namespace))?.labels);
 }
 
 function checkPod(registry: ResourceRegistry, request: AdmissionRequest, pod: KubeObject): void {
   if (request.subresource !== "" && request.subresource !== "ephemeralcontainers") return;
-  if (request.old !== undefined && !isSignificant(pod, request.old)) return;
+  const policy = policyIn(registry, request.namespace);
+  const { enforce } = policy;
+  const isFree = [enforce, policy.warn, policy.audit].every(({ level }) => level === "privileged");
+  if (!isFree && request.old !== undefined && !isSignificant(pod, request.old)) return;
+  request.audit?.annotate(`${prefix}enforce-policy`, isFree ? "privileged:latest" : describe(enforce));
+  if (isFree) return;
   const view = viewOf(pod.metadata, asItMayRun(registry, pod["spec"] as PodSpec));
-  const { enforce, warn: warnLevel } = policyIn(registry, request.namespace);
   const violations = violationsOf(view, enforce);
   if (violations.length > 0) {
+    audit(view, policy.audit, request);
     const why = `violates PodSecurity "${describe(enforce)}": ${listOf(violations)}`;
     throw forbiddenError(request.resource.groupResource, request.name, why);
   }
-  warn(view, warnLevel, request);
+  tell(view, policy, request);
 }
 
-function warn(view: PodView, level: LevelVersion, request: AdmissionRequest): void {
+/** Of what is let through. */
+function tell(view: PodView, policy: NamespacePolicy, request: AdmissionRequest): void {
+  audit(view, policy.audit, request);
+  const warning = wouldViolate(view, policy.warn);
+  if (warning !== undefined) request.warnings.push(warning);
+}
+
+function audit(view: PodView, level: LevelVersion, { audit: trail }: AdmissionRequest): void {
+  const text = trail && wouldViolate(view, level);
+  if (text !== undefined) trail?.annotate(`${prefix}audit-violations`, text);
+}
+
+function wouldViolate(view: PodView, level: LevelVersion): string | undefined {
   const violations = violationsOf(view, level);
-  if (violations.length === 0) return;
-  request.warnings.push(`would violate PodSecurity "${describe(level)}": ${listOf(violations)}`);
+  if (violations.length === 0) return undefined;
+  return `would violate PodSecurity "${describe(level)}": ${listOf(violations)}`;
 }
 
 /** An agent of level 1.32 ignores `hostUsers`: while there is one, a user namespace excuses nothing. */

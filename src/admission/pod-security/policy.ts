@@ -12,23 +12,25 @@ export interface LevelVersion {
 
 export interface NamespacePolicy {
   enforce: LevelVersion;
+  audit: LevelVersion;
   warn: LevelVersion;
   errors: FieldError[];
 }
 
-const prefix = "pod-security.kubernetes.io/";
+export const prefix = "pod-security.kubernetes.io/";
 const levels: readonly string[] = ["privileged", "baseline", "restricted"];
 
 /** Labels that can't be read count as the strictest level, so that a mistake opens nothing. */
 export function policyOf(labels: Readonly<Record<string, string>> | undefined): NamespacePolicy {
   const errors: FieldError[] = [];
   const enforce = readMode(labels, "enforce", errors);
-  readMode(labels, "audit", errors);
+  const audit = readMode(labels, "audit", errors);
   const warn = readMode(labels, "warn", errors);
   const warnsLikeEnforced = labels?.[`${prefix}warn`] === undefined;
   const warnVersionGiven = labels?.[`${prefix}warn-version`] !== undefined;
   return {
     enforce,
+    audit,
     warn: warnsLikeEnforced
       ? { level: enforce.level, version: warnVersionGiven ? warn.version : enforce.version }
       : warn,

@@ -35,6 +35,7 @@ export interface AdmissionAnswer {
   patch: string;
   status: JsonObject | undefined;
   warnings: string[];
+  auditAnnotations: JsonObject;
 }
 
 /** Throws an Error that says what is wrong with the answer. */
@@ -44,7 +45,7 @@ export function readAnswer(
 ): AdmissionAnswer {
   const { apiVersion = "", kind = "", response } = isObject(review) ? review : {};
   if (!isObject(response)) throw new Error("webhook response was absent");
-  const { allowed, status, warnings } = response;
+  const { allowed, status, warnings, auditAnnotations } = response;
   if (expected.version === "v1") {
     const uid = typeof response["uid"] === "string" ? response["uid"] : "";
     if (uid !== expected.uid)
@@ -58,6 +59,7 @@ export function readAnswer(
     patch: patchOf(response, expected),
     status: isObject(status) ? status : undefined,
     warnings: Array.isArray(warnings) ? warnings.filter((each) => typeof each === "string") : [],
+    auditAnnotations: isObject(auditAnnotations) ? auditAnnotations : {},
   };
 }
 

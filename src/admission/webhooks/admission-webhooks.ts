@@ -10,6 +10,7 @@ import type { MatchedRequest } from "../expressions.ts";
 import { isExempt } from "../request-match.ts";
 import { cloneJson } from "#base/json.ts";
 import { internalError } from "#base/status.ts";
+import { auditFailedOpen, auditMutation, auditPatch } from "./audit-annotations.ts";
 import { HookCaller, HookFailure } from "./hook-caller.ts";
 import type { HookCallerOptions } from "./hook-caller.ts";
 import { HookIndex } from "./hook-index.ts";
@@ -73,7 +74,7 @@ class MutatingTurn {
       const shown = { ...request, object: unborn(request) };
       const matched = await this.#caller.match(hook, shown);
       if (matched === undefined) continue;
-      if (await this.#call(hook, matched, request)) {
+      if (await this.#call(hook, matched, request, Number(passes.isSecond))) {
         changed(notes);
         passes.needsSecond = true;
       }
@@ -83,18 +84,30 @@ class MutatingTurn {
   }
 
   /** Whether the object is another one now. */
-  async #call(hook: ConcernedHook, matched: MatchedRequest, request: AdmissionRequest): Promise<boolean> {
+  async #call(
+    hook: ConcernedHook,
+    matched: MatchedRequest,
+    request: AdmissionRequest,
+    round: number,
+  ): Promise<boolean> {
+    const call = { hook, round, index: hook.position };
+    let isChanged = false;
     try {
       const { patch } = await this.#caller.ask(hook, matched, true);
       if (patch === "") return false;
       const patched = await patchObject(hook.webhook.name, matched, patch);
-      if (patched === undefined || deepEqual(patched, matched.request.object)) return false;
-      replaceObject(request, patched);
-      return true;
+      if (patched === undefined) return false;
+      auditPatch(request, call, patch);
+      isChanged = !deepEqual(patched, matched.request.object);
+      if (isChanged) replaceObject(request, patched);
+      return isChanged;
     } catch (error) {
       if (!(error instanceof HookFailure)) throw error;
       forgive(hook, error, this.#logger);
+      auditFailedOpen(request, "mutation", call);
       return false;
+    } finally {
+      auditMutation(request, call, isChanged);
     }
   }
 }
@@ -117,14 +130,21 @@ function forgive({ webhook }: ConcernedHook, error: HookFailure, logger: Logger)
 export function validatingWebhooks(options: AdmissionWebhookOptions): AdmissionPlugin {
   const index = new HookIndex(options.registry, "validatingwebhookconfigurations");
   const caller = new HookCaller(options);
-  const call = async (hook: ConcernedHook, request: AdmissionRequest): Promise<void> => {
+  const call = async (
+    hook: ConcernedHook,
+    request: AdmissionRequest,
+    called: ConcernedHook[],
+  ): Promise<void> => {
     const matched = await caller.match(hook, request);
     if (matched === undefined) return;
+    called.push(hook);
     try {
       await caller.ask(hook, matched, false);
     } catch (error) {
       if (!(error instanceof HookFailure)) throw error;
       forgive(hook, error, options.logger);
+      const before = called.filter(({ position }) => position < hook.position);
+      auditFailedOpen(request, "validating", { hook, round: 0, index: before.length });
     }
   };
   return {
@@ -134,7 +154,8 @@ export function validatingWebhooks(options: AdmissionWebhookOptions): AdmissionP
       const hooks = index.find(request.resource, request);
       if (hooks.length === 0) return;
       // All are waited for, so that none still speaks of a request that has been answered.
-      const results = await Promise.allSettled(hooks.map((hook) => call(hook, request)));
+      const called: ConcernedHook[] = [];
+      const results = await Promise.allSettled(hooks.map((hook) => call(hook, request, called)));
       for (const result of results) if (result.status === "rejected") throw result.reason;
     },
   };

@@ -14,6 +14,7 @@ import type { ResourceRegistry } from "#resources/registry.ts";
 import { forbiddenError } from "#base/status.ts";
 import { WebhookRejection, admissionReview, readAnswer, reviewVersion } from "./admission-review.ts";
 import type { AdmissionAnswer } from "./admission-review.ts";
+import { auditAnswer } from "./audit-annotations.ts";
 import type { ConcernedHook } from "./hook-index.ts";
 import { WebhookError } from "#apiconfig/webhook-answer.ts";
 import type { WebhookClient } from "./webhook-client.ts";
@@ -101,6 +102,7 @@ export class HookCaller {
       throw failure("received invalid webhook response", error);
     }
     matched.request.warnings.push(...answer.warnings);
+    auditAnswer(matched.request, webhook.name, answer);
     if (!answer.allowed) throw new WebhookRejection(webhook.name, answer.status);
     return answer;
   }

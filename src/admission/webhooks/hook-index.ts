@@ -14,6 +14,9 @@ export interface Hook {
   webhook: Webhook;
   /** Configuration and position: names need not differ between configurations. */
   id: string;
+  configuration: string;
+  /** Among all webhooks of its sort. */
+  position: number;
 }
 
 export interface ConcernedHook extends Hook {
@@ -54,10 +57,17 @@ export class HookIndex {
   #read(): void {
     this.#asOf = this.#cache.lastChange;
     this.#concerned = new WeakMap();
-    this.#hooks = this.#cache.list("").flatMap((entry) => {
-      const { webhooks = [] } = entry.decode() as WebhookConfigurationObject;
-      return webhooks.map((webhook, index) => ({ webhook, id: `${entry.name}/${index}` }));
-    });
+    this.#hooks = this.#cache
+      .list("")
+      .flatMap((entry) => {
+        const { webhooks = [] } = entry.decode() as WebhookConfigurationObject;
+        return webhooks.map((webhook, index) => ({
+          webhook,
+          id: `${entry.name}/${index}`,
+          configuration: entry.name,
+        }));
+      })
+      .map((hook, position) => ({ ...hook, position }));
   }
 
   #concernedBy(resource: Resource, request: RuleSubject): ConcernedHook[] {

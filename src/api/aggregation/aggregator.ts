@@ -31,10 +31,10 @@ export class Aggregator {
     return this.#services.serving(path);
   }
 
-  async relay(service: RemoteService, { http, info, user }: ApiRequest): Promise<HttpResponse> {
+  async relay(service: RemoteService, { http, info, user, audit }: ApiRequest): Promise<HttpResponse> {
     if (!isAvailable(service)) return unavailable("service unavailable");
     checkBodySize(http);
-    const headers = headersToPass(http);
+    const headers = { ...headersToPass(http), ...(audit && { "audit-id": audit.id }) };
     const signal = info.isResource
       ? http.signal
       : AbortSignal.any([http.signal, AbortSignal.timeout(discoveryTimeoutMs)]);

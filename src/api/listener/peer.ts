@@ -1,4 +1,4 @@
-/** Who is at the other end of a connection, as far as its certificate tells. */
+/** Who is at the other end of a connection, as far as its certificate and its address tell. */
 import { trivetNodesGroup } from "#base/node-users.ts";
 import type { TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
@@ -11,7 +11,10 @@ const known = new WeakMap<TLSSocket, Peer>();
 /** The same for every request of a connection: reading a certificate is dear. */
 export function peerOf(socket: TLSSocket): Peer {
   let peer = known.get(socket);
-  if (peer === undefined) known.set(socket, (peer = { certificateUser: certificateUser(socket) }));
+  if (peer === undefined) {
+    peer = { certificateUser: certificateUser(socket), address: socket.remoteAddress ?? "" };
+    known.set(socket, peer);
+  }
   return peer;
 }
 

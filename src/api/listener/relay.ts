@@ -16,6 +16,8 @@ const { request: httpRequest } = process.getBuiltinModule("node:http");
 export interface UpgradingClient {
   socket: Socket;
   head: Buffer;
+  /** Is told the status with which the next server answers. */
+  onAnswer?(status: number): void;
 }
 
 /** A connection for one request alone, and the path (with query) to ask for there. */
@@ -53,6 +55,7 @@ export async function joinSockets(
     const outgoing = open(next, request, { ...headers, connection: "Upgrade", upgrade });
     const joined = new Promise<undefined>((resolve) => {
       outgoing.on("upgrade", (answer, socket, head) => {
+        client.onAnswer?.(101);
         writeHead(client.socket, 101, answer.rawHeaders);
         client.socket.write(head);
         socket.write(client.head);
@@ -62,7 +65,9 @@ export async function joinSockets(
     });
     const refusal = await Promise.race([joined, answerTo(outgoing.end())]);
     if (refusal === undefined) return;
-    await answerLast(client.socket, relayedAnswer(refusal));
+    const answer = relayedAnswer(refusal);
+    client.onAnswer?.(answer.status);
+    await answerLast(client.socket, answer);
     next.socket.destroy();
   } catch (error) {
     throw givenUp(next, error);

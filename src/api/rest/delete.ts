@@ -16,7 +16,7 @@ import {
   unclassifiedError,
 } from "#base/status.ts";
 import type { GroupResource } from "#base/status.ts";
-import type { CurrentState } from "#resources/object-store.ts";
+import type { CurrentState, WriteControl } from "#resources/object-store.ts";
 import { parseBody } from "#wire/body.ts";
 import { bodyFormat } from "#wire/negotiate.ts";
 import type { Answer } from "#wire/answer.ts";
@@ -115,6 +115,7 @@ function readBody(request: ResourceRequest): Record<string, unknown> | undefined
   const decoded = decode("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions", given);
   const problem = decoded.errors[0];
   if (problem !== undefined) throw badRequest(problem);
+  request.audit?.receivedOptions(decoded.object);
   return decoded.object;
 }
 
@@ -130,7 +131,7 @@ export async function deleteOne(
 ): Promise<{ entry: Entry; deleted: boolean }> {
   const { resource } = request;
   const place = placeOf(resource, request.namespace, name);
-  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm };
+  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
   const admission = {
     operation: "DELETE" as const,
     resource,
@@ -142,6 +143,7 @@ export async function deleteOne(
     dryRun: options.dryRun,
     options: sentOptions(options),
     warnings: request.warnings,
+    audit: request.audit,
     now: request.now,
   };
   let finishNow = false;
@@ -164,7 +166,7 @@ export async function deleteOne(
   if (result.deleted) return { entry: shownAt(result), deleted: true };
   if (!finishNow) return { entry: result.entry, deleted: false };
   if (options.dryRun) return { entry: result.entry, deleted: true };
-  return { entry: await removeNow(core, place, result.entry, options), deleted: true };
+  return { entry: await removeNow(core, place, result.entry, control), deleted: true };
 }
 
 /** The options as admission webhooks are told them. */
@@ -185,10 +187,10 @@ async function removeNow(
   core: ApiCore,
   place: ReturnType<typeof placeOf>,
   shown: Entry,
-  options: DeleteOptions,
+  control: WriteControl,
 ): Promise<Entry> {
   try {
-    const removed = await core.store.update(place, { fenceTerm: options.fenceTerm }, (current) => {
+    const removed = await core.store.update(place, control, (current) => {
       if (current === undefined || current.entry.decode().metadata.uid !== shown.decode().metadata.uid) {
         throw notFoundError(place.groupResource, place.name);
       }

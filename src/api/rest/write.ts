@@ -55,6 +55,7 @@ export async function createObject(core: ApiCore, request: ResourceRequest): Pro
     options.fieldValidation,
     request.warnings,
   );
+  request.audit?.received(object);
   const entry = await storeNew(core, request, object, options);
   return { type: "entry", status: 201, resource, entry };
 }
@@ -135,6 +136,7 @@ async function storeCandidate(
     dryRun: options.dryRun,
     options: sentOptions("CreateOptions", options),
     warnings: request.warnings,
+    audit: request.audit,
     now: request.now,
   };
   // Upstream makes up the name only after this: what is refused here is called by the name's beginning.
@@ -148,7 +150,7 @@ async function storeCandidate(
   prepareCreate(core, request, object, options);
   const writer = await core.admission.validate(admission);
   const place = placeOf(resource, request.namespace, metadata.name ?? "");
-  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm };
+  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
   if ((metadata.resourceVersion ?? "") !== "" && !options.dryRun)
     throw unclassifiedError("resourceVersion should not be set on objects to be created");
   for (let attempt = 1; ; attempt++) {
@@ -190,6 +192,7 @@ export async function updateObject(core: ApiCore, request: ResourceRequest): Pro
     return decoded;
   };
   let first: KubeObject | undefined = decodeBody(request.warnings);
+  request.audit?.received(first);
   checkNames(request, first);
   const again = (): KubeObject => {
     const decoded = decodeBody([]);
@@ -286,7 +289,7 @@ async function updateStored(
 ): Promise<Entry> {
   const { resource, info } = request;
   const place = placeOf(resource, request.namespace, info.name);
-  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm };
+  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
   const warningsBefore = request.warnings.length;
   const result = await core.store.update(place, control, async (current) => {
     request.warnings.length = warningsBefore;
@@ -349,6 +352,7 @@ async function decideUpdate(
     dryRun: options.dryRun,
     options: sentOptions("UpdateOptions", options),
     warnings: request.warnings,
+    audit: request.audit,
     now: request.now,
   };
   await core.admission.admit(admission);

@@ -27,6 +27,7 @@ export async function admitPosted(
     dryRun: options.dryRun,
     options: sentOptions("CreateOptions", options),
     warnings: request.warnings,
+    audit: request.audit,
     now: request.now,
   };
   await core.admission.admit(admission);
@@ -78,6 +79,7 @@ export async function admitConnection(core: ApiCore, request: ApiRequest): Promi
     user: request.user,
     dryRun: false,
     warnings: request.warnings,
+    audit: request.audit,
     now: timestamp(core.clock.nowMs()),
   };
   await core.admission.admit(admission);

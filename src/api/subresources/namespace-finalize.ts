@@ -15,6 +15,7 @@ export const finalizeHandlers: MethodHandlers = {
       options.fieldValidation,
       request.warnings,
     );
+    request.audit?.received(given);
     request.resource.kind.applyDefaults?.(given);
     checkNames(request, given);
     const finalizers = (given["spec"] as { finalizers?: string[] } | undefined)?.finalizers ?? [];

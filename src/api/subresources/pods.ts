@@ -45,6 +45,7 @@ export const bindingHandlers: MethodHandlers = {
     const options = readWriteOptions("CreateOptions", request.http, request.query);
     const expected = { group: "", version: "v1", kind: "Binding", schemaName: "io.k8s.api.core.v1.Binding" };
     const binding = decodeObject(request.http, expected, options.fieldValidation, request.warnings);
+    request.audit?.received(binding);
     ensureNamespace(request, binding);
     const name =
       request.resource.kind.plural === "bindings" ? (binding.metadata.name ?? "") : request.info.name;
@@ -62,7 +63,8 @@ export const bindingHandlers: MethodHandlers = {
     await admitPosted(core, request, { name, object: binding, speaks: expected, options });
     const pods = core.registry.builtIn("", "pods");
     const place = placeOf(pods, request.namespace, name);
-    await core.store.update(place, { dryRun: options.dryRun, fenceTerm: options.fenceTerm }, (current) => {
+    const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
+    await core.store.update(place, control, (current) => {
       if (current === undefined) throw notFoundError(place.groupResource, name);
       const pod = current.object as PodObject;
       checkBindable(pod, binding, nodeName, place.groupResource);
@@ -145,6 +147,7 @@ export const evictionHandlers: MethodHandlers = {
       schemaName: "io.k8s.api.policy.v1.Eviction",
     };
     const eviction = decodeObject(request.http, expected, options.fieldValidation, request.warnings);
+    request.audit?.received(eviction);
     const name = request.info.name;
     ensureNamespace(request, eviction);
     if (eviction.metadata.name !== name)
@@ -175,7 +178,7 @@ async function markAsDisrupted(
   options: DeleteOptions,
 ): Promise<void> {
   const place = placeOf(request.resource, request.namespace, request.info.name);
-  await core.store.update(place, {}, (current) => {
+  await core.store.update(place, { witness: request.audit }, (current) => {
     const pod = (current?.object ?? evicted) as PodObject;
     if (pod.metadata.uid !== evicted.metadata.uid) throw notFoundError(place.groupResource, place.name);
     checkPreconditions(request.resource, { object: pod }, options);

@@ -68,6 +68,7 @@ function readReview(request: ResourceRequest): KubeObject {
     options.fieldValidation,
     request.warnings,
   );
+  request.audit?.received(object);
   ensureNamespace(request, object);
   wipeSystemFields(object);
   delete object.metadata.creationTimestamp;

@@ -58,6 +58,7 @@ export const scaleHandlers: MethodHandlers = {
   async PUT(core, request) {
     const options = readWriteOptions("UpdateOptions", request.http, request.query);
     const scale = decodeObject(request.http, scaleKind, options.fieldValidation, request.warnings) as Scale;
+    request.audit?.received(scale);
     checkNames(request, scale);
     return writeScale(core, request, options, () => structuredClone(scale), scale.metadata.uid);
   },

@@ -31,6 +31,7 @@ export function tokenHandlers(tokens: ServiceAccountTokens): MethodHandlers {
       const options = readWriteOptions("CreateOptions", request.http, request.query);
       const expected = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest", schemaName };
       const object = decodeObject(request.http, expected, options.fieldValidation, request.warnings);
+      request.audit?.received(object);
       const name = request.info.name;
       ensureNamespace(request, object);
       if (object.metadata.name !== undefined && object.metadata.name !== name)
@@ -65,7 +66,7 @@ export function tokenHandlers(tokens: ServiceAccountTokens): MethodHandlers {
         resetFields: given.length === 0 ? ["status", "spec.audiences"] : ["status"],
       });
       const bound = await boundObject(core, request, spec, account);
-      const { token, expiresMs } = await tokens.issue({
+      const { token, id, expiresMs } = await tokens.issue({
         namespace: request.namespace,
         serviceAccount: { name, uid },
         bound: bound?.object,
@@ -73,6 +74,7 @@ export function tokenHandlers(tokens: ServiceAccountTokens): MethodHandlers {
         audiences: spec.audiences ?? [],
         expirationSeconds: spec.expirationSeconds,
       });
+      request.audit?.annotate("authentication.kubernetes.io/issued-credential-id", `JTI=${id}`);
       spec.boundObjectRef ??= null;
       object["status"] = { token, expirationTimestamp: timestamp(expiresMs) };
       return { type: "object", status: 201, resource: undefined, object };

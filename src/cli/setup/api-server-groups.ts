@@ -20,6 +20,12 @@ const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
     parseAuthorizationConfig(readConfigFile(path));
   },
   "authentication-token-webhook-config-file": checkKubeconfig,
+  async "audit-policy-file"(path) {
+    (await import("#audit/policy-file.ts")).parsePolicy(readConfigFile(path));
+  },
+  async "audit-log-path"(path) {
+    (await import("#audit/audit.ts")).checkLogPath(path);
+  },
   "audit-webhook-config-file": checkKubeconfig,
 };
 

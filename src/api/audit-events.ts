@@ -1,0 +1,59 @@
+/** Tells a request's audit trail how it is answered, and when a long-running answer ends. */
+import type { AuditTrail } from "#audit/trail.ts";
+import type { HttpResponse } from "#base/http.ts";
+import type { Answer } from "#wire/answer.ts";
+import { encodeAnswer } from "#wire/encode.ts";
+import type { EncodeContext } from "#wire/encode.ts";
+import type { Representation } from "#wire/negotiate.ts";
+import type { ApiRequest } from "./api-core.ts";
+import { isLongRunning } from "./request-timeout.ts";
+import { ByteStream } from "./rest/byte-stream.ts";
+
+const discoveryPath = /^\/apis?(\/|$)/;
+
+export async function auditAnswer(
+  trail: AuditTrail,
+  answer: Answer,
+  { as }: Representation,
+  context: EncodeContext,
+): Promise<void> {
+  if (answer.type === "object" && answer.object["kind"] === "Status")
+    trail.answersStatus({ ...answer.object });
+  else if (answer.type !== "raw")
+    await trail.answers(() => encodeAnswer(answer, { format: "json", pretty: false, as }, context).body);
+}
+
+/** The response that is to be sent in its place. */
+export async function auditResponse(
+  trail: AuditTrail,
+  { http, info }: Omit<ApiRequest, "user">,
+  response: HttpResponse,
+): Promise<HttpResponse> {
+  const { status, headers, body } = response;
+  if (!isLongRunning(info)) {
+    const isJson =
+      String(headers["content-type"]).startsWith("application/json") && !headers["content-encoding"];
+    const isDiscovery = !info.isResource && discoveryPath.test(http.path) && status === 200;
+    if (isDiscovery && isJson && body instanceof Uint8Array) await trail.answers(() => body);
+    await trail.respond(status);
+    return response;
+  }
+  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
+  await trail.respond(status, ended);
+  if (body instanceof ByteStream) body.onClose(end);
+  else if (body instanceof Uint8Array || http.signal.aborted) end();
+  else {
+    // A body that is never read does not reach its end.
+    http.signal.addEventListener("abort", () => end(), { once: true });
+    return { status, headers, body: followed(body, end) };
+  }
+  return response;
+}
+
+async function* followed(body: AsyncIterable<Uint8Array>, onEnd: () => void): AsyncGenerator<Uint8Array> {
+  try {
+    yield* body;
+  } finally {
+    onEnd();
+  }
+}

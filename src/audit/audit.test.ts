@@ -1,0 +1,151 @@
+/** The audit log of a running API server. What its events say is compared with upstream's in e2e/upstream-audit.test.ts. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { scratchFiles, startRemote } from "#apiconfig/apiconfig.test-suite.ts";
+import { parseRequestInfo } from "#auth/request-info.ts";
+import { exposition } from "#base/exposition.ts";
+import { until } from "#base/until.test-suite.ts";
+import { testAudit } from "./audit.test-suite.ts";
+import type { LoggedEvent } from "./audit.test-suite.ts";
+import { AuditError } from "./auditor.ts";
+import type { Auditor } from "./auditor.ts";
+import type { WebhookMode } from "./webhook.ts";
+
+const secrets = "/api/v1/namespaces/default/secrets";
+const everything = { rules: [{ level: "Metadata" }] };
+
+async function clientOf(t: TestContext, auditor: Auditor) {
+  const api = testServer({ auditor });
+  t.after(() => api.close());
+  await api.ready();
+  return jsonClient(api);
+}
+
+/** A request that has come over the network, as far as its first event. */
+function begin(auditor: Auditor, groups: string[] = [], path = secrets) {
+  const http = {
+    method: "GET",
+    path,
+    query: "",
+    headers: {},
+    body: Buffer.alloc(0),
+    signal: AbortSignal.abort(),
+  };
+  const info = parseRequestInfo("GET", path, new URLSearchParams());
+  return auditor
+    .trailOf({ http, info, receivedMs: 0, user: { name: "jane", groups }, address: "192.0.2.1" })
+    ?.begin();
+}
+
+function metric(auditor: Auditor, name: string): number {
+  const line = exposition(auditor.families())
+    .split("\n")
+    .find((each) => each.startsWith(`apiserver_audit_${name} `));
+  return Number(line?.split(" ")[1]);
+}
+
+test("by default it says who touched a Secret and which revisions they made, and never what it holds", async (t) => {
+  const { auditor, events, authorsOf } = await testAudit(t);
+  const send = await clientOf(t, auditor);
+  const as = (name: string) => ({ user: { name, groups: ["system:masters"] } });
+  const made = await send("POST", secrets, { metadata: { name: "s" }, data: { k: "aGlkZGVu" } }, as("maker"));
+  await send("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "other" } });
+  await send("PATCH", `${secrets}/s`, {}, as("idler"));
+  await send("DELETE", `${secrets}/s?dryRun=All`, undefined, as("dreamer"));
+  await send("GET", `${secrets}/s`, undefined, { user: { name: "stranger", groups: [] } });
+  await send("DELETE", secrets, undefined, as("sweeper"));
+  await until(() => events().length >= 5, "the events");
+  assert.deepEqual(
+    events().map(({ user, verb, responseStatus }) => `${user.username} ${verb} ${responseStatus?.code}`),
+    [
+      "maker create 201",
+      "idler patch 200",
+      "dreamer delete 200",
+      "stranger get 403",
+      "sweeper deletecollection 200",
+    ],
+  );
+  assert.doesNotMatch(JSON.stringify(events()), /aGlkZGVu/);
+  const first = Number(made.body.metadata.resourceVersion);
+  const authors = await authorsOf([first, first + 1, first + 2]);
+  assert.deepEqual(authors, [
+    { revision: first, auditID: events()[0]?.auditID, user: "maker" },
+    { revision: first + 2, auditID: events()[4]?.auditID, user: "sweeper" },
+  ]);
+  assert.deepEqual(
+    [metric(auditor, "event_total"), metric(auditor, 'level_total{level="Metadata"}')],
+    [5, 5],
+  );
+});
+
+test("a full disk is told and counted, and requests go on", async (t) => {
+  const { auditor, told } = await testAudit(t, undefined, { logPath: "/dev/full" });
+  const send = await clientOf(t, auditor);
+  await send("GET", secrets);
+  await until(() => told.length > 0, "the Event");
+  assert.match(told.join(), /^Warning AuditFailed the audit log does not take events: ENOSPC/);
+  assert.equal((await send("POST", secrets, { metadata: { name: "s" } })).status, 201);
+  assert.ok(metric(auditor, 'error_total{plugin="log"}') > 0);
+  await assert.rejects(
+    testAudit(t, undefined, { logPath: "/dev" }),
+    /can't be written to \/dev: it is a directory/,
+  );
+});
+
+test("a changed policy holds, and a broken one changes nothing", async (t) => {
+  const { auditor, setPolicy, reloader, told } = await testAudit(t, { rules: [{ level: "None" }] });
+  assert.equal(begin(auditor), undefined);
+  for (const policy of [everything, { rules: [{ level: "Some" }] }]) {
+    setPolicy(policy);
+    await reloader.look();
+    await begin(auditor);
+  }
+  assert.equal(metric(auditor, "event_total"), 2);
+  assert.match(
+    told[1]!,
+    /ConfigReloadFailed the previous audit configuration stays in force: .*policy.yaml:4: rules/,
+  );
+});
+
+async function withWebhook(t: TestContext, mode: WebhookMode) {
+  const hook = { status: 200, lists: [] as { kind: string; items: LoggedEvent[] }[] };
+  const remote = await startRemote(t, (body, _request, response) => {
+    hook.lists.push(JSON.parse(body) as (typeof hook.lists)[number]);
+    response.writeHead(hook.status).end();
+  });
+  const kubeconfig = scratchFiles(t)("webhook.yaml", remote.kubeconfig());
+  return { hook, ...(await testAudit(t, everything, { webhook: { kubeconfig, mode } })) };
+}
+
+test("a webhook gets batches that nobody waits for, the last one at the end", async (t) => {
+  const { hook, auditor, events } = await withWebhook(t, "batch");
+  await Promise.all([begin(auditor), begin(auditor)]);
+  assert.equal(hook.lists.length, 0);
+  await auditor.close();
+  const item = { level: "Metadata", stage: "RequestReceived", sourceIPs: ["192.0.2.1"] };
+  assert.partialDeepStrictEqual(hook.lists, [{ kind: "EventList", items: [item, item] }]);
+  assert.deepEqual(events(), []);
+});
+
+test("a blocking webhook is waited for, and only a strict one's failure refuses requests, but no node's", async (t) => {
+  const [lenient, strict] = [await withWebhook(t, "blocking"), await withWebhook(t, "blocking-strict")];
+  for (const { hook, auditor } of [lenient, strict]) {
+    await begin(auditor);
+    assert.equal(hook.lists.length, 1);
+    hook.status = 400;
+  }
+  await begin(lenient.auditor);
+  await assert.rejects(async () => begin(strict.auditor), AuditError);
+  await begin(strict.auditor, ["system:nodes"]);
+  await begin(strict.auditor, [], "/readyz");
+  const counts = ["requests_rejected_total", 'error_total{plugin="webhook"}'];
+  assert.deepEqual(
+    [lenient, strict].map(({ auditor }) => counts.map((each) => metric(auditor, each))),
+    [
+      [0, 1],
+      [1, 1],
+    ],
+  );
+});

@@ -1,0 +1,34 @@
+/**
+ * Who made which revision of the datastore. An event does not say which revision its request made, so each recorded
+ * write leaves a line in an index beside the log, which `trivet history` asks every control-plane node for.
+ */
+import { readFile } from "node:fs/promises";
+import { isMissing } from "./log-file.ts";
+
+/** Below /trivet/v1: `?revisions=1,2` is answered with the Authors that this node knows. */
+export const authorsRoute = "audit-authors";
+
+export interface Author {
+  revision: number;
+  auditID: string;
+  user: string;
+  /** Whom the user impersonated. */
+  as?: string | undefined;
+}
+
+/** A line that a crash has cut short is passed over. */
+export async function findAuthors(
+  paths: readonly string[],
+  revisions: ReadonlySet<number>,
+): Promise<Author[]> {
+  const found: Author[] = [];
+  for (const path of paths) {
+    const text = await readFile(path, "utf8").catch((error: unknown) => {
+      if (!isMissing(error)) throw error;
+      return "";
+    });
+    for (const [line, revision] of text.matchAll(/\{"revision":(\d+),(?:,?"\w+":"(?:[^"\\\n]|\\.)*")+\}/g))
+      if (revisions.has(Number(revision))) found.push(JSON.parse(line) as Author);
+  }
+  return found;
+}

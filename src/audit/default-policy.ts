@@ -1,0 +1,29 @@
+/** What is recorded without a Policy of one's own: who read or changed Secrets and roles, and never their content. */
+import { serverUser } from "#auth/authenticate.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import type { Policy } from "./policy.ts";
+
+/** In ConfigMap kube-system/trivet-settings. With "on" the default policy holds on nodes that have no audit flag. */
+export const auditKey = "audit-log";
+
+const reads = ["get", "list", "watch"];
+
+export const defaultPolicy: Policy = {
+  omitStages: ["RequestReceived"],
+  rules: [
+    // The cluster's own routine, which would keep the disk of an idle node busy.
+    { level: "None", users: [serverUser.name] },
+    { level: "None", users: ["system:trivet"], verbs: reads },
+    { level: "None", userGroups: ["system:nodes"], verbs: reads },
+    { level: "Metadata", resources: [{ resources: ["secrets"] }, { group: "rbac.authorization.k8s.io" }] },
+    // A backup holds all Secrets.
+    { level: "Metadata", nonResourceURLs: ["/trivet/v1/backup"] },
+    // Whoever switches this policy off is the last one in the log.
+    {
+      level: "Metadata",
+      verbs: ["update", "patch", "delete"],
+      namespaces: [settingsNamespace],
+      resources: [{ resources: ["configmaps"], resourceNames: [settingsName] }],
+    },
+  ],
+};

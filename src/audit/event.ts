@@ -1,0 +1,124 @@
+/** An audit event (audit.k8s.io/v1): its parts as upstream fills them in, and its text. */
+import { randomUUID } from "node:crypto";
+import { isIP } from "node:net";
+import type { RequestInfo } from "#auth/request-info.ts";
+import type { HttpRequest, HttpUser } from "#base/http.ts";
+import type { Level, Stage } from "./policy.ts";
+
+/** In the order in which it is written. */
+export interface EventHead {
+  level: Level;
+  auditID: string;
+  stage: Stage;
+  requestURI: string;
+  verb: string;
+  user: UserInfo;
+  impersonatedUser: UserInfo | undefined;
+  authenticationMetadata: { impersonationConstraint: string } | undefined;
+  sourceIPs: string[];
+  userAgent: string | undefined;
+  objectRef: ObjectRef | undefined;
+  responseStatus: ResponseStatus | undefined;
+}
+
+export interface AuditEvent {
+  head: EventHead;
+  /** JSON on one line, both. */
+  requestObject: string | undefined;
+  responseObject: string | undefined;
+  receivedMs: number;
+  annotations: Map<string, string>;
+}
+
+type Absent<T> = { [Key in keyof T]?: T[Key] | undefined };
+type UserInfo = Absent<{ username: string } & Omit<HttpUser, "name">>;
+type ObjectRef = Absent<
+  Record<
+    "resource" | "namespace" | "name" | "uid" | "apiGroup" | "apiVersion" | "resourceVersion" | "subresource",
+    string
+  >
+>;
+export type ResponseStatus = { metadata: object; code: number } & Absent<
+  Record<"status" | "message" | "reason" | "details", unknown>
+>;
+
+const userAgentLengthMax = 1024;
+
+/** Without kind and apiVersion, as the item of an EventList. */
+export function eventText(event: AuditEvent, stageMs: number): string {
+  const { head, requestObject, responseObject, receivedMs, annotations } = event;
+  const tail = {
+    requestReceivedTimestamp: microTime(receivedMs),
+    stageTimestamp: microTime(stageMs),
+    annotations:
+      annotations.size === 0
+        ? undefined
+        : Object.fromEntries([...annotations].sort(([a], [b]) => (a < b ? -1 : 1))),
+  };
+  return [
+    JSON.stringify(head).slice(0, -1),
+    requestObject === undefined ? "," : `,"requestObject":${requestObject},`,
+    responseObject === undefined ? "" : `"responseObject":${responseObject},`,
+    JSON.stringify(tail).slice(1),
+  ].join("");
+}
+
+/** The same event, standing by itself. */
+export function logLine(text: string): string {
+  return `{"kind":"Event","apiVersion":"audit.k8s.io/v1",${text.slice(1)}\n`;
+}
+
+export function eventList(texts: readonly string[]): string {
+  return `{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{},"items":[${texts.join(",")}]}`;
+}
+
+/** A client may bring its own, to follow a request through several servers. */
+export function auditIdOf({ headers: { "audit-id": given } }: HttpRequest): string {
+  return given !== undefined && /^[ -~]{1,256}$/.test(given) ? given : randomUUID();
+}
+
+export function userInfo({ name, uid, groups, extra }: HttpUser): UserInfo {
+  return {
+    username: name,
+    uid: uid || undefined,
+    groups: groups.length === 0 ? undefined : groups,
+    extra: Object.keys(extra ?? {}).length === 0 ? undefined : extra,
+  };
+}
+
+export function objectRef(info: RequestInfo): ObjectRef | undefined {
+  if (!info.isResource) return undefined;
+  return {
+    resource: info.resource,
+    namespace: info.namespace || undefined,
+    name: info.name || undefined,
+    uid: undefined,
+    apiGroup: info.group || undefined,
+    apiVersion: info.version,
+    resourceVersion: undefined,
+    subresource: info.subresource || undefined,
+  };
+}
+
+/** What proxies say, or the client makes up, and last the one address that is certain. */
+export function sourceIPs({ headers }: HttpRequest, remote: string): string[] {
+  const addresses = (list = ""): string[] =>
+    list
+      .split(",")
+      .map((each) => each.trim())
+      .filter((each) => isIP(each) !== 0);
+  const all = addresses(headers["x-forwarded-for"]);
+  const [real] = addresses(headers["x-real-ip"]);
+  if (real !== undefined && !all.includes(real)) all.push(real);
+  return all.at(-1) === remote ? all : [...all, remote];
+}
+
+export function userAgent({ headers: { "user-agent": text = "" } }: HttpRequest): string | undefined {
+  return text.length > userAgentLengthMax
+    ? `${text.slice(0, userAgentLengthMax)}...TRUNCATED`
+    : text || undefined;
+}
+
+function microTime(ms: number): string {
+  return `${new Date(ms).toISOString().slice(0, -1)}000Z`;
+}

@@ -1,0 +1,88 @@
+/** Reads an administrator's Policy, and refuses what upstream refuses in its words. */
+import { choiceErrors, parseConfig } from "#apiconfig/config-file.ts";
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import type { Decoded } from "#apiconfig/layout.ts";
+import { invalid, required } from "#kinds/field-error.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { dnsSubdomainErrors } from "#kinds/names.ts";
+import { levels, stages } from "./policy.ts";
+import type { Policy } from "./policy.ts";
+
+const groupLayout = { group: "string", resources: ["string"], resourceNames: ["string"] } as const;
+
+const ruleLayout = {
+  level: "string",
+  users: ["string"],
+  userGroups: ["string"],
+  verbs: ["string"],
+  resources: [groupLayout],
+  namespaces: ["string"],
+  nonResourceURLs: ["string"],
+  omitStages: ["string"],
+  omitManagedFields: "boolean",
+} as const;
+
+const layout = {
+  metadata: "any",
+  rules: [ruleLayout],
+  omitStages: ["string"],
+  omitManagedFields: "boolean",
+} as const;
+
+/** Throws ConfigFileError. */
+export function parsePolicy(file: ConfigFile): Policy {
+  return parseConfig(file, {
+    kind: "Policy",
+    apiVersions: ["audit.k8s.io/v1"],
+    layout,
+    validate: ({ rules = [], omitStages }) => [
+      ...stageErrors(omitStages, "omitStages"),
+      ...(rules.length === 0
+        ? [required("rules", "at least one rule; `- level: None` records nothing")]
+        : []),
+      ...rules.flatMap((rule, at) => ruleErrors(rule, `rules[${at}]`)),
+    ],
+  }) as Policy;
+}
+
+function ruleErrors(rule: Decoded<typeof ruleLayout>, path: string): FieldError[] {
+  const { nonResourceURLs: urls = [], resources = [], namespaces = [] } = rule;
+  const both = "rules cannot apply to both regular resources and non-resource URLs";
+  const isBoth = urls.length > 0 && resources.length + namespaces.length > 0;
+  return [
+    ...choiceErrors(`${path}.level`, rule.level, levels),
+    ...urls.flatMap((url, at) => urlErrors(url, `${path}.nonResourceURLs[${at}]`)),
+    ...resources.flatMap((each, at) => groupErrors(each, `${path}.resources[${at}]`)),
+    ...stageErrors(rule.omitStages, `${path}.omitStages`),
+    ...(isBoth ? [invalid(`${path}.nonResourceURLs`, urls, both)] : []),
+  ];
+}
+
+function urlErrors(url: string, path: string): FieldError[] {
+  if (url !== "*" && !url.startsWith("/"))
+    return [invalid(path, url, "non-resource URL rules must begin with a '/' character")];
+  return url.slice(0, -1).includes("*")
+    ? [invalid(path, url, "non-resource URL wildcards '*' must be the final character of the rule")]
+    : [];
+}
+
+function groupErrors(
+  { group = "", resources = [], resourceNames = [] }: Decoded<typeof groupLayout>,
+  path: string,
+): FieldError[] {
+  const problems = group === "" || group === "*" ? [] : dnsSubdomainErrors(group);
+  const errors = problems.map((each) => invalid(`${path}.group`, group, each));
+  if (resourceNames.length > 0 && resources.length === 0)
+    errors.push(
+      invalid(`${path}.resourceNames`, resourceNames, "using resourceNames requires at least one resource"),
+    );
+  return errors;
+}
+
+function stageErrors(omitted: readonly string[] | undefined, path: string): FieldError[] {
+  return (omitted ?? []).flatMap((stage, at) =>
+    stages.some((each) => each === stage)
+      ? []
+      : invalid(`${path}[${at}]`, stage, `allowed stages are ${stages.join(",")}`),
+  );
+}
