@@ -36,6 +36,7 @@ const usual = [
   // Of an object that has gone meanwhile.
   /Precondition failed: UID in precondition: \S+, UID in object meta: " /,
   /Flexvolume plugin directory/,
+  /component has alpha features enabled/,
   /resyncPeriod .* is smaller than resyncCheckPeriod/,
 ];
 
