@@ -46,7 +46,10 @@ test("slow clients cost little and miss nothing", async () => {
     const session = http2.connect(url, { ca, cert, key } as http2.SecureClientSessionOptions);
     sessions.push(session);
     const stream = session.request({ ":path": `${path}?${query}` });
-    await new Promise((resolve) => stream.once("response", resolve));
+    const headers = await new Promise<http2.IncomingHttpHeaders>((resolve) =>
+      stream.once("response", resolve),
+    );
+    assert.match(String(headers["x-kubernetes-pf-flowschema-uid"]), /^[\da-f-]{36}$/);
     return stream;
   };
   try {

@@ -20,10 +20,11 @@ import { ByteStream } from "./rest/byte-stream.ts";
 import { isHealthPath } from "./discovery/health.ts";
 import { notFoundPage } from "./discovery/pages.ts";
 import type { DiscoveryPages } from "./discovery/pages.ts";
+import type { Gate } from "./flow/gate.ts";
 import type { Resource } from "#resources/registry.ts";
 import { parseRequestInfo } from "#auth/request-info.ts";
 import type { RequestInfo } from "#auth/request-info.ts";
-import { answeredWithin, isLongRunning, requestedTimeoutMs } from "./request-timeout.ts";
+import { answeredWithin, requestedTimeoutMs } from "./request-timeout.ts";
 import { deleteCollection, deleteObject } from "./rest/delete.ts";
 import { extensionHandler } from "./rest/extension.ts";
 import { patchFormat, patchObject } from "./rest/patch.ts";
@@ -36,7 +37,6 @@ import {
   methodNotSupported,
   noSuchResource,
   notFoundError,
-  tooManyRequests,
 } from "#base/status.ts";
 import type { SpecialHandler, SpecialHandlers } from "./subresources/special.ts";
 import { encodeAnswer, finish } from "#wire/encode.ts";
@@ -57,8 +57,7 @@ export interface DispatcherOptions {
   aggregator: Aggregator;
   /** Requests over the network wait for it, but for `extraRoutes` and health. */
   whenStarted: () => Promise<void>;
-  /** Requests that may be served at once, reads and writes; beyond them: 429. */
-  maxInFlight: { reading: number; writing: number };
+  gate: Gate;
 }
 
 const applyType = "application/apply-patch";
@@ -70,8 +69,6 @@ export class Dispatcher {
   readonly #routes: HttpRoute[] = [];
   /** Errors of those who may not ask: browsers are told not to guess what the answer is. */
   readonly #refusals = new WeakSet<StatusError>();
-  #reading = 0;
-  #writing = 0;
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -94,24 +91,21 @@ export class Dispatcher {
     const info = parseRequestInfo(http.method, http.path, query);
     const warnings: string[] = [];
     const asked: Omit<ApiRequest, "user"> = { http, query, info, warnings, audit: undefined };
+    const headers: HttpResponse["headers"] = {};
     let response: HttpResponse;
     try {
-      response = await this.#serve(asked, peer);
+      response = await this.#serve(asked, peer, headers);
     } catch (error) {
       if (!(error instanceof AuthorizationError)) asked.audit?.failed(error);
       response = this.#errorResponse(http, query, error);
     }
+    Object.assign(response.headers, headers);
     if (peer !== undefined) response.headers["audit-id"] = asked.audit?.id ?? auditIdOf(http);
     if (warnings.length > 0) response.headers["warning"] = warningHeaders(warnings);
     response.headers["cache-control"] ??= "no-cache, private";
     this.#measure(http, query, info, response, startedMs);
     response = await compress(http, response);
     return asked.audit === undefined ? response : auditResponse(asked.audit, asked, response);
-  }
-
-  /** Requests that are being served now, without streams. */
-  get inFlight(): { reading: number; writing: number } {
-    return { reading: this.#reading, writing: this.#writing };
   }
 
   #measure(
@@ -145,7 +139,11 @@ export class Dispatcher {
     return this.#authorize(asked, peer);
   }
 
-  async #serve(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<HttpResponse> {
+  async #serve(
+    asked: Omit<ApiRequest, "user">,
+    peer: Peer | undefined,
+    headers: HttpResponse["headers"],
+  ): Promise<HttpResponse> {
     const { http } = asked;
     const extra = this.#routes.find((each) => http.path.startsWith(each.prefix));
     if (extra !== undefined) {
@@ -157,21 +155,8 @@ export class Dispatcher {
     }
     const timeoutMs = requestedTimeoutMs(asked.info, asked.query);
     const request = await this.#authorize(asked, peer);
-    if (isLongRunning(request.info)) return this.#route(request);
-    const isWrite = http.method !== "GET" && http.method !== "HEAD";
-    const { reading, writing } = this.#options.maxInFlight;
-    if (isWrite ? this.#writing >= writing : this.#reading >= reading) {
-      throw tooManyRequests("Too many requests, please try again later.", 1);
-    }
-    if (isWrite) this.#writing++;
-    else this.#reading++;
-    try {
-      const answer = this.#route(request);
-      return await (timeoutMs === undefined ? answer : answeredWithin(this.#core.clock, timeoutMs, answer));
-    } finally {
-      if (isWrite) this.#writing--;
-      else this.#reading--;
-    }
+    const answer = this.#options.gate.pass(request, peer !== undefined, headers, () => this.#route(request));
+    return timeoutMs === undefined ? answer : answeredWithin(this.#core.clock, timeoutMs, answer);
   }
 
   async #authorize(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<ApiRequest> {

@@ -56,8 +56,10 @@ export interface ApiServerOptions {
   frontProxy?: FrontProxy;
   /** Who the server itself is when it writes. */
   ownUser?: HttpUser;
-  /** Default 400 reads and 200 writes at once, upstream's numbers. */
+  /** Default 400 reads and 200 writes at once, upstream's numbers. Their sum is the seats of flow control. */
   maxInFlight?: { reading: number; writing: number };
+  /** Whether FlowSchemas are enforced where the cluster's settings don't say. Default true. */
+  enforcesFlowControl?: boolean;
   /** What else `/metrics` tells, in Prometheus' text format: the datastore's numbers. */
   moreMetrics?: () => Promise<string>;
   /** Create namespaces, roles, priority classes and the `kubernetes` Service at start. Default true. */

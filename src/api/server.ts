@@ -44,6 +44,7 @@ import { withExpressionErrors } from "#admission/expression-kinds.ts";
 import { definitionKind } from "#crd/definition-strategy.ts";
 import { DiscoveryPages } from "./discovery/pages.ts";
 import { Dispatcher } from "./dispatcher.ts";
+import { Gate } from "./flow/gate.ts";
 import { listen } from "./listener/listener.ts";
 import type { Http1Handlers } from "./listener/http1-requests.ts";
 import type { Listener } from "./listener/listener.ts";
@@ -132,6 +133,10 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     meter: new RequestMeter(),
   };
   const authenticator = createAuthenticator(registry, tokens, options.signOn);
+  const gate = new Gate(core, {
+    maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
+    isEnforced: options.enforcesFlowControl ?? true,
+  });
   const agents = new AgentProxy(options.agentDialer);
   let listener: Listener | undefined;
   const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: kubernetesLevel, clock });
@@ -152,11 +157,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       return known === undefined ? "" : `${known.address}:${known.port}`;
     },
     metrics: async () => {
-      const { inFlight } = dispatcher;
+      const { inFlight } = gate;
       const own = serverFamilies({ meter: core.meter, registry, inFlight, revision: hub.revision });
       return (
         exposition([...own, ...admissionMeter.families(), ...(options.signOn?.families() ?? [])]) +
-        exposition(options.auditor?.families() ?? []) +
+        exposition([...gate.families(), ...(options.auditor?.families() ?? [])]) +
         ((await options.moreMetrics?.()) ?? "")
       );
     },
@@ -172,9 +177,9 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     aggregator,
     special: specialHandlers({ tokens, authenticator, rbac, agents }),
     whenStarted: () => startUp.whenDone(),
-    maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
+    gate,
   });
-  for (const route of options.extraRoutes ?? []) dispatcher.addRoute(route);
+  for (const route of [gate.dumps, ...(options.extraRoutes ?? [])]) dispatcher.addRoute(route);
   const book = new AddressBook({ registry, clock, random, serviceCidr: options.serviceCidr });
   const addressRepair = new AddressRepair({ book, backend, clock, logger });
   const addresses = new ServiceAddresses({
@@ -287,6 +292,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       customResources.close();
       watchman.close();
       addressRepair.close();
+      gate.close();
       remoteCaller.close();
       webhooks.close();
       openApi.close();

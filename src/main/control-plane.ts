@@ -234,6 +234,8 @@ async function startApi(
     },
     serviceCidr: settings.serviceCidr,
     nodePorts: nodePortsOf(identity),
+    // A whole node asks the settings, which say "on" in new clusters only.
+    enforcesFlowControl: options.apiOnly === true,
     advertise: { address, port: options.apiPort ?? ports.api },
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },

@@ -46,6 +46,7 @@ test("a new cluster gets the quick defaults, also when its first start is repeat
   for (let starts = 0; starts < 2; starts++) await settleNewCluster(client, { state: "creating", initial });
   assert.deepEqual(await tolerated(client), [300, 7]);
   assert.equal((await readSettings(client))?.["undo-history"], "7d");
+  assert.equal((await readSettings(client))?.["priority-and-fairness"], "on");
   assert.deepEqual(
     [...enabledIn(await client.get(configMaps, "kube-system", "trivet-addons"))],
     ["image-sharing", "rebalance"],

@@ -1,6 +1,7 @@
 /** The defaults that only new clusters get. Updated and restored ones go on behaving as they did. */
 import { changeEnabled } from "#addons/state.ts";
 import { auditKey } from "#audit/default-policy.ts";
+import { flowControlKey } from "#base/flow-control.ts";
 import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
 import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -22,5 +23,6 @@ export async function settleNewCluster(
   await writePodFailover(client, initial.podFailoverSeconds);
   await writeSetting(client, retentionKey, retentionOfNewClusters);
   await writeSetting(client, auditKey, "on");
+  await writeSetting(client, flowControlKey, "on");
   await changeEnabled(client, (enabled) => new Set([...enabled, ...enabledAddons]));
 }

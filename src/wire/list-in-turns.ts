@@ -1,6 +1,6 @@
 /**
  * Long lists whose items must be made from their objects: tables, metadata only, YAML, protobuf and what is to be pretty.
- * Others have their turn after each few milliseconds of it, however long the list.
+ * Others have their turn after each millisecond of it, however long the list.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Clock } from "#base/ports.ts";
@@ -19,7 +19,7 @@ export interface ListInParts {
   make(entry: Entry): unknown;
 }
 
-const turnMs = 5;
+const turnMs = 1;
 
 export function piecesInTurns(
   list: ListInParts,
@@ -78,6 +78,8 @@ async function* protobufPieces(list: ListInParts, clock: Clock): AsyncGenerator<
   for (const entry of list.entries) {
     items.push(form.item(list.make(entry) as Record<string, unknown>));
     if (clock.monotonicMs() < turnEndsMs) continue;
+    // Nothing yet, but the reader says when to go on.
+    yield new Uint8Array();
     await nextTurn();
     turnEndsMs = clock.monotonicMs() + turnMs;
   }

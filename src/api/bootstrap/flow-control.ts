@@ -1,6 +1,6 @@
 /**
  * The priority levels and flow schemas that every cluster has: the mandatory ones (exempt, catch-all)
- * and those that upstream suggests. They describe; this server bounds requests by its own numbers.
+ * and those that upstream suggests.
  */
 import type { KubeObject } from "#kinds/object.ts";
 import type { BootstrapObjects } from "./bootstrap.ts";
@@ -82,24 +82,6 @@ const schemas: Readonly<Record<string, Schema>> = {
       "ServiceAccount kube-system/*",
     ],
     resources: [leases],
-  },
-  "endpoint-controller": {
-    level: "workload-high",
-    precedence: 150,
-    by: "ByUser",
-    subjects: [
-      "User system:kube-controller-manager",
-      "ServiceAccount kube-system/endpoint-controller",
-      "ServiceAccount kube-system/endpointslicemirroring-controller",
-    ],
-    resources: ["get,create,update | core | endpoints"],
-  },
-  "workload-leader-election": {
-    level: "leader-election",
-    precedence: 200,
-    by: "ByUser",
-    subjects: ["ServiceAccount kube-system/*"],
-    resources: ["get,create,update | core | endpoints,configmaps", leases],
   },
   "system-node-high": {
     level: "node-high",

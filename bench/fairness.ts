@@ -1,0 +1,150 @@
+/**
+ * What one client with 1,000 lists in flight does to others: a node's heartbeat and a user's create, one at a time. The
+ * lister is a process of its own and asks again at once, also after a refusal. Calm and flood take turns in short rounds.
+ *
+ *     npm run bench -- fairness [--quick]
+ */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout as delay } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { issue } from "#cluster/certificates.ts";
+import { readAuthorities } from "#cluster/pki.ts";
+import type { Credentials } from "../scripts/kubeconfig.ts";
+import { Connections, type Request } from "./api/connections.ts";
+import type { Flood, Flooded } from "./api/flood.ts";
+import { configMaps, creation, drive } from "./api/load.ts";
+import { ApiProcess } from "./api/server.ts";
+import { percentile } from "./datastore/percentile.ts";
+import { printTable } from "./table.ts";
+
+const { values } = parseArgs({
+  options: {
+    quick: { type: "boolean", default: false },
+    seconds: { type: "string" },
+    rounds: { type: "string" },
+  },
+});
+const rounds = Number(values.rounds ?? (values.quick ? 1 : 3));
+const roundMs = 1000 * Number(values.seconds ?? (values.quick ? 2 : 4));
+/** For the flood to fill the queues and to borrow. */
+const onsetMs = 1500;
+const inFlight = 1000;
+const leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+
+const server = new ApiProcess();
+process.once("exit", () => server.remove());
+await server.start();
+const user = new Connections(await credentialsOf("creator", "developers"), 1);
+const node = new Connections(await credentialsOf("system:node:n1", "system:nodes"), 1);
+const lister = await credentialsOf("lister", "developers");
+let created = 0;
+await prepare();
+
+const many = { path: configMaps("many") };
+const floods: [string, Credentials, Request][] = [
+  ["5,000 objects, by a user of the creator's level", lister, many],
+  ["the same by an administrator, who is exempt", server.credentials, many],
+  ["the same as tables", lister, { ...many, accept: "application/json;as=Table;v=v1;g=meta.k8s.io" }],
+  ["the same in protobuf", lister, { ...many, accept: "application/vnd.kubernetes.protobuf" }],
+  ["50 objects", lister, { path: configMaps("few") }],
+];
+const rows: string[][] = [];
+for (const [what, credentials, request] of floods)
+  rows.push([what, ...(await measure({ credentials, request, inFlight }))]);
+const columns = ["heartbeat", "create"].flatMap((each) => [`${each}, calm`, "in the flood", "p50 slower"]);
+printTable(
+  "Beside 1,000 lists in flight: p50 / p99 in ms",
+  ["lists of", ...columns, "lists served / refused per second"],
+  rows,
+);
+process.exit(0);
+
+async function credentialsOf(commonName: string, group: string): Promise<Credentials> {
+  const { cluster } = readAuthorities(server.directory);
+  const { certificate, key } = await issue(cluster, {
+    commonName,
+    organizations: [group],
+    hosts: [],
+    usages: ["client"],
+    validDays: 1,
+  });
+  return { ...server.credentials, cert: certificate, key };
+}
+
+async function prepare(): Promise<void> {
+  const admin = new Connections(server.credentials);
+  const post = (path: string, object: object) =>
+    admin.call({ method: "POST", path, body: JSON.stringify(object) });
+  for (const name of ["many", "few", "own"]) await post("/api/v1/namespaces", { metadata: { name } });
+  const rbac = "/apis/rbac.authorization.k8s.io/v1";
+  const metadata = { name: "developers" };
+  await post(`${rbac}/clusterroles`, {
+    metadata,
+    rules: [{ apiGroups: [""], resources: ["configmaps"], verbs: ["*"] }],
+  });
+  await post(`${rbac}/clusterrolebindings`, {
+    metadata,
+    roleRef: { kind: "ClusterRole", ...metadata },
+    subjects: [{ kind: "Group", ...metadata }],
+  });
+  await post(leases, { metadata: { name: "n1" } });
+  await drive(admin, 5000, 64, (index) => creation("many", `many-${index}`));
+  await drive(admin, 50, 8, (index) => creation("few", `few-${index}`));
+  admin.close();
+  await probe([[], []]);
+}
+
+async function measure(flood: Flood): Promise<string[]> {
+  const calm: Times = [[], []];
+  const flooded: Times = [[], []];
+  const lists = { served: 0, refused: 0 };
+  for (let round = 0; round < rounds; round++) {
+    await probe(calm);
+    const child = fork(new URL("./api/flood.ts", import.meta.url), [JSON.stringify(flood)]);
+    await once(child, "message");
+    await delay(onsetMs);
+    child.send("count");
+    await once(child, "message");
+    await probe(flooded);
+    child.send("count");
+    const [{ served, refused }] = (await once(child, "message")) as [Flooded];
+    lists.served += served;
+    lists.refused += refused;
+    child.kill();
+    await once(child, "exit");
+    await delay(onsetMs);
+  }
+  const shown = (times: number[]): string =>
+    `${percentile(times, 0.5).toFixed(2)} / ${percentile(times, 0.99).toFixed(1)}`;
+  const compared = ([0, 1] as const).flatMap((which) => [
+    shown(calm[which]),
+    shown(flooded[which]),
+    `${(percentile(flooded[which], 0.5) / percentile(calm[which], 0.5)).toFixed(2)}x`,
+  ]);
+  const perSecond = (count: number): string => ((count * 1000) / (rounds * roundMs)).toFixed(0);
+  return [...compared, `${perSecond(lists.served)} / ${perSecond(lists.refused)}`];
+}
+
+/** Of heartbeats and of creates, in milliseconds. */
+type Times = [number[], number[]];
+
+async function probe([heartbeats, creates]: Times): Promise<void> {
+  const timed = async (times: number[], connections: Connections, request: Request): Promise<void> => {
+    // Not in step with the server's own timers.
+    await delay(2 + 6 * Math.random());
+    const beforeMs = performance.now();
+    await connections.call(request);
+    times.push(performance.now() - beforeMs);
+  };
+  for (const endMs = performance.now() + roundMs; performance.now() < endMs;) {
+    const body = JSON.stringify({ spec: { renewTime: new Date().toISOString().replace("Z", "000Z") } });
+    await timed(heartbeats, node, {
+      method: "PATCH",
+      path: `${leases}/n1`,
+      type: "application/merge-patch+json",
+      body,
+    });
+    await timed(creates, user, creation("own", `own-${created++}`));
+  }
+}

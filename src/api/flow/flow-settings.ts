@@ -1,0 +1,65 @@
+/** Keeps flow control as the caches have it: FlowSchemas, priority levels, and whether the cluster enforces them. */
+import { flowControlKey } from "#base/flow-control.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import type { Clock } from "#base/ports.ts";
+import type { Configured, FlowControl } from "#fairness/flow-control.ts";
+import type { Entry } from "#resources/cache/entry.ts";
+import type { ResourceCache } from "#resources/cache/resource-cache.ts";
+import { type ResourceRegistry, type StoredResource, objectKey } from "#resources/registry.ts";
+import { storedOf } from "#resources/stored.ts";
+
+export class FlowSettings {
+  readonly #control: FlowControl;
+  readonly #clock: Clock;
+  readonly #byDefault: boolean;
+  readonly #schemas: ResourceCache;
+  readonly #levels: ResourceCache;
+  readonly #configMaps: StoredResource;
+  readonly #settingsKey: string;
+  #isStale = true;
+  #settings: Entry | undefined;
+  #isEnforced: boolean;
+
+  constructor(options: {
+    control: FlowControl;
+    registry: ResourceRegistry;
+    clock: Clock;
+    byDefault: boolean;
+  }) {
+    const { registry } = options;
+    this.#control = options.control;
+    this.#clock = options.clock;
+    this.#byDefault = this.#isEnforced = options.byDefault;
+    const follow = (plural: string): ResourceCache => {
+      const { cache } = storedOf(registry.builtIn("flowcontrol.apiserver.k8s.io", plural));
+      cache.subscribe(() => (this.#isStale = true));
+      return cache;
+    };
+    this.#schemas = follow("flowschemas");
+    this.#levels = follow("prioritylevelconfigurations");
+    this.#configMaps = storedOf(registry.builtIn("", "configmaps"));
+    this.#settingsKey = objectKey(this.#configMaps, settingsNamespace, settingsName);
+  }
+
+  /** Whether it is enforced. If so, it is up to date now. */
+  refresh(): boolean {
+    const settings = this.#configMaps.cache.get(this.#settingsKey);
+    if (settings !== this.#settings) {
+      this.#settings = settings;
+      const value = (settings?.decode()["data"] as Record<string, string> | undefined)?.[flowControlKey];
+      this.#isEnforced = value === undefined ? this.#byDefault : value === "on";
+    }
+    if (this.#isEnforced && this.#isStale) {
+      this.#isStale = false;
+      this.#control.configure(configured(this.#schemas), configured(this.#levels), this.#clock.monotonicMs());
+    }
+    return this.#isEnforced;
+  }
+}
+
+function configured<Spec>(cache: ResourceCache): Configured<Spec>[] {
+  return cache.list("").map((entry) => {
+    const { metadata, spec } = entry.decode();
+    return { name: entry.name, uid: metadata.uid ?? "", spec: spec as Spec };
+  });
+}

@@ -1,0 +1,46 @@
+/** What has become of the requests of one FlowSchema. */
+import { Histogram } from "#base/exposition.ts";
+import type { Refusal } from "./level.ts";
+
+const secondsBounds = [0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 15, 30];
+
+export class Tally {
+  dispatched = 0;
+  readonly refusals = new Map<Refusal, number>();
+  readonly waiting = { requests: 0, seats: 0 };
+  readonly executing = { requests: 0, seats: 0 };
+  readonly seats = new Histogram([1, 2, 4, 10]);
+  readonly queueLengths = new Histogram([0, 10, 25, 50, 100, 250, 500, 1000]);
+  readonly waitsOfSeated = new Histogram(secondsBounds);
+  readonly waitsOfRefused = new Histogram(secondsBounds);
+  readonly durations = new Histogram(secondsBounds);
+
+  /** It counts as waiting until it is seated or refused. */
+  arrived(seats: number): void {
+    this.seats.observe(seats);
+    count(this.waiting, 1, seats);
+  }
+
+  seated(seats: number, waitedMs: number): void {
+    this.dispatched++;
+    this.waitsOfSeated.observe(waitedMs / 1000);
+    count(this.waiting, -1, seats);
+    count(this.executing, 1, seats);
+  }
+
+  refused(reason: Refusal, seats: number, waitedMs: number): void {
+    this.refusals.set(reason, (this.refusals.get(reason) ?? 0) + 1);
+    this.waitsOfRefused.observe(waitedMs / 1000);
+    count(this.waiting, -1, seats);
+  }
+
+  finished(seats: number, tookMs: number): void {
+    this.durations.observe(tookMs / 1000);
+    count(this.executing, -1, seats);
+  }
+}
+
+function count(present: { requests: number; seats: number }, requests: 1 | -1, seats: number): void {
+  present.requests += requests;
+  present.seats += requests * seats;
+}
