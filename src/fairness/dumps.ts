@@ -75,15 +75,13 @@ function requestRows(
   const rows = [...levels].flatMap(([name, { queues }]) =>
     [...queues.values()].flatMap(({ index, waiting }) =>
       (waiting as Visit[]).map(({ lane, distinguisher, arrivedMs, seats, user, asked }, place): Row => [
-        ...[
-          name,
-          lane.schema.name,
-          index,
-          place,
-          distinguisher,
-          new Date(epochMs + arrivedMs).toISOString(),
-          seats,
-        ],
+        name,
+        lane.schema.name,
+        index,
+        place,
+        distinguisher,
+        new Date(epochMs + arrivedMs).toISOString(),
+        seats,
         ...(hasDetails
           ? [user.name, asked.verb, asked.path, asked.namespace, asked.resource, asked.subresource]
           : []),

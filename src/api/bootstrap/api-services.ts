@@ -7,6 +7,7 @@ import type { BootstrapObjects } from "./bootstrap.ts";
 const versionPriorities: Readonly<Record<string, number>> = {
   "v1.": 1,
   "v1.flowcontrol.apiserver.k8s.io": 21,
+  "v1.resource.k8s.io": 21,
   "v2.autoscaling": 30,
 };
 const ordinaryVersionPriority = 15;

@@ -1,14 +1,16 @@
 /** The first objects of a cluster beside those that a real server has after a fresh start. */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { allKinds } from "#kinds/all.ts";
 import { apiServices } from "./api-services.ts";
 import { flowSchemas, priorityLevels } from "./flow-control.ts";
 
-const path = new URL("../../../../shared/golden/facts/bootstrap-objects.json", import.meta.url).pathname;
+const path = join(recordings, "facts/bootstrap-objects.json");
 const skip = existsSync(path) ? false : needs.golden;
 const now = "<time>";
 
