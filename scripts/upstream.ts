@@ -23,6 +23,29 @@ const version = "1.34.3";
 export const upstreamPrograms = programsOf(`kubernetes-${version}`, [`kubernetes-server=${version}`, "etcd"]);
 export const hasUpstream = upstreamPrograms.areThere;
 
+/** Off in the peer, and on by default at Trivet's level: with them the two differ in little but wording. */
+const gatesOfTheLevel = [
+  "ComponentFlagz",
+  "ComponentStatusz",
+  "ContainerRestartRules",
+  "DeploymentReplicaSetTerminatingReplicas",
+  "DRAConsumableCapacity",
+  "DRADeviceBindingConditions",
+  "DRADeviceTaints",
+  "DRAExtendedResource",
+  "DRAPartitionableDevices",
+  "EnvFiles",
+  "HostnameOverride",
+  "HPAConfigurableTolerance",
+  "ImageVolume",
+  "MutableCSINodeAllocatableCount",
+  "PodTopologyLabelsAdmission",
+  "RelaxedServiceNameValidation",
+  "ResourceHealthStatus",
+  "StrictIPCIDRValidation",
+  "UserNamespacesPodSecurityStandards",
+].map((gate) => `${gate}=true`);
+
 type Program =
   | "etcd"
   | "kube-apiserver"
@@ -123,9 +146,13 @@ export async function startUpstream(options: {
   );
   const running: RunningProgram[] = [];
   const datastore = options.datastore ?? (await startEtcd(directory, running));
+  // Its own etcd (3.4) can't be asked for the progress of watches, which streamed lists need: they would fail where
+  // something else was written last.
+  const gates = [...gatesOfTheLevel, `WatchList=${options.datastore !== undefined}`];
   running.push(
     startUpstreamProgram("kube-apiserver", directory, {
       ...datastore,
+      "feature-gates": gates.join(","),
       "bind-address": "127.0.0.1",
       "advertise-address": "127.0.0.1",
       "secure-port": String(port),
@@ -177,9 +204,7 @@ async function startEtcd(directory: string, running: RunningProgram[]): Promise<
       "initial-cluster": `default=${peerUrl}`,
     }),
   );
-  // This etcd (3.4) can't be asked for the progress of watches, which streamed lists need: they would fail where
-  // something else was written last. Over Trivet's etcd API the gate stays on.
-  return { "etcd-servers": clientUrl, "feature-gates": "WatchList=false" };
+  return { "etcd-servers": clientUrl };
 }
 
 function write(directory: string, name: string, content: string): string {
