@@ -4,20 +4,13 @@
  * `node e2e/upstream/compare.ts` asks for all of them, and prints what differs.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import test from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
-import { parse } from "yaml";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { startBoth } from "./upstream/both.ts";
 import { compare } from "./upstream/compare.ts";
 import type { Difference } from "./upstream/compare.ts";
-
-interface Known {
-  /** Matches what is asked, such as "Job/full create spec.completions removed". */
-  asked: string;
-  reason: string;
-}
+import { knownQuestions as known } from "./upstream/known-differences.ts";
 
 /** Of the changes of each directory. */
 const shares = { objects: 60, definitions: 160 };
@@ -28,8 +21,6 @@ test(
   "upstream's API server and Trivet's answer alike",
   { skip: !hasUpstream && needs.condaForge },
   async () => {
-    const path = new URL("upstream/known-differences.yaml", import.meta.url);
-    const known = (parse(readFileSync(path, "utf8")) as Known[]).map(({ asked }) => new RegExp(asked));
     const { upstream, trivet, close } = await startBoth();
     // One example of each known difference is asked for, whatever the share.
     const missing = new Set(known);

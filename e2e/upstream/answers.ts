@@ -1,4 +1,6 @@
 /** One server's side of a conversation: says each step, and gives its answers without what may differ by chance. */
+import { parse } from "yaml";
+import { commonWarnings, distinctCauses, inSameWords } from "./known-differences.ts";
 import type { Json } from "./mutations.ts";
 import { crashed } from "./server.ts";
 import type { Server } from "./server.ts";
@@ -22,8 +24,7 @@ export class Speaker {
   readonly known = new Map<string, Json>();
   readonly #server: Server;
   readonly #namespace: string;
-  readonly #group: string;
-  readonly #version: string;
+  readonly #apiVersion: string;
   readonly #resource: string;
   readonly #isNamespaced: boolean;
   readonly #isRewritten: boolean;
@@ -37,8 +38,7 @@ export class Speaker {
     this.#namespace = namespace;
     this.#isNamespaced = isNamespaced;
     this.#isRewritten = rewritten.has(resource);
-    this.#group = apiVersion.replace(/\/?v\w+$/, "");
-    this.#version = apiVersion.split("/").at(-1)!;
+    this.#apiVersion = apiVersion;
     this.#resource = `${isNamespaced ? `namespaces/${namespace}/` : ""}${resource}`;
   }
 
@@ -55,24 +55,26 @@ export class Speaker {
 
   /** Undefined: the server has hung up, which upstream's does where it crashes over a request. */
   async say(step: Step): Promise<string | undefined> {
-    let { body, version } = step;
+    let { body, apiVersion } = step;
     if (step.edits !== undefined) {
       const own = this.known.get(step.path.split("/")[1]!.at(-1)!);
       body = own === undefined ? {} : applyEdits(own, step.edits);
-      version = (own as Subject | undefined)?.apiVersion.split("/").at(-1) ?? version;
+      apiVersion = (own as Subject | undefined)?.apiVersion;
     }
     const sent = body === undefined ? undefined : this.#filled(JSON.stringify(body));
-    const path = this.#path(version, step.path, step.query);
+    const path = this.#path(apiVersion, step.path, step.query);
     const answer = await this.#server.exchange(step.method, path, step.headers, sent);
     if (answer.status === crashed) return undefined;
     const type = String(answer.headers["content-type"] ?? "");
-    const warnings = [answer.headers["warning"] ?? []].flat().join("\n");
+    const warnings = commonWarnings([answer.headers["warning"] ?? []].flat()).join("\n");
     const head = `${answer.status} ${type}\n${warnings}\n`;
     if (type.startsWith("application/vnd.kubernetes.protobuf"))
       return head + inAnyOrder(this.#masked(describeMessage(answer.body)));
     const text = answer.body.toString();
-    if (!type.startsWith("application/json")) return head + inAnyOrder(this.#masked(text));
-    const shown = JSON.parse(text) as JsonObject;
+    const isJson = type.startsWith("application/json");
+    // Where the words of the levels differ, so does the folding of lines.
+    if (!isJson && !/^kind: (Status|Table)$/m.test(text)) return head + inAnyOrder(this.#masked(text));
+    const shown = (isJson ? JSON.parse(text) : parse(text)) as JsonObject;
     this.#remember(step, shown);
     return head + this.#masked(JSON.stringify(this.#settled(shown), undefined, 1));
   }
@@ -103,15 +105,14 @@ export class Speaker {
     return `${status}\n${events.join("\n")}`;
   }
 
-  #path(version = this.#version, path: string, query?: string): string {
-    const group = this.#group === "" ? "/api" : `/apis/${this.#group}`;
+  #path(apiVersion = this.#apiVersion, path: string, query?: string): string {
     const parameters = new URLSearchParams(this.#filled(query ?? ""));
     if (!this.#isNamespaced && !path.startsWith("/")) {
       const own = `talk=${this.#namespace}`;
       const given = parameters.get("labelSelector");
       parameters.set("labelSelector", given === null ? own : `${given},${own}`);
     }
-    return `${group}/${version}/${this.#resource}${this.#filled(path)}?${parameters.toString()}`;
+    return `${apiVersion === "v1" ? "/api" : "/apis"}/${apiVersion}/${this.#resource}${this.#filled(path)}?${parameters.toString()}`;
   }
 
   #filled(text: string): string {
@@ -130,12 +131,22 @@ export class Speaker {
     const [, name] = step.path.split("/");
     const finalizers = metadata?.["finalizers"] ?? (shown["spec"] as JsonObject | undefined)?.["finalizers"];
     const stays = finalizers !== undefined || shown["status"] === "Failure";
-    if (step.method === "DELETE" && !stays && step.query?.includes("dryRun") !== true) {
+    if (
+      step.method === "DELETE" &&
+      step.path.split("/").length < 3 &&
+      !stays &&
+      step.query?.includes("dryRun") !== true
+    ) {
       for (const each of name === undefined ? [...this.known.keys()] : [name.at(-1)!])
         this.known.delete(each);
       return;
     }
-    if (shown["kind"] === "Status" || typeof metadata?.["uid"] !== "string") return;
+    if (
+      shown["kind"] === "Status" ||
+      shown["kind"] === "PartialObjectMetadata" ||
+      typeof metadata?.["uid"] !== "string"
+    )
+      return;
     if (step.query?.includes("dryRun") === true || step.path.split("/").length !== 2) return;
     this.known.set((metadata["name"] as string).at(-1)!, shown);
   }
@@ -144,7 +155,7 @@ export class Speaker {
   #settled(value: Json, key = ""): Json {
     if (Array.isArray(value)) {
       // Conflicts with several managers come in any order.
-      if (key === "causes") return value.toSorted((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
+      if (key === "causes") return distinctCauses(value);
       if (key !== "managedFields") return value.map((each) => this.#settled(each));
       // Their order depends on the second in which each wrote last.
       return value
@@ -152,7 +163,7 @@ export class Speaker {
         .toSorted((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
     }
     if (typeof value !== "object" || value === null) return value;
-    const isCustom = this.#group === "conversations.example";
+    const isCustom = this.#apiVersion.startsWith("conversations.example/");
     const members = Object.entries(value)
       // An apply that has emptied it shows what is not stored.
       .filter(([, each]) => !(isCustom && key === "metadata" && each === null));
@@ -194,7 +205,7 @@ export class Speaker {
       if (value.length > 10) text = text.replaceAll(value, alias);
     }
     return (
-      text
+      inSameWords(text)
         .replaceAll(this.#namespace, "NAMESPACE")
         .replace(/20[23]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) =>
           time.startsWith("2024-01-01") ? time : "TIME",

@@ -8,7 +8,7 @@
  *                                [--directory definitions]
  *
  * `--share N` takes each Nth change only; `--pairs N` makes N times two changes at once, which find rules
- * between fields; `--all` prints every difference instead of one of each sort. Without kubeconfigs both
+ * between fields; `--all` prints every difference instead of one of each unknown sort. Without kubeconfigs both
  * servers are started. `definitions/` has definitions and objects of them, `objects/` all else.
  */
 import { readdirSync, readFileSync } from "node:fs";
@@ -19,6 +19,7 @@ import { parseAllDocuments } from "yaml";
 import { SeededRandom } from "#sim/seeded-random.ts";
 import { startBoth } from "./both.ts";
 import { backgroundWriters, comparable, differing, sortOf } from "./differences.ts";
+import { isKnown, knownQuestions } from "./known-differences.ts";
 import { mutated, mutationsOf, nameOf } from "./mutations.ts";
 import type { Json, Mutation, Schema } from "./mutations.ts";
 import { atOnce, crashed } from "./server.ts";
@@ -117,13 +118,15 @@ export async function compare(options: {
           );
           asked += 1;
           if (answers[0]!.answer.status === crashed) continue;
-          if (change.length === 0 && answers[0]!.answer.status >= 400)
+          // Not every pod can be resized.
+          if (change.length === 0 && answers[0]!.answer.status >= 400 && verb !== "resize")
             throw new Error(`upstream refuses ${about}: ${JSON.stringify(answers[0]!.answer.body)}`);
           const [left, right] = answers.map(({ answer, body }) =>
             comparable(answer, JSON.stringify(body)),
           ) as [Json, Json];
           if (isDeepStrictEqual(left, right)) continue;
           const [upstream, trivet] = differing(left, right);
+          if (isKnown(about, upstream, trivet)) continue;
           const parts =
             change.length === 0 ? [about] : change.map((each) => `${name} ${verb} ${nameOf(each)}`);
           options.report({ about, parts, upstream, trivet, sort: sortOf(`${upstream}\n${trivet}`, change) });
@@ -372,7 +375,8 @@ if (import.meta.main) {
     share: Number(values.share),
     pairs:
       values.pairs === undefined ? undefined : { count: Number(values.pairs), seed: Number(values.seed) },
-    report: ({ about, upstream: expected, trivet: got, sort }) => {
+    report: ({ about, parts, upstream: expected, trivet: got, sort }) => {
+      if (!values.all && knownQuestions.some((each) => parts.some((part) => each.test(part)))) return;
       differences += 1;
       sorts.set(sort, (sorts.get(sort) ?? 0) + 1);
       if (!values.all && sorts.get(sort)! > 1) return;

@@ -2,8 +2,10 @@
  * Has random but meaningful conversations with upstream's API server and with Trivet's, and reports the first
  * step at which their answers differ, with the fewest steps before it that are needed.
  *
- *   node e2e/upstream/conversations.ts [--seed N] [--count N] [--only REGEX of KIND]
+ *   node e2e/upstream/conversations.ts [--seed N] [--count N] [--only REGEX of KIND] [--whole]
  *                                      [--upstream KUBECONFIG] [--trivet KUBECONFIG]
+ *
+ * `--whole` reports all steps instead, which is much faster, and does not ask whether upstream has answered by chance.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,6 +16,7 @@ import { Speaker } from "./answers.ts";
 import { startBoth } from "./both.ts";
 import { readObjects } from "./compare.ts";
 import { backgroundWriters } from "./differences.ts";
+import { isKnown } from "./known-differences.ts";
 import type { Server } from "./server.ts";
 import type { Json } from "./mutations.ts";
 import { nextStep } from "./steps.ts";
@@ -54,8 +57,13 @@ function readSubjects(): Subject[] {
     (each) => each.toJS() as Subject,
   );
   for (const each of readObjects("objects"))
-    if (!unsuitable.has(each.kind) && !subjects.some(({ kind }) => kind === each.kind)) subjects.push(each);
+    if (!unsuitable.has(each.kind) && !subjects.some((known) => isOneKind(known, each))) subjects.push(each);
   return subjects;
+}
+
+/** Events are a kind of two groups. */
+function isOneKind(left: Subject, right: Subject): boolean {
+  return left.kind === right.kind && (left.kind !== "Event" || left.apiVersion === right.apiVersion);
 }
 
 /** One conversation per seed. */
@@ -64,6 +72,7 @@ export async function converse(options: {
   trivet: Server;
   seeds: readonly number[];
   only?: RegExp;
+  whole?: boolean;
   report: (difference: Difference) => void;
 }): Promise<void> {
   const both: Pair = [options.upstream, options.trivet];
@@ -79,8 +88,10 @@ export async function converse(options: {
       const topic = about[seed % about.length]!;
       const name = `talk-${seed}-${run}`;
       const outcome = await untilDifferent(both, topic, [name, name], freshSteps(topic, seed));
-      const needed = outcome && (await withoutNeedless(both, topic, name, outcome));
-      if (needed === undefined || (await isByChance(options.upstream, topic, name, needed))) continue;
+      if (outcome === undefined) continue;
+      const needed = options.whole === true ? outcome : await withoutNeedless(both, topic, name, outcome);
+      if (needed === undefined) continue;
+      if (options.whole !== true && (await isByChance(options.upstream, topic, name, needed))) continue;
       options.report({ seed, kind: topic.subject.kind, ...needed, steps: needed.said });
     }
   };
@@ -123,8 +134,13 @@ async function untilDifferent(
     );
     if (step !== undefined) said.push(step);
     if (left === undefined) return undefined;
-    if (left !== right)
-      return { said, inWatch: step === undefined, ...differingPart(left, right ?? "no answer") };
+    if (left !== right) {
+      const part = differingPart(left, right ?? "no answer");
+      const about = `${topic.subject.kind} ${step === undefined ? "WATCH" : describeStep(step)}`;
+      if (!isKnown(about, part.upstream, part.trivet)) return { said, inWatch: step === undefined, ...part };
+      // After a write, the two may no longer hold the same.
+      if (step?.method !== "GET") return undefined;
+    }
     if (step === undefined) return undefined;
   }
 }
@@ -169,7 +185,7 @@ function inTurn(steps: readonly Step[]): NextStep {
   return (known) =>
     left.find(({ path }) => {
       const [, name = "", below] = path.split("/");
-      return below === undefined || known.has(name.at(-1)!);
+      return below === undefined || name === "none" || known.has(name.at(-1)!);
     });
 }
 
@@ -199,12 +215,11 @@ async function topicsOf(server: Server, subject: Subject): Promise<Topic[]> {
   };
   const own = resources.find(({ name, kind }) => kind === subject.kind && !name.includes("/"));
   if (own?.verbs.includes("list") !== true) return [];
-  const below = resources.filter(
-    ({ name, verbs }) =>
-      name.startsWith(`${own.name}/`) && !name.endsWith("/proxy") && verbs.includes("patch"),
-  );
-  const subresources = below.map(({ name }) => name.slice(own.name.length + 1));
-  return [{ subject, resource: own.name, isNamespaced: own.namespaced, subresources }];
+  const below = resources.filter(({ name }) => name.startsWith(`${own.name}/`) && !name.endsWith("/proxy"));
+  const [subresources, actions] = [true, false].map((isWritten) =>
+    below.filter(({ verbs }) => verbs.includes("patch") === isWritten).map(({ name }) => name.split("/")[1]!),
+  ) as [string[], string[]];
+  return [{ subject, resource: own.name, isNamespaced: own.namespaced, subresources, actions }];
 }
 
 async function prepare(server: Server): Promise<void> {
@@ -218,12 +233,15 @@ async function prepare(server: Server): Promise<void> {
     if (Date.now() > giveUpAt) throw new Error("the definition is not served within 20 s");
 }
 
+function describeStep({ method, apiVersion, path, query, headers, body, edits }: Step): string {
+  const type = headers?.["content-type"]?.replace(/^application\/|\+json$|\+yaml$/g, "");
+  const target = query === undefined ? path : `${path}?${query}`;
+  const parts = [method, apiVersion, target, type, headers?.["accept"], JSON.stringify(body ?? edits)];
+  return parts.filter(Boolean).join(" ");
+}
+
 export function describeDifference({ seed, kind, steps, upstream, trivet }: Difference): string {
-  const said = steps.map(({ method, path, query, headers, body, edits }) => {
-    const type = headers?.["content-type"]?.replace(/^application\/|\+json$|\+yaml$/g, "") ?? "";
-    const asked = `${method} ${path}${query === undefined ? "" : `?${query}`} ${type} ${headers?.["accept"] ?? ""}`;
-    return `  ${asked} ${body === undefined ? "" : JSON.stringify(body)} ${edits === undefined ? "" : JSON.stringify(edits)}`;
-  });
+  const said = steps.map((step) => `  ${describeStep(step)}`);
   const indent = (text: string): string => text.replaceAll("\n", "\n    ");
   return [
     `seed ${seed}, ${kind}:`,
@@ -239,6 +257,7 @@ if (import.meta.main) {
       seed: { type: "string", default: "1" },
       count: { type: "string", default: "1" },
       only: { type: "string", default: "" },
+      whole: { type: "boolean", default: false },
       upstream: { type: "string" },
       trivet: { type: "string" },
     },
@@ -250,6 +269,7 @@ if (import.meta.main) {
     trivet: both.trivet,
     seeds: Array.from({ length: Number(values.count) }, (_, index) => Number(values.seed) + index),
     only: new RegExp(values.only),
+    whole: values.whole,
     report(difference) {
       differences += 1;
       console.log(describeDifference(difference));

@@ -1,5 +1,6 @@
 /** What of two answers is to be the same, and where it is not. */
 import { isDeepStrictEqual } from "node:util";
+import { commonWarnings, distinctCauses, inSameWords } from "./known-differences.ts";
 import type { Json, Mutation } from "./mutations.ts";
 import type { Answer } from "./server.ts";
 
@@ -22,7 +23,7 @@ export function comparable({ status, warnings, body }: Answer, sent: string): Js
     if (typeof value === "string" && value.startsWith("10.96.") && !sent.includes(value)) return "allocated";
     if (typeof value === "string")
       return (
-        value
+        inSameWords(value)
           .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
           .replace(/0xc[0-9a-f]+/g, "POINTER")
           // Named by the moment.
@@ -38,8 +39,9 @@ export function comparable({ status, warnings, body }: Answer, sent: string): Js
           .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
           .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) => (isNow(time) ? "now" : time))
       );
-    // Causes have no order; that of field managers depends on the second.
-    if ((key === "causes" || key === "managedFields") && Array.isArray(value))
+    if (key === "causes" && Array.isArray(value)) return distinctCauses(value);
+    // The order of field managers depends on the second.
+    if (key === "managedFields" && Array.isArray(value))
       return value
         .map((each) => JSON.stringify(each))
         .sort()
@@ -48,7 +50,7 @@ export function comparable({ status, warnings, body }: Answer, sent: string): Js
   }) as { details?: { causes?: Json[] }; message?: Json } & Record<string, Json>;
   // The causes say the same, and have an order.
   if (status >= 400 && (hidden.details?.causes?.length ?? 0) > 1) delete hidden.message;
-  return { status, warnings: warnings.sort(), body: hidden as Json };
+  return { status, warnings: commonWarnings(warnings).sort(), body: hidden as Json };
 }
 
 function isBackgroundWork(value: unknown): boolean {

@@ -1,4 +1,6 @@
-# Where Trivet answers otherwise than upstream on purpose: what is asked (a pattern), and why.
+# Where Trivet and the peer answer differently, and why. The patterns are explained in known-differences.ts.
+
+# On purpose.
 - asked: ^StatefulSet/full \w+ spec.updateStrategy.rollingUpdate.maxUnavailable =
   reason: Trivet has this field, which upstream keeps behind an alpha gate.
 - asked: ^Service/full update spec.ports\[2\] =
@@ -23,3 +25,48 @@
   reason: Upstream has no words for a wrong Scale of a custom resource, and says that it has no such type.
 - asked: ^Ruled/full create metadata removed
   reason: Rules about the name of an object that has none are evaluated.
+- told: ^DELETE [^\n]*includeObject=.*upstream:.*Unable to convert to Table
+  reason: Upstream deletes, and then refuses the form of its answer.
+- told: upstream:.*Non-matching dry-run options
+  reason: Two ways to say that an eviction is a dry run are no conflict.
+- told: ^(GET|POST) \S+/pods/two/(log|exec|attach)\b.*upstream:.*a container name must be specified
+  reason: Trivet's server takes the container that kubectl would, by the pod's annotation.
+- told: ^GET /apis \| accept. application/vnd.kubernetes.protobuf;g=apidiscovery
+  reason: Aggregated discovery has no protobuf form here. Clients ask for JSON.
+- told: ^\S+ \S+ [^\n]*(\*, \S+;q=|\*;[^,\n]*, \S+;q=)
+  reason: Upstream prefers a named type to a wildcard, even one of a higher quality.
+- told: ^PATCH \S+/scale\b.*trivet:.*patch. Invalid value
+  reason: A patched Scale that is refused is quoted with the field managers of its whole object.
+
+# Between 1.34, the peer, and 1.36. The recordings of 1.36 hold Trivet to its own answer.
+- words: (must be no more than (63|253)) characters
+  as: $1 bytes
+  reason: Limits of labels are told in bytes.
+- words: a qualified name (must consist of)
+  as: a valid label key $1
+  reason: Qualified names are called label keys.
+- words: (?<=Go struct field \S*)\.([A-Z]\w*\.)+
+  as: .
+  reason: Errors about JSON name embedded structures in their paths.
+- words: ',\\*"SchedulingGroup\\*":null'
+  reason: Quoted pods have another field.
+- words: spec\.externalIPs is deprecated[^"]*|spec\.trafficDistribution. \\"PreferClose.*PreferSameZone\\"
+  reason: New warnings of Services.
+- words: spec\.serviceAccountTokenInSecrets is unset[^"]*
+  reason: A new warning of CSIDrivers.
+- words: ', \\*"RestartAllContainers\\*"'
+  reason: Restart rules have another action.
+- words: tolerations\.(?=tolerations)
+  reason: The path of a RuntimeClass's tolerations is mended.
+- told: 'trivet:.*(spec\.limited\.limitResponse\.type|spec\.type|handler|attacher|driver|drivers\[\d+\]\.name|maxReplicas)\b.*Required value'
+  reason: Declarative validation tells of an empty field only that it is required.
+- told: ^Job\b.*trivet:.*spec\.template\.spec\b.*"Volumes
+  reason: More of a suspended Job's template may change, and what may not has another path.
+- told: ^(ServiceAccount|Node|ResourceQuota)\b[^\n]*(as=Table|table)
+  reason: Their columns have changed.
+- told: trivet:.*without impersonating a user name
+  reason: Impersonating no user is a client's mistake, and was the server's.
+- told: 'impersonate-user: system:node:a\n.*trivet:.*cannot read all nodes'
+  reason: The reason of the node authorizer is passed on.
+- told: 'selfsubjectrulesreviews \| impersonate-user: system:kube-scheduler'
+  reason: The scheduler has other rights to devices.

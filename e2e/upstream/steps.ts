@@ -1,6 +1,7 @@
 /** What clients say: random parts and changes of an object, as every verb and format takes them. */
 import type { SeededRandom } from "#sim/seeded-random.ts";
 import type { Json } from "./mutations.ts";
+import { oddAccept, oddBody, oddManagers, oddParameters, oddQuery, oddSelector } from "./odd-steps.ts";
 
 type JsonObject = { [key: string]: Json };
 type Path = (string | number)[];
@@ -19,6 +20,8 @@ export interface Topic {
   isNamespaced: boolean;
   /** Those that can be read and written. */
   subresources: readonly string[];
+  /** Those that are only created, or connect to a node. */
+  actions: readonly string[];
 }
 
 export interface Edit {
@@ -33,8 +36,8 @@ export interface Step {
   /** Below the collection: "", "/NAME" or "/NAME/SUBRESOURCE". */
   path: string;
   query?: string;
-  /** Default: the version of the subject. */
-  version?: string;
+  /** Default: that of the subject. */
+  apiVersion?: string;
   headers?: Record<string, string>;
   body?: Json;
   /** Instead of a body: the server's own object with these changes. */
@@ -43,9 +46,12 @@ export interface Step {
 
 const names = ["a", "b"];
 const managers = ["ann", "bob", "kubectl", "kubectl-client-side-apply"];
-const otherVersions: Readonly<Record<string, { version: string; apiVersion: string }>> = {
-  HorizontalPodAutoscaler: { version: "v1", apiVersion: "autoscaling/v1" },
-  Widget: { version: "v1beta1", apiVersion: "conversations.example/v1beta1" },
+/** By kind and version of the subject: where else the same objects are served. */
+const otherVersions: Readonly<Record<string, string>> = {
+  "Event v1": "events.k8s.io/v1",
+  "Event events.k8s.io/v1": "v1",
+  "HorizontalPodAutoscaler autoscaling/v2": "autoscaling/v1",
+  "Widget conversations.example/v1": "conversations.example/v1beta1",
 };
 const accepted = {
   json: "application/json",
@@ -80,7 +86,7 @@ const forms = Object.values(accepted);
 const keys = ["name", "containerPort", "mountPath", "port", "key", "type", "ip", "uid", "topologyKey"];
 
 export function nextStep(
-  { subject: whole, isNamespaced, subresources }: Topic,
+  { subject: whole, isNamespaced, subresources, actions }: Topic,
   known: ReadonlyMap<string, Json>,
   random: SeededRandom,
 ): Step {
@@ -93,9 +99,8 @@ export function nextStep(
 
   const name = pick(names);
   const isKnown = known.has(name);
-  const other = otherVersions[whole.kind];
-  const speaks = other !== undefined && random.chance(0.3) ? other : undefined;
-  const { version = whole.apiVersion.split("/").at(-1)!, apiVersion = whole.apiVersion } = speaks ?? {};
+  const other = otherVersions[`${whole.kind} ${whole.apiVersion}`];
+  const apiVersion = other !== undefined && random.chance(0.3) ? other : whole.apiVersion;
   const below = isKnown && random.chance(0.25) ? random.pick(subresources) : undefined;
   const isCustom = whole.kind === "Widget";
   // What an endpoint doesn't change, upstream takes from the first manager that wrote in another version.
@@ -129,7 +134,7 @@ export function nextStep(
   });
 
   const create = (): Step => ({
-    version,
+    apiVersion,
     method: "POST",
     path: "",
     ...typed("json"),
@@ -137,7 +142,7 @@ export function nextStep(
     ...query(as, dry),
   });
   const apply = (): Step => ({
-    version,
+    apiVersion,
     method: "PATCH",
     path,
     ...typed("apply-patch+yaml"),
@@ -148,7 +153,6 @@ export function nextStep(
   const isScale = below === "scale";
 
   const update = (): Step => ({
-    version: subject.apiVersion.split("/").at(-1)!,
     method: "PUT",
     path,
     ...typed("json"),
@@ -159,7 +163,7 @@ export function nextStep(
     ...query(as, dry),
   });
   const merge = (): Step => ({
-    version,
+    apiVersion,
     method: "PATCH",
     path,
     ...typed("merge-patch+json"),
@@ -167,7 +171,7 @@ export function nextStep(
     ...query(as, dry),
   });
   const strategic = (): Step => ({
-    version,
+    apiVersion,
     method: "PATCH",
     path,
     ...typed("strategic-merge-patch+json"),
@@ -175,7 +179,7 @@ export function nextStep(
     ...query(as, dry),
   });
   const json = (): Step => ({
-    version,
+    apiVersion,
     method: "PATCH",
     path,
     ...typed("json-patch+json"),
@@ -187,7 +191,7 @@ export function nextStep(
   });
   /** Only if nobody else has written meanwhile, as controllers do. */
   const lock = (): Step => ({
-    version,
+    apiVersion,
     method: "PATCH",
     path,
     ...typed(pick(isCustom ? ["merge-patch+json"] : ["merge-patch+json", "strategic-merge-patch+json"])),
@@ -207,7 +211,7 @@ export function nextStep(
     ...query(as, dry),
   });
   const remove = (): Step => ({
-    version,
+    apiVersion,
     method: "DELETE",
     path: `/${fullName}`,
     ...typed("json"),
@@ -230,14 +234,14 @@ export function nextStep(
     ...query(dry),
   });
   const get = (): Step => ({
-    version,
+    apiVersion,
     method: "GET",
     path,
     headers: { accept: pick(forms.filter((each) => each !== accepted.metadataList)) },
   });
   const selector = (): string => maybe(`labelSelector=${encodeURIComponent(pick(labelSelectors))}`, 0.5);
   const list = (): Step => ({
-    version,
+    apiVersion,
     method: "GET",
     path: "",
     headers: { accept: pick(forms.filter((each) => each !== accepted.metadata)) },
@@ -252,7 +256,7 @@ export function nextStep(
     ),
   });
   const removeAll = (): Step => ({
-    version,
+    apiVersion,
     method: "DELETE",
     path: "",
     ...typed("json"),
@@ -266,6 +270,39 @@ export function nextStep(
       dry,
     ),
   });
+  const oddly = (step: Step, parameters: keyof typeof oddParameters): Step =>
+    random.chance(0.3)
+      ? { ...step, headers: { ...step.headers, accept: oddAccept(random) } }
+      : { ...step, query: oddQuery(oddParameters[parameters], random) };
+  const withoutBody = ({ body: _body, ...step }: Step): Step => step;
+  const select = (parameter: string, fields: readonly string[]): Step => ({
+    ...list(),
+    query: `${parameter}=${encodeURIComponent(oddSelector(fields, random))}`,
+  });
+  const disown = (): Step => ({ ...merge(), body: { metadata: { managedFields: oddManagers(random) } } });
+  const act = (): Step => {
+    const subresource = pick([...subresources, ...actions, ...actions, "none"]);
+    const object = random.chance(0.8) ? fullName : "none";
+    const usual = subresources.includes(subresource) ? "PUT" : subresource === "log" ? "GET" : "POST";
+    const method = random.chance(0.7) ? usual : pick(["GET", "POST", "PATCH", "DELETE"]);
+    const step = { apiVersion, method, path: `/${object}/${subresource}` };
+    if (method === "GET" || ["exec", "attach", "portforward"].includes(subresource))
+      return oddly(step, "connecting");
+    const type = typed(method === "PATCH" ? "merge-patch+json" : "json");
+    return { ...step, ...type, body: oddBody(subresource, object, random), ...query(as, dry) };
+  };
+  const odd = (): Step =>
+    pick([
+      () => oddly(get(), "reading"),
+      () => oddly(list(), "listing"),
+      () => oddly(list(), "listing"),
+      () => oddly(pick([create, merge, merge])(), "writing"),
+      () => oddly(withoutBody(remove()), "deleting"),
+      () => oddly(withoutBody(removeAll()), random.chance(0.5) ? "deleting" : "listing"),
+      () => select("labelSelector", ["app", "app", "tier", "a/b/c", "in", ""]),
+      () => select("fieldSelector", ["metadata.name", "metadata.name", "metadata.namespace", "x", ""]),
+      isScale ? get : disown,
+    ])();
   const weighted: [() => Step, number][] = [
     // What has a weight of 0 upstream can't do.
     [apply, isScale && isCustom ? 0 : 8],
@@ -279,6 +316,8 @@ export function nextStep(
     [remove, 2],
     [removeAll, 0.7],
     [create, 0.5],
+    [odd, 10],
+    [act, 1 + actions.length],
   ];
   let at = random.fraction() * weighted.reduce((sum, [, weight]) => sum + weight, 0);
   return weighted.find(([, weight]) => (at -= weight) < 0)![0]();

@@ -4,8 +4,10 @@
  *
  *   node e2e/upstream/surface.ts [--upstream KUBECONFIG] [--trivet KUBECONFIG] [--only REGEX]
  */
+import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { startBoth } from "./both.ts";
+import { inSameWords, isKnown } from "./known-differences.ts";
 import type { Server } from "./server.ts";
 import type { Json } from "./mutations.ts";
 
@@ -17,7 +19,8 @@ export interface SurfaceDifference {
 
 /**
  * METHOD PATH, then headers as "name: value" and last a body in braces, all parted by " | ". What is no header:
- * "anonymous:" asks without a certificate, "only: type" compares no body, "order: any" no order.
+ * "anonymous:" asks without a certificate, "only: type" compares no body, "order: any" no order,
+ * "as: text" the very characters.
  */
 const requests = `
 GET /
@@ -302,10 +305,15 @@ export async function compareSurface(
   only: RegExp,
   report: (difference: SurfaceDifference) => void,
 ): Promise<{ asked: number }> {
-  const chosen = requests.filter((each) => only.test(each));
+  const aboutObjects = readFileSync(new URL("object-requests.txt", import.meta.url), "utf8").match(
+    /^[A-Z].*/gm,
+  )!;
+  const chosen = [...requests, ...aboutObjects].filter((each) => only.test(each));
   for (const about of chosen) {
-    const [upstream, trivet] = await Promise.all(servers.map((server) => answerOf(server, about)));
-    if (upstream !== trivet) report({ about, ...onlyWhatDiffers(upstream!, trivet!) });
+    const [left, right] = await Promise.all(servers.map((server) => answerOf(server, about)));
+    if (left === right) continue;
+    const { upstream, trivet } = onlyWhatDiffers(left!, right!);
+    if (!isKnown(about, upstream, trivet)) report({ about, upstream, trivet });
   }
   return { asked: chosen.length };
 }
@@ -315,29 +323,31 @@ async function answerOf(server: Server, line: string): Promise<string> {
   const [method = "", path = ""] = target.split(" ");
   const body = rest.at(-1)?.startsWith("{") === true ? rest.pop() : undefined;
   const pairs = rest.map((each) => /^(.*?): ?(.*)$/.exec(each)!.slice(1) as [string, string]);
-  const { only, order, anonymous, ...headers } = Object.fromEntries(pairs);
+  const { only, order, as, anonymous, ...headers } = Object.fromEntries(pairs);
   const answer = await server.exchange(method, path, headers, body, anonymous !== undefined);
   const kept = headersThatCount
     .filter((name) => answer.headers[name] !== undefined)
     .map((name) => settled(`${name}: ${String(answer.headers[name])}`));
-  const lines = only === undefined ? settled(answer.body.toString()).split(/,?\n/) : [];
+  const lines = only === undefined ? settled(answer.body.toString(), as === undefined).split(/,?\n/) : [];
   if (order !== undefined) lines.sort();
   return [answer.status, ...kept, ...lines].join("\n");
 }
 
 /** Without times, identities, versions, addresses, keys, and the check of the start that upstream's server alone has. */
-function settled(text: string): string {
+function settled(text: string, indents = true): string {
   let shown = text;
   try {
-    shown = JSON.stringify(JSON.parse(text), undefined, 1);
+    if (indents) shown = JSON.stringify(JSON.parse(text), undefined, 1);
   } catch {}
-  return shown
+  return inSameWords(shown)
+    .replace(/("(?:description|continue)": ?)".+"/g, "$1WORDS")
+    .replace(/(in record \(|in object meta: )\d+(?=[)"])/g, "$1VERSION")
     .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f-]{22}/g, "UID")
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME")
     .replace(/"(\d+[hms])+"/g, "AGE")
     .replace(/.*poststarthook\/priority-and-fairness-filter.*\n/g, "")
     .replace(/127\.0\.0\.1:\d+/g, "ADDRESS")
-    .replace(/(resourceVersion"?: ?)"?\d+"?/g, "$1VERSION")
+    .replace(/(resourceVersion\\*"?: ?\\*)"?\d+"?/g, "$1VERSION")
     .replace(/SHA256=[0-9a-f]+/g, "FINGERPRINT")
     .replace(/hash=[0-9A-F]{8,}/g, "hash=HASH");
 }

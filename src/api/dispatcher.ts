@@ -24,6 +24,7 @@ import type { Gate } from "./flow/gate.ts";
 import type { Resource } from "#resources/registry.ts";
 import { parseRequestInfo } from "#auth/request-info.ts";
 import type { RequestInfo } from "#auth/request-info.ts";
+import { representationOf } from "./representation.ts";
 import { answeredWithin, requestedTimeoutMs } from "./request-timeout.ts";
 import { deleteCollection, deleteObject } from "./rest/delete.ts";
 import { extensionHandler } from "./rest/extension.ts";
@@ -41,8 +42,7 @@ import {
 import type { SpecialHandler, SpecialHandlers } from "./subresources/special.ts";
 import { encodeAnswer, finish } from "#wire/encode.ts";
 import { LongList } from "#wire/list-body.ts";
-import { hasProtobufForm } from "#wire/protobuf-object.ts";
-import { negotiate, negotiateForError } from "#wire/negotiate.ts";
+import { negotiateForError } from "#wire/negotiate.ts";
 import { warningHeaders } from "#wire/warnings.ts";
 import { timestamp } from "#resources/generated.ts";
 import { servedAnswer } from "#wire/answer.ts";
@@ -222,19 +222,8 @@ export class Dispatcher {
       namespace: resource.namespaced ? info.namespace : "",
       now: timestamp(nowMs),
     };
-    request.warnings.push(...(resource.kind.deprecations ?? []));
     request.audit?.routed(resource);
-    const isCollection = info.parts.length === 1;
-    const { [info.subresource]: subresource } = resource.kind.subresources ?? {};
-    const { verbs } = subresource ?? resource.kind;
-    const representation = negotiate(request.http, request.query, {
-      streams: isCollection && request.http.method === "GET",
-      isWatch: info.verb === "watch",
-      transforms: true,
-      // What can only be created is an answer to a question: it has no columns.
-      tables: subresource?.hasTable ?? verbs.some((verb) => verb !== "create"),
-      protobuf: !resource.custom && hasProtobufForm(resource.groupVersion, resource.kind.kind),
-    });
+    const representation = representationOf(resourceRequest);
     if (info.verb === "watch" && info.subresource === "") {
       if (!resource.kind.verbs.includes("watch")) throw methodNotSupported(resource.groupResource, "watch");
       return watchObjects(this.#core, resourceRequest, representation);

@@ -3,6 +3,7 @@ import { after, before, describe, test } from "node:test";
 import type { HttpResponse, HttpUser } from "#base/http.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { until } from "#base/until.test-suite.ts";
+import { kubernetesLevel } from "#base/version.ts";
 import type { ApiServer } from "./server.ts";
 import { testServer } from "./server.test-suite.ts";
 
@@ -302,26 +303,34 @@ describe("API server over the memory backend", () => {
     assert.equal((await send(api, "GET", `${watch}&resourceVersion=1`, undefined, { signal })).status, 200);
   });
 
-  test("the blueprint at the end of the initial events is a list in the form that was asked for", async () => {
-    const blueprint = async (accept: string): Promise<string> => {
+  test("the end of the initial events is marked in the form that was asked for", async () => {
+    const bookmark = async (accept: string): Promise<string> => {
       const abort = new AbortController();
       const query =
         "watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
-      const path = `/api/v1/namespaces/none/configmaps?${query}`;
+      const path = `/api/v1/namespaces/none/pods?${query}`;
       const watch = await send(api, "GET", path, undefined, { headers: { accept }, signal: abort.signal });
       for await (const chunk of watch.body as AsyncIterable<Uint8Array>) {
         abort.abort();
-        // What "{" and upstream's envelope of protobuf begin with in base64.
-        const [encoded = ""] = /(eyJ|azhzA)[\w+/]+=*/.exec(Buffer.from(chunk).toString("latin1"))!;
-        return Buffer.from(encoded, "base64").toString("latin1");
+        return Buffer.from(chunk).toString("latin1");
       }
       return "";
     };
-    const protobuf = "application/vnd.kubernetes.protobuf";
-    assert.match(await blueprint("application/json"), /^{"kind":"ConfigMapList","apiVersion":"v1",/);
-    assert.match(await blueprint(protobuf), /^k8s\0.*ConfigMapList/s);
-    const partial = `${protobuf};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`;
-    assert.match(await blueprint(partial), /^k8s\0.*meta\.k8s\.io\/v1.*PartialObjectMetadataList/s);
+    assert.match(await bookmark("application/json"), /"annotations":{"k8s.io\/initial-events-end":"true"}/);
+    const partial = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
+    assert.match(await bookmark(partial), /BOOKMARK.*PartialObjectMetadata.*initial-events-end/s);
+    const table = "application/json;as=Table;g=meta.k8s.io;v=v1";
+    assert.match(await bookmark(table), /BOOKMARK.*"columnDefinitions":\[.*initial-events-end/);
+  });
+
+  test("the server tells its state and its settings as text, or as the object that is named", async () => {
+    const page = async (path: string, accept: string) =>
+      send(api, "GET", path, undefined, { headers: { accept } });
+    const text = Buffer.from((await page("/flagz", "*/*")).body as Uint8Array).toString();
+    assert.match(text, /^service-cluster-ip-range: 10\.96\.0\.0\/16$/m);
+    const { body } = await json(page("/statusz", "application/json;as=Statusz;v=v1beta1;g=config.k8s.io"));
+    assert.deepEqual([body.apiVersion, body.emulationVersion], ["config.k8s.io/v1beta1", kubernetesLevel]);
+    assert.equal((await page("/statusz", "application/json;as=Flagz;v=v1beta1;g=config.k8s.io")).status, 406);
   });
 
   test("a watch from a version that is compacted gets an Expired error", async () => {

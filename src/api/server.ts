@@ -43,6 +43,7 @@ import { withSelectorErrors } from "#admission/device-selectors.ts";
 import { withExpressionErrors } from "#admission/expression-kinds.ts";
 import { definitionKind } from "#crd/definition-strategy.ts";
 import { DiscoveryPages } from "./discovery/pages.ts";
+import { flagsOf } from "./discovery/status-pages.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { Gate } from "./flow/gate.ts";
 import { listen } from "./listener/listener.ts";
@@ -144,16 +145,15 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const remotes = new RemoteServices(registry);
   const remoteCaller = new RemoteCaller(registry, options.frontProxy, balancer);
   const aggregator = new Aggregator(remotes, remoteCaller);
+  const address = () =>
+    options.advertise ?? (listener && { address: listener.address.host, port: listener.address.port });
   const discovery = new DiscoveryPages({
     registry,
     health: { hub, isStarted: () => startUp.isDone },
+    status: { clock, startedMs: clock.nowMs(), flags: () => flagsOf(options, address()) },
     tokens,
     address: () => {
-      const known =
-        options.advertise ??
-        (listener === undefined
-          ? undefined
-          : { address: listener.address.host, port: listener.address.port });
+      const known = address();
       return known === undefined ? "" : `${known.address}:${known.port}`;
     },
     metrics: async () => {

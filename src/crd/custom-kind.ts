@@ -114,7 +114,7 @@ function subresourcesOf(
       ? {
           status: {
             verbs: objectVerbs,
-            resetFields: ["spec"],
+            resetFields: ["spec", "metadata"],
             prepareUpdate(object: KubeObject, old: KubeObject, _context: StrategyContext) {
               for (const field of new Set([...Object.keys(object), ...Object.keys(old)]))
                 if (!["metadata", "status", "kind", "apiVersion"].includes(field)) keep(object, old, field);

@@ -4,6 +4,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { cloneJson } from "#base/json.ts";
 import { cleanupFinalizer } from "./definition.ts";
 import type { CrdCondition, CustomNames, CustomResourceDefinition } from "./definition.ts";
+import { formatWarnings } from "./format-warnings.ts";
 import { withCondition } from "./plan-status.ts";
 import { validateDefinition, validateDefinitionUpdate, validateNames } from "./validate-definition.ts";
 
@@ -61,6 +62,7 @@ export function definitionKind(base: AnyKind): AnyKind {
             : validateNames(status.acceptedNames as CustomNames, "status.acceptedNames"),
       },
     },
+    warnings: formatWarnings,
     validate: (object: KubeObject) => validateDefinition(object as CustomResourceDefinition),
     validateUpdate: (object: KubeObject, old: KubeObject) =>
       validateDefinitionUpdate(object as CustomResourceDefinition, old as CustomResourceDefinition),

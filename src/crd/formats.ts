@@ -1,7 +1,31 @@
-/** String formats that schemas of custom resources check (go-openapi/strfmt, without what Kubernetes leaves out). */
+/** Formats that schemas of custom resources check (go-openapi/strfmt, without what Kubernetes leaves out). */
 import { parseCidr, parseIp } from "#kinds/ip.ts";
 import { strictIpProblem } from "#kinds/strict-ip.ts";
+import { dnsLabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
+import type { Schema } from "#kinds/schema.ts";
 import { own } from "#base/json.ts";
+
+const numberFormats: Readonly<Record<string, readonly string[]>> = {
+  integer: ["int32", "int64"],
+  number: ["float", "double"],
+};
+
+/** Whether the schema names a format that its type has. Any other is ignored. */
+export function hasKnownFormat(schema: Schema): schema is Schema & { format: string } {
+  const { type = "string", format = "" } = schema;
+  if (type === "string") return matchesFormat(format, "") !== undefined;
+  return own(numberFormats, type)?.includes(format) === true;
+}
+
+const float32Max = 3.402_823_466_385_288_6e38;
+
+/** Whether the type and format of a schema can hold the number. */
+export function fitsRange(value: number, { type, format }: Schema): boolean {
+  if (type !== "integer") return type !== "number" || format !== "float" || Math.abs(value) <= float32Max;
+  // The largest int64 is read as 2^63.
+  const [least, most] = format === "int32" ? [-(2 ** 31), 2 ** 31 - 1] : [-(2 ** 63), 2 ** 63];
+  return Number.isInteger(value) && value >= least && value <= most;
+}
 
 /** Undefined: the format is not checked. */
 export function matchesFormat(format: string, value: string): boolean | undefined {
@@ -40,6 +64,8 @@ const formats: Readonly<Record<string, (value: string) => boolean>> = {
     isDay(value.slice(0, 10)),
   duration: isDuration,
   password: () => true,
+  k8sshortname: (value) => dnsLabelErrors(value).length === 0,
+  k8slongname: (value) => dnsSubdomainErrors(value).length === 0,
 };
 
 function isDay(text: string): boolean {

@@ -80,7 +80,7 @@ test("a version in which objects are stored stays until they are not", () => {
   assert.deepEqual(texts(moved, both), []);
   const gone = definition([{ name: "v2" }], ["v1", "v2"]);
   assert.deepEqual(texts(gone, both), [
-    'status.storedVersions[0]: Invalid value: "v1": must appear in spec.versions',
+    'status.storedVersions[0]: Invalid value: "v1": missing from spec.versions; v1 was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in v1 and removes v1 from status.storedVersions',
   ]);
   assert.deepEqual(texts(definition([{ name: "v2" }], ["v2"]), both), []);
   assert.deepEqual(texts(definition([{}, {}], ["v2"]), both), [

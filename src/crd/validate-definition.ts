@@ -36,7 +36,7 @@ export function validateDefinition(
   if (spec.preserveUnknownFields === true) errors.push(...preservingErrors(spec));
   for (const [index, version] of (spec.versions ?? []).entries())
     if (version.schema?.openAPIV3Schema === undefined)
-      errors.push(required(`spec.versions[${index}].schema.openAPIV3Schema`, "schemas are required"));
+      errors.push(required(`spec.versions[${index}].schema.openAPIV3Schema`));
   const judge = schemaJudge(old);
   errors.push(...validateVersions(spec.versions ?? [], Array.isArray(spec.versions), judge));
   errors.push(...missingNames(names), ...validateNames(names, "spec.names"));
@@ -140,7 +140,13 @@ function validateStoredVersions(stored: readonly string[], versions: readonly Cu
     left.delete(name);
   }
   for (const [version, index] of left)
-    errors.push(invalid(`${at}[${index}]`, version, "must appear in spec.versions"));
+    errors.push(
+      invalid(
+        `${at}[${index}]`,
+        version,
+        `missing from spec.versions; ${version} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in ${version} and removes ${version} from status.storedVersions`,
+      ),
+    );
   return errors;
 }
 
@@ -188,7 +194,7 @@ function validateVersions(
         ...validateSelectableFields(
           version,
           `${path}.selectableFields`,
-          "version.schema.openAPIV3Schema is not included",
+          "`version.schema.openAPIV3Schema` is not included",
         ),
       );
   }

@@ -20,7 +20,7 @@ import type { Schema } from "#kinds/schema.ts";
 import { equalJson, isObject, own } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
 import { goPattern } from "#cel/go-pattern.ts";
-import { matchesFormat } from "./formats.ts";
+import { fitsRange, hasKnownFormat, matchesFormat } from "./formats.ts";
 import { goSyntax } from "#kinds/go/json-value.ts";
 import { isEmbedded } from "./structural.ts";
 
@@ -67,19 +67,18 @@ function typeError(value: unknown, schema: Schema, path: string): FieldError | u
         ? []
         : [schema.type];
   const actual = typeName(value);
-  const format = typeof schema.format === "string" && matchesFormat(schema.format, "") !== undefined;
-  if (format && schema.type === "string" && typeof value !== "string" && value !== null) {
-    // Upstream looks for the format first, and doesn't look at lists.
-    if (Array.isArray(value)) return undefined;
-    const given = { integer: "int64", number: "float64" }[actual] ?? "";
-    const text = `${path} in body must be of type ${schema.format}: ${JSON.stringify(given)}`;
-    return typeInvalid(path, given, text);
-  }
   const fits =
     expected.length === 0 ||
     expected.includes(actual as "string") ||
     (actual === "integer" && expected.includes("number"));
   if (fits) return undefined;
+  if (hasKnownFormat(schema) && value !== null) {
+    // Upstream looks for the format first, and that of a text doesn't look at lists.
+    if (Array.isArray(value) && schema.type === "string") return undefined;
+    const given = { integer: "int64", number: "float64" }[actual] ?? "";
+    const text = `${path} in body must be of type ${schema.format}: ${JSON.stringify(given)}`;
+    if (actual !== "string" && actual !== "array") return typeInvalid(path, given, text);
+  }
   return typeInvalid(
     path,
     actual,
@@ -90,7 +89,7 @@ function typeError(value: unknown, schema: Schema, path: string): FieldError | u
 function typeName(value: unknown): string {
   if (value === null || value === undefined) return "null";
   if (Array.isArray(value)) return "array";
-  if (typeof value === "number") return Number.isInteger(value) ? "integer" : "number";
+  if (typeof value === "number") return fitsRange(value, { type: "integer" }) ? "integer" : "number";
   return typeof value;
 }
 
@@ -143,7 +142,7 @@ function checksOf(value: unknown, schema: Schema): number {
 function validateString(value: string, schema: Schema, path: string): FieldError[] {
   const wrong = textError(value, schema, path);
   const errors = wrong === undefined ? [] : [wrong];
-  if (schema.format !== undefined && matchesFormat(schema.format, value) === false)
+  if (hasKnownFormat(schema) && matchesFormat(schema.format, value) === false)
     errors.push(
       typeInvalid(path, value, `${path} in body must be of type ${schema.format}: ${JSON.stringify(value)}`),
     );
@@ -164,7 +163,7 @@ function textError(value: string, schema: Schema, path: string): FieldError | un
 
 /** Upstream compares whole numbers with what is whole of a limit. */
 function validateNumber(value: number, schema: Schema, path: string): FieldError[] {
-  const errors: FieldError[] = [];
+  const errors = rangeErrors(value, schema, path);
   const [minimum, maximum, multipleOf] = [schema.minimum, schema.maximum, schema.multipleOf].map((limit) =>
     limit === undefined || !Number.isInteger(value) ? limit : Math.trunc(limit),
   );
@@ -188,6 +187,12 @@ function validateNumber(value: number, schema: Schema, path: string): FieldError
       );
   }
   return errors;
+}
+
+function rangeErrors(value: number, schema: Schema, path: string): FieldError[] {
+  if (fitsRange(value, schema)) return [];
+  const format = hasKnownFormat(schema) ? `with format ${schema.format}` : "(default format)";
+  return [invalid("<nil>", "", `Checked value must be of type ${schema.type} ${format} in ${path}`)];
 }
 
 function validateList(list: unknown[], schema: Schema, path: string, old: unknown): FieldError[] {
@@ -249,13 +254,13 @@ export function validateEmbedded(value: unknown, schema: Schema, path: string): 
     const { apiVersion, kind, metadata } = value;
     const at = (field: string) => childPath(path, field);
     const empty = "must not be empty";
-    if (apiVersion === undefined) errors.push(required(at("apiVersion"), empty));
+    if (apiVersion === undefined) errors.push(required(at("apiVersion")));
     else if (apiVersion === "") errors.push(invalid(at("apiVersion"), apiVersion, empty));
     else if (typeof apiVersion !== "string")
       errors.push(invalid(at("apiVersion"), apiVersion, "must be a string"));
     else if (apiVersion.split("/").length > 2)
       errors.push(invalid(at("apiVersion"), apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
-    if (kind === undefined) errors.push(required(at("kind"), empty));
+    if (kind === undefined) errors.push(required(at("kind")));
     else if (kind === "") errors.push(invalid(at("kind"), kind, empty));
     else if (typeof kind !== "string") errors.push(invalid(at("kind"), kind, "must be a string"));
     else {

@@ -1,8 +1,9 @@
 /** Validation of what a version of a CustomResourceDefinition has beside its schema. */
 import { duplicate, invalid, required, tooMany } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import type { Schema } from "#kinds/schema.ts";
+import { isObject, own } from "#base/json.ts";
 import type { CustomVersion, PrinterColumn } from "./definition.ts";
-import { parseJsonPath } from "./json-path.ts";
 
 export function validateSubresources(version: CustomVersion, path: string): FieldError[] {
   const scale = version.subresources?.scale;
@@ -57,8 +58,7 @@ export function validateSelectableFields(version: CustomVersion, path: string, n
   const errors: FieldError[] = [];
   const { selectableFields, schema } = version;
   if (selectableFields === undefined) return [];
-  if (schema?.openAPIV3Schema === undefined)
-    return [invalid(path, "", `selectableFields may only be set when ${needed}`)];
+  if (schema?.openAPIV3Schema === undefined) return [invalid(path, "", `may only be set when ${needed}`)];
   const paths = new Set<string>();
   for (const [index, { jsonPath }] of selectableFields.entries()) {
     const at = `${path}[${index}].jsonPath`;
@@ -66,25 +66,12 @@ export function validateSelectableFields(version: CustomVersion, path: string, n
       errors.push(required(at));
       continue;
     }
-    if (!/^[.[]/.test(jsonPath)) {
-      errors.push(
-        invalid(
-          at,
-          jsonPath,
-          `is an invalid path: expected [ or . but got: ${jsonPath.split(/[.[]/, 1).join()}`,
-        ),
-      );
+    const target = selectedSchema(jsonPath, schema.openAPIV3Schema);
+    if (typeof target === "string") {
+      errors.push(invalid(at, jsonPath, `is an invalid path: ${target}`));
       continue;
     }
-    const steps = parseJsonPath(jsonPath);
-    let target = schema.openAPIV3Schema as typeof schema.openAPIV3Schema | undefined;
-    for (const step of steps ?? [])
-      target = step.type === "member" ? target?.properties?.[step.name] : undefined;
-    if (steps === undefined || target === undefined) {
-      errors.push(invalid(at, jsonPath, "is an invalid path: does not refer to a valid field"));
-      continue;
-    }
-    if (jsonPath.startsWith(".metadata"))
+    if (/^\.metadata(\.|$)/.test(jsonPath))
       errors.push(invalid(at, jsonPath, "must not point to fields in metadata"));
     if (!["string", "boolean", "integer"].includes(target.type ?? ""))
       errors.push(
@@ -99,4 +86,20 @@ export function validateSelectableFields(version: CustomVersion, path: string, n
   }
   if (paths.size > selectableFieldsMax) errors.push(tooMany(path, paths.size, selectableFieldsMax));
   return errors;
+}
+
+/** The schema of the property or map entry that a path of ".name" steps leads to; else what is wrong with the path. */
+function selectedSchema(jsonPath: string, root: Schema): Schema | string {
+  const tokens = jsonPath.matchAll(/[.[\]]|[^.[\]]+/g).map(([token]) => token);
+  let schema = root;
+  for (const token of tokens) {
+    if (token === "[") return "array notation is not allowed";
+    if (token !== ".") return `expected [ or . but got: ${token}`;
+    const name = tokens.next().value;
+    if (name === undefined) return "unexpected end of JSON path";
+    const next = schema.properties === undefined ? schema.additionalProperties : own(schema.properties, name);
+    if (!isObject(next)) return "does not refer to a valid field";
+    schema = next;
+  }
+  return schema;
 }

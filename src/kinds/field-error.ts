@@ -126,8 +126,7 @@ export function invalidError(
   object: { group: string; kind: string; name: string },
   errors: readonly FieldError[],
 ): StatusError {
-  const texts = [...new Set(errors.map((each) => `${each.field}: ${each.message}`))];
-  const joined = texts.length === 1 ? texts[0] : `[${texts.join(", ")}]`;
+  const joined = describeErrors(errors);
   const kind = object.group === "" ? object.kind : `${object.kind}.${object.group}`;
   return new StatusError("Invalid", `${kind} ${JSON.stringify(object.name)} is invalid: ${joined}`, {
     details: {
@@ -141,6 +140,16 @@ export function invalidError(
       })),
     },
   });
+}
+
+export function describeErrors(errors: readonly FieldError[]): string {
+  return aggregated(errors.map((each) => `${each.field}: ${each.message}`));
+}
+
+/** Several texts as one error's, each once. */
+export function aggregated(texts: readonly string[]): string {
+  const distinct = [...new Set(texts)];
+  return distinct.length === 1 ? distinct.join("") : `[${distinct.join(", ")}]`;
 }
 
 function withDetail(text: string, detail: string): string {

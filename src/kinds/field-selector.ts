@@ -9,14 +9,14 @@ export interface FieldRequirement {
 /** Parses; throws RangeError with upstream's text. "\\," "\\=" and "\\\\" are escapes. */
 export function parseFieldSelector(text: string): FieldRequirement[] {
   const requirements: FieldRequirement[] = [];
-  for (const term of splitTerms(text)) {
+  for (const term of splitTerms(text).sort()) {
     if (term === "") continue;
-    const match = /^((?:[^=!\\]|\\.)*?)(!=|==|=)(.*)$/s.exec(term);
+    const match = /^(.*?)(!=|==|=)(.*)$/s.exec(term);
     if (match === null) throw new RangeError(`invalid selector: '${text}'; can't understand '${term}'`);
     const [, field = "", operator, value = ""] = match;
     requirements.push({ field, operator: operator === "!=" ? "!=" : "=", value: unescape(value) });
   }
-  return requirements.sort((a, b) => (a.field < b.field ? -1 : a.field > b.field ? 1 : 0));
+  return requirements;
 }
 
 /** True where all requirements hold; `valueOf` gives a field's value ("" where it is absent). */

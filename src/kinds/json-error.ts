@@ -127,3 +127,9 @@ function quoteChar(char: string): string {
   const unseen = /[\x80-\xa0\xad]/.test(char);
   return unseen ? `'\\u00${char.charCodeAt(0).toString(16)}'` : `'${JSON.stringify(char).slice(1, -1)}'`;
 }
+
+/** What Go's decoder calls a value that does not fit. */
+export function jsonTypeOf(value: unknown): string {
+  if (Array.isArray(value)) return "array";
+  return typeof value === "boolean" ? "bool" : typeof value;
+}

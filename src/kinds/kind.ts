@@ -96,6 +96,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   shortNames?: readonly string[];
   categories?: readonly string[];
   namespaced: boolean;
+  /** The group by which messages call the type, where two groups share it. Default: `group`. */
+  internalGroup?: string;
   /** Name of the definition in the schema data, for example "io.k8s.api.apps.v1.Deployment". */
   schemaName: string;
   verbs: readonly Verb[];
@@ -122,8 +124,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   namesHaveNoSuffix?: boolean;
   /** Default finalizers, grace periods and the like on deletion. */
   deletion?: {
-    /** Propagation when the client does not say. Default "background". */
-    defaultPropagation?: "orphan" | "background";
+    /** Propagation when the client does not say. Default "background"; "none": whatever the client says. */
+    defaultPropagation?: "orphan" | "background" | "none";
     /** Grace period for an object whose deletion is graceful (pods); undefined: delete at once. */
     gracePeriodSeconds?(object: T): number | undefined;
     /** Changes the object when its deletion is first asked for: adds finalizers, conditions. `now` as in StrategyContext. */

@@ -2,7 +2,8 @@
  * Label selectors: the string form of requests ("a=b,c in (d,e),!f") and the LabelSelector object of
  * specs, both as one list of requirements that all must hold. Error texts are upstream's.
  */
-import { type FieldError, forbidden, invalid, required } from "./field-error.ts";
+import { aggregated, type FieldError, forbidden, invalid, required } from "./field-error.ts";
+import { goIntegerProblem } from "./go/go-integer.ts";
 import { labelValueErrors, qualifiedNameErrors } from "./names.ts";
 
 export interface LabelSelector {
@@ -214,7 +215,7 @@ class Parser {
     if (type !== "identifier" && !isWord({ literal: key, type }))
       throw new RangeError(`found '${key}', expected: identifier`);
     const keyErrors = qualifiedNameErrors(key);
-    if (keyErrors.length > 0) throw new RangeError(invalidText("key", key, keyErrors));
+    if (keyErrors.length > 0) throw new RangeError(invalidText("<nil>", key, keyErrors));
     const following = this.#peek();
     if (negated || following.type === "end" || (following.type === "symbol" && following.literal === ",")) {
       return { key, operator: negated ? "!" : "exists", values: [] };
@@ -224,14 +225,16 @@ class Parser {
     if (operator === undefined)
       throw new RangeError(`found '${operatorToken.literal}', expected: in, notin, =, ==, !=, gt, lt`);
     const values = operator === "in" || operator === "notin" ? this.#values() : [this.#exactValue()];
-    if ((operator === "gt" || operator === "lt") && !/^[+-]?\d+$/.test(values[0] ?? ""))
-      throw new RangeError(
-        `values[0][${key}]: Invalid value: ${JSON.stringify(values[0])}: for 'Gt', 'Lt' operators, the value must be an integer`,
-      );
-    for (const [index, value] of values.entries()) {
+    const problems = values.flatMap((value, index) => {
       const errors = labelValueErrors(value);
-      if (errors.length > 0) throw new RangeError(invalidText(`values[${index}][${key}]`, value, errors));
-    }
+      return errors.length === 0 ? [] : [invalidText(`values[${index}][${key}]`, value, errors)];
+    });
+    const [bound = ""] = values;
+    if ((operator === "gt" || operator === "lt") && goIntegerProblem(bound, "Int") !== undefined)
+      problems.unshift(
+        invalidText("values[0]", bound, ["for 'Gt', 'Lt' operators, the value must be an integer"]),
+      );
+    if (problems.length > 0) throw new RangeError(aggregated(problems));
     return { key, operator, values };
   }
 

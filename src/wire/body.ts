@@ -4,6 +4,7 @@
  */
 import type { HttpRequest } from "#base/http.ts";
 import { StatusError } from "#base/errors.ts";
+import { isObject } from "#base/json.ts";
 import { decode } from "#kinds/decode.ts";
 import type { Decoded } from "#kinds/decode.ts";
 import { invalid, invalidError } from "#kinds/field-error.ts";
@@ -15,7 +16,7 @@ import { findSchema } from "#kinds/schemas.ts";
 import type { Resource } from "#resources/registry.ts";
 import { badRequest } from "#base/status.ts";
 import { isTextTooDeep, isValueTooDeep, tooDeep } from "./depth.ts";
-import { describeJsonError } from "#kinds/json-error.ts";
+import { describeJsonError, jsonTypeOf } from "#kinds/json-error.ts";
 import { bodyFormat } from "./negotiate.ts";
 import { decodeProtobufBody, notProtobuf } from "./protobuf.ts";
 import { parseYaml } from "./yaml/read.ts";
@@ -53,8 +54,8 @@ export function checkBodySize(http: HttpRequest): void {
 }
 
 /** Parsed text of a body, before it is known to be any kind. */
-export interface ParsedBody {
-  value: unknown;
+export interface ParsedBody<Value = Record<string, unknown>> {
+  value: Value;
   strictProblems: StrictProblems;
 }
 
@@ -88,15 +89,28 @@ export function asWarnings(problems: readonly string[]): string[] {
   );
 }
 
+/** Makes the error of a body that is not even a document. */
+type Refusal = (why: string) => StatusError;
+
 /**
- * Parses a body in the format of its Content-Type. `expectedKind` names the kind in errors; `isTyped` is false
- * for custom resources, of which upstream finds what is repeated before it knows what is unknown.
+ * Parses a body in the format of its Content-Type; null is an empty object. `isTyped` is false for custom resources, of
+ * which upstream finds what is repeated before it knows what is unknown.
  */
-export function parseBody(http: HttpRequest, expectedKind: string, isTyped = true): ParsedBody {
+export function parseBody(http: HttpRequest, refuse: Refusal, isTyped = true): ParsedBody {
   checkBodySize(http);
+  const { value, strictProblems } = parseDocument(http, refuse, isTyped);
+  if (value === null || isObject(value)) return { value: value ?? {}, strictProblems };
+  throw refuse(
+    `${noKind}json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
+  );
+}
+
+const noKind = "couldn't get version/kind; json parse error: ";
+
+function parseDocument(http: HttpRequest, refuse: Refusal, isTyped: boolean): ParsedBody<unknown> {
   const format = bodyFormat(http);
   if (format === "protobuf")
-    return { value: readProtobuf(http.body, expectedKind), strictProblems: unknownFieldTexts };
+    return { value: readProtobuf(http.body, refuse), strictProblems: unknownFieldTexts };
   if (format === "yaml") {
     try {
       const { value, duplicates } = parseYaml(http.body);
@@ -107,20 +121,15 @@ export function parseBody(http: HttpRequest, expectedKind: string, isTyped = tru
       };
     } catch (error) {
       if (!(error instanceof YamlError)) throw error;
-      throw unrecognized(expectedKind, error.message, http.body);
+      throw refuse(error.message);
     }
   }
   const text = Buffer.from(http.body.buffer, http.body.byteOffset, http.body.byteLength).toString("utf8");
-  if (isTextTooDeep(http.body))
-    throw unrecognized(expectedKind, `couldn't get version/kind; json parse error: ${tooDeep}`, http.body);
+  if (isTextTooDeep(http.body)) throw refuse(noKind + tooDeep);
   try {
     return parseJson(text, isTyped);
   } catch {
-    throw unrecognized(
-      expectedKind,
-      `couldn't get version/kind; json parse error: ${describeJsonError(text)}`,
-      http.body,
-    );
+    throw refuse(noKind + describeJsonError(text));
   }
 }
 
@@ -131,19 +140,11 @@ export function decodeObject(
   fieldValidation: FieldValidation,
   warnings: string[],
 ): KubeObject {
-  const { value, strictProblems } = parseBody(http, expected.kind, expected.decode === undefined);
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    if (value === null) return decodeValue({}, expected, strictProblems, fieldValidation, warnings);
-    const found = Array.isArray(value) ? "array" : typeof value === "boolean" ? "bool" : typeof value;
-    throw unrecognized(
-      expected.kind,
-      `couldn't get version/kind; json parse error: json: cannot unmarshal ${found} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
-      http.body,
-    );
-  }
-  const given = value as Record<string, unknown>;
-  if (expected.decode !== undefined) requireCustomType(given, expected, http.body);
-  return decodeValue(given, expected, strictProblems, fieldValidation, warnings);
+  const isTyped = expected.decode === undefined;
+  const refuse = (why: string) => unrecognized(expected.kind, why, http.body);
+  const { value, strictProblems } = parseBody(http, refuse, isTyped);
+  if (!isTyped) requireCustomType(value, expected, http.body);
+  return decodeValue(value, expected, strictProblems, fieldValidation, warnings);
 }
 
 /** Custom resources must say what they are, and are told otherwise what is wrong with that. */
@@ -251,11 +252,11 @@ function textField(
   if (given === undefined || given === null || given === "") return fallback;
   if (typeof given === "string") return given;
   throw badRequest(
-    `the object provided is unrecognized (must be of type ${expected.kind}): couldn't get version/kind; json parse error: json: cannot unmarshal ${Array.isArray(given) ? "array" : typeof given === "boolean" ? "bool" : typeof given} into Go struct field .${field} of type string`,
+    `the object provided is unrecognized (must be of type ${expected.kind}): ${noKind}json: cannot unmarshal ${jsonTypeOf(given)} into Go struct field .${field} of type string`,
   );
 }
 
-function parseJson(text: string, isTyped: boolean): ParsedBody {
+function parseJson(text: string, isTyped: boolean): ParsedBody<unknown> {
   const value: unknown = JSON.parse(text);
   if (isWithoutRepeats(text, value)) return { value, strictProblems: unknownFieldTexts };
   const duplicates = findDuplicateFields(text);
@@ -269,8 +270,8 @@ function parseJson(text: string, isTyped: boolean): ParsedBody {
   };
 }
 
-function readProtobuf(body: Uint8Array, expectedKind: string): unknown {
-  if (!isProtobufEnvelope(body)) throw unrecognized(expectedKind, notProtobuf, body);
+function readProtobuf(body: Uint8Array, refuse: Refusal): unknown {
+  if (!isProtobufEnvelope(body)) throw refuse(notProtobuf);
   const value = decodeProtobufBody(body, schemaNameOfKind);
   if (isValueTooDeep(value)) throw badRequest(tooDeep);
   return value;

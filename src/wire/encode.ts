@@ -207,7 +207,7 @@ export function transformObject(
     case "PartialObjectMetadataList":
       throw new StatusError(
         "NotAcceptable",
-        `you requested PartialObjectMetadataList, but the requested object is not a list (*${resource === undefined ? `${object.kind}` : goListType(resource).replace(/List$/, "")})`,
+        `you requested PartialObjectMetadataList, but the requested object is not a list (*${resource === undefined ? goType(object.apiVersion?.split("/").at(-2) ?? "", object.kind ?? "") : goListType(resource).replace(/List$/, "")})`,
       );
     default:
       throw notImplementedError(String(as.kind));
@@ -216,10 +216,13 @@ export function transformObject(
 
 /** The name of upstream's internal Go type of a list, as its texts print it. */
 function goListType(resource: Resource): string {
-  const { group, kind } = resource.kind;
+  const { kind, internalGroup: group = resource.kind.group } = resource.kind;
   if (resource.custom) return "unstructured.UnstructuredList";
-  const packageName = group === "" ? "core" : (group.split(".")[0] ?? group);
-  return `${packageName}.${kind}List`;
+  return goType(group, `${kind}List`);
+}
+
+function goType(group: string, kind: string): string {
+  return `${group.split(".")[0] || "core"}.${kind}`;
 }
 
 function includeObject(query: URLSearchParams): IncludeObject {

@@ -16,16 +16,12 @@ export interface Representation {
 }
 
 export interface RouteFormats {
-  /** Lists and watches: the route can also produce streams. */
-  streams: boolean;
   /** This request is a watch. */
   isWatch: boolean;
   /** PartialObjectMetadata is possible. */
   transforms: boolean;
   /** Table is possible too. */
   tables: boolean;
-  /** The only types that the route can answer. Default: JSON, YAML and protobuf. */
-  produces?: readonly string[] | undefined;
   /** What is answered has a protobuf form. */
   protobuf: boolean;
 }
@@ -43,18 +39,17 @@ const producibleStreams = [
   "application/vnd.kubernetes.protobuf;stream=watch",
 ];
 
+/** What the routes of lists and watches can answer. */
+export const producibleOfCollections = [...producible, ...producibleStreams];
+
+/** The second step. */
 export function negotiate(request: HttpRequest, query: URLSearchParams, route: RouteFormats): Representation {
   const accept = request.headers["accept"] ?? "";
-  checkRoute(accept, route);
   const pretty = prefersPretty(request, query);
   for (const clause of clausesOf(accept === "" ? "*/*" : accept)) {
     const representation = serve(clause, route);
     if (representation === undefined) continue;
-    const prettyParameter = clause.parameters.get("pretty");
-    return {
-      ...representation,
-      pretty: prettyParameter === undefined ? pretty : prettyParameter === "1" || prettyParameter === "true",
-    };
+    return { ...representation, pretty: pretty || clause.parameters.get("pretty") === "1" };
   }
   throw notAcceptable(route.isWatch);
 }
@@ -63,7 +58,6 @@ export function negotiate(request: HttpRequest, query: URLSearchParams, route: R
 export function negotiateForError(request: HttpRequest, query: URLSearchParams): Representation {
   try {
     return negotiate(request, query, {
-      streams: true,
       isWatch: false,
       transforms: false,
       tables: false,
@@ -74,9 +68,10 @@ export function negotiateForError(request: HttpRequest, query: URLSearchParams):
   }
 }
 
-function checkRoute(accept: string, route: RouteFormats): void {
+/** The first step, which upstream takes before anything is known of the resource. */
+export function checkRoute(request: HttpRequest, all = producible): void {
+  const accept = request.headers["accept"] ?? "";
   if (accept === "" || accept === "application/json") return;
-  const all = route.produces ?? (route.streams ? [...producible, ...producibleStreams] : producible);
   for (const part of accept.split(",")) {
     const type = part.split(";")[0]?.trim() ?? "";
     if (type === "*/*" || all.includes(type) || all.includes(part.trim().replaceAll(" ", ""))) return;
@@ -94,10 +89,8 @@ function serve(clause: Clause, route: RouteFormats): Omit<Representation, "prett
   const format = formatOf(clause);
   if (format === undefined) return undefined;
   if (route.isWatch && format === "yaml") return undefined;
-  const charset = clause.parameters.get("charset");
-  if (charset !== undefined && charset.toLowerCase() !== "utf-8") return undefined;
   const stream = clause.parameters.get("stream");
-  if (stream !== undefined && stream !== "watch") return undefined;
+  if (stream && (stream !== "watch" || format === "yaml")) return undefined;
   const [as, group, version] = ["as", "g", "v"].map((name) => clause.parameters.get(name));
   if (as === undefined && group === undefined && version === undefined)
     return format === "protobuf" && !route.protobuf ? undefined : { format, as };
@@ -125,7 +118,8 @@ const knownAcceptLength = 1024;
 /** Parsed, a header takes a hundred times its size, and anybody may send one of 1 MiB. */
 const readAcceptLength = 16_384;
 
-function clausesOf(accept: string): readonly Clause[] {
+/** The clauses of an Accept header, the most wanted first. */
+export function clausesOf(accept: string): readonly Clause[] {
   if (accept.length > knownAcceptLength) return parseAccept(accept.slice(0, readAcceptLength));
   let clauses = knownAccepts.get(accept);
   if (clauses === undefined) {
@@ -156,10 +150,11 @@ function parseAccept(accept: string): Clause[] {
     }
     return { type, subtype, parameters, quality };
   });
-  return clauses.sort((left, right) => right.quality - left.quality);
+  const wildcards = ({ type, subtype }: Clause): number => Number(type === "*") + Number(subtype === "*");
+  return clauses.sort((left, right) => right.quality - left.quality || wildcards(left) - wildcards(right));
 }
 
-export function notAcceptable(isWatch: boolean): StatusError {
+function notAcceptable(isWatch: boolean): StatusError {
   const types = isWatch ? producibleStreams : producible;
   return new StatusError("NotAcceptable", `only the following media types are accepted: ${types.join(", ")}`);
 }
@@ -168,7 +163,7 @@ const prettyAgents = /^(curl|Wget|Mozilla\/5\.0)/;
 
 function prefersPretty(request: HttpRequest, query: URLSearchParams): boolean {
   const parameter = query.get("pretty");
-  if (parameter !== null) return parameter !== "false" && parameter !== "0";
+  if (parameter) return /^(1|t|T|true|True|TRUE)$/.test(parameter);
   return prettyAgents.test(request.headers["user-agent"] ?? "");
 }
 

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { parse } from "yaml";
 import { comparable, differing } from "../differences.ts";
+import { isKnown } from "../known-differences.ts";
 import type { Json } from "../mutations.ts";
 import type { Answer } from "../server.ts";
 import type { Answers } from "./installation.ts";
@@ -36,7 +37,11 @@ export function differencesOf(
       const [left, right] = [settled(expected, sent), settled(got, sent)];
       if (isDeepStrictEqual(left, right)) return [];
       const about = `${project.name}[${index}] ${object.kind}/${object.metadata?.name ?? ""} ${step}`;
-      const places = expected.status === got.status ? differing(left, right) : [expected, got].map(verdictOf);
+      const places =
+        expected.status === got.status
+          ? differing(left, right)
+          : ([verdictOf(expected), verdictOf(got)] as const);
+      if (isKnown(about, places[0], places[1])) return [];
       const [ofUpstream, ofTrivet] = places.map((each) => each.replaceAll("\n", "\n            "));
       const text = `  upstream: ${ofUpstream}\n  trivet:   ${ofTrivet}`;
       const reason = known.find(({ told }) => new RegExp(told, "s").test(`${about}\n${text}`))?.reason;
@@ -65,8 +70,7 @@ function settled(answer: Answer, sent: string): Json {
   }).replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) =>
     Date.now() - Date.parse(time) < monthMs ? "TIME" : time,
   );
-  const warnings = answer.warnings.flatMap((each) => each.split(/, (?=299 - ")/));
-  return comparable({ ...answer, warnings, body: JSON.parse(text) as Json }, sent);
+  return comparable({ ...answer, body: JSON.parse(text) as Json }, sent);
 }
 
 /** What an apply finds wrong comes in the order of Go's maps, and ends at the first field that is not declared. */

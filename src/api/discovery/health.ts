@@ -26,6 +26,7 @@ const startHooks = [
   "poststarthook/scheduling/bootstrap-system-priority-classes",
   "poststarthook/priority-and-fairness-config-producer",
   "poststarthook/bootstrap-controller",
+  "poststarthook/start-kubernetes-service-cidr-controller",
   "poststarthook/start-kube-aggregator-informers",
   "poststarthook/apiservice-status-local-available-controller",
   "poststarthook/apiservice-status-remote-available-controller",

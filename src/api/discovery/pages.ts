@@ -2,7 +2,6 @@
  * Everything that is served outside of resources: discovery, version, health, metrics, OpenAPI, and the
  * keys of service-account tokens.
  */
-import { createHash } from "node:crypto";
 import { exposition } from "#base/exposition.ts";
 import type { HttpResponse } from "#base/http.ts";
 import { kubernetesLevel, kubernetesVersion } from "#base/version.ts";
@@ -12,17 +11,18 @@ import type { RemoteVersion } from "../aggregation/remote-documents.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { methodNotAllowedOnPath, noSuchResource } from "#base/status.ts";
 import type { ServiceAccountTokens } from "#auth/service-account-tokens.ts";
-import { finish } from "#wire/encode.ts";
-import { negotiate } from "#wire/negotiate.ts";
-import type { Representation } from "#wire/negotiate.ts";
-import { aggregated, groupObject, resourceList, servedGroups } from "./documents.ts";
+import { aggregatedAnswer, document, indented, routed } from "./answers.ts";
+import { groupObject, resourceList, servedGroups } from "./documents.ts";
 import type { ServedGroup } from "./documents.ts";
 import { healthFamily, healthPage, healthPaths } from "./health.ts";
 import type { Health } from "./health.ts";
+import { flagsPage, statusPage } from "./status-pages.ts";
+import type { ServerStatus } from "./status-pages.ts";
 
 export interface PagesOptions {
   registry: ResourceRegistry;
   health: Health;
+  status: ServerStatus;
   tokens: ServiceAccountTokens;
   /** host:port that discovery names. */
   address: () => string;
@@ -70,21 +70,22 @@ export class DiscoveryPages {
     segments: readonly string[],
   ): Promise<(() => HttpResponse | Promise<HttpResponse>) | undefined> {
     const [first, second, third] = segments;
-    const answer = (value: unknown) => (): HttpResponse =>
-      finish(200, value, { ...discoveryFormat(request), pretty: true });
     switch (first) {
       case undefined:
       case "index.html":
         if (segments.length > 1) return undefined;
-        return answer({ paths: this.#paths() });
+        return () => indented(request, { paths: this.#paths() });
       case "version":
         if (segments.length > 1) throw noSuchResource();
-        return () =>
-          finish(200, versionInfo, { ...discoveryFormat(request, ["application/json"]), pretty: true });
+        return () => indented(request, versionInfo, ["application/json"]);
       case "api":
         return this.#corePage(request, segments);
       case "apis":
         return this.#groupsPage(request, segments);
+      case "statusz":
+      case "flagz":
+        if (segments.length > 1) return undefined;
+        return () => (first === "flagz" ? flagsPage : statusPage)(request.http, this.#options.status);
       case "metrics":
         if (segments.length > 1 && segments.join("/") !== "metrics/slis") return undefined;
         return async () => ({
@@ -122,19 +123,11 @@ export class DiscoveryPages {
   #corePage(request: ApiRequest, segments: readonly string[]): (() => HttpResponse) | undefined {
     if (segments.length === 1) {
       const core = this.#served().filter((each) => each.group === "");
-      const document = aggregatedAnswer(request, core);
-      if (document !== undefined) return () => document;
+      const whole = aggregatedAnswer(request, core);
+      if (whole !== undefined) return () => whole;
       const address = this.#options.address();
-      return () =>
-        finish(
-          200,
-          {
-            kind: "APIVersions",
-            versions: ["v1"],
-            serverAddressByClientCIDRs: [{ clientCIDR: "0.0.0.0/0", serverAddress: address }],
-          },
-          discoveryFormat(request),
-        );
+      const serverAddressByClientCIDRs = [{ clientCIDR: "0.0.0.0/0", serverAddress: address }];
+      return () => routed(request, { kind: "APIVersions", versions: ["v1"], serverAddressByClientCIDRs });
     }
     return this.#versionPage(request, "", segments[1] ?? "");
   }
@@ -143,16 +136,16 @@ export class DiscoveryPages {
     const [, group, version] = segments;
     const named = this.#served().filter((each) => each.group !== "");
     if (group === undefined) {
-      const document = aggregatedAnswer(request, named);
-      if (document !== undefined) return () => document;
+      const whole = aggregatedAnswer(request, named);
+      if (whole !== undefined) return () => whole;
       const list = { kind: "APIGroupList", apiVersion: "v1", groups: named.map(groupObject) };
-      return () => finish(200, list, discoveryFormat(request));
+      return () => document(request, list);
     }
     const served = named.find((each) => each.group === group);
     if (served === undefined) return undefined;
     if (version === undefined) {
       const object = { kind: "APIGroup", apiVersion: "v1", ...groupObject(served) };
-      return () => finish(200, object, discoveryFormat(request));
+      return () => document(request, object);
     }
     return this.#versionPage(request, group, version);
   }
@@ -162,7 +155,7 @@ export class DiscoveryPages {
     const entry = served?.versions.find((each) => each.version === version);
     if (entry === undefined) throw noSuchResource();
     const groupVersion = group === "" ? version : `${group}/${version}`;
-    return () => finish(200, resourceList(groupVersion, entry.resources), discoveryFormat(request));
+    return () => routed(request, resourceList(groupVersion, entry.resources));
   }
 
   #served(): readonly ServedGroup[] {
@@ -179,12 +172,14 @@ export class DiscoveryPages {
     }
     paths.push(
       ...healthPaths,
+      "/flagz",
       "/metrics",
       "/metrics/slis",
       "/openapi/v2",
       "/openapi/v3",
       "/openapi/v3/",
       "/openid/v1/jwks",
+      "/statusz",
       "/version",
     );
     return paths.toSorted();
@@ -201,10 +196,16 @@ function onlyReads([first, , version]: readonly string[]): boolean {
 /** What relying parties of tokens may remember. */
 const publicKeys = { "cache-control": "public, max-age=3600" };
 
+const minor = kubernetesLevel.slice("1.".length);
+
 /** The answer of /version. */
 export const versionInfo = {
   major: "1",
-  minor: kubernetesLevel.slice("1.".length),
+  minor,
+  emulationMajor: "1",
+  emulationMinor: minor,
+  minCompatibilityMajor: "1",
+  minCompatibilityMinor: String(Number(minor) - 1),
   gitVersion: kubernetesVersion,
   gitCommit: "",
   gitTreeState: "clean",
@@ -213,46 +214,6 @@ export const versionInfo = {
   compiler: "gc",
   platform: `linux/${process.arch === "x64" ? "amd64" : process.arch}`,
 };
-
-/** The aggregated form, where the client accepts it; else undefined. */
-function aggregatedAnswer(request: ApiRequest, groups: readonly ServedGroup[]): HttpResponse | undefined {
-  const accept = request.http.headers["accept"] ?? "";
-  for (const clause of accept.split(",")) {
-    const parameters = clause.split(";").map((each) => each.trim());
-    if (parameters[0] !== "application/json" && parameters[0] !== "*/*") continue;
-    if (!parameters.includes("as=APIGroupDiscoveryList")) {
-      if (parameters[0] === "application/json") return undefined;
-      continue;
-    }
-    if (!parameters.includes("g=apidiscovery.k8s.io")) continue;
-    const version = ["v2", "v2beta1"].find((each) => parameters.includes(`v=${each}`));
-    if (version === undefined) continue;
-    const document = aggregated(groups, `apidiscovery.k8s.io/${version}`);
-    const body = Buffer.from(JSON.stringify(document));
-    const etag = `"${createHash("sha512").update(body).digest("hex").toUpperCase()}"`;
-    const headers: Record<string, string> = {
-      "content-type": `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`,
-      etag,
-      vary: "Accept",
-      "cache-control": "public",
-    };
-    if (request.http.headers["if-none-match"] === etag)
-      return { status: 304, headers, body: new Uint8Array() };
-    return { status: 200, headers, body };
-  }
-  return undefined;
-}
-
-function discoveryFormat(request: ApiRequest, produces?: readonly string[]): Representation {
-  return negotiate(request.http, request.query, {
-    produces,
-    streams: false,
-    isWatch: false,
-    transforms: false,
-    tables: false,
-    protobuf: false,
-  });
-}
 
 export function notFoundPage(): HttpResponse {
   return {

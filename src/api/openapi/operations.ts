@@ -3,6 +3,7 @@
  * Client generators read operation ids, so names follow upstream's scheme.
  */
 import type { AnyKind, Subresource } from "#kinds/kind.ts";
+import { answersDeletedObject } from "../rest/delete.ts";
 import { connectionMethods, connectionOptions, logOptions } from "./connections.ts";
 
 export type Json = Record<string, unknown>;
@@ -262,7 +263,7 @@ class Scope {
 
   /** Kinds whose deletion answers the object: those that upstream registers so. */
   deletionAnswer(): string {
-    return objectOnDeletion.has(`${this.kind.group}/${this.kind.plural}`)
+    return answersDeletedObject(this.kind)
       ? this.schemas.object
       : `${meta}.Status`;
   }
@@ -341,24 +342,6 @@ const logAnswers: Json = {
 
 const answerTexts: Readonly<Record<number, string>> = { 200: "OK", 201: "Created", 202: "Accepted" };
 
-const objectOnDeletion = new Set([
-  "/persistentvolumeclaims",
-  "/persistentvolumes",
-  "/pods",
-  "/podtemplates",
-  "/resourcequotas",
-  "/serviceaccounts",
-  "/services",
-  "resource.k8s.io/deviceclasses",
-  "resource.k8s.io/resourceclaims",
-  "resource.k8s.io/resourceclaimtemplates",
-  "resource.k8s.io/resourceslices",
-  "storage.k8s.io/csidrivers",
-  "storage.k8s.io/csinodes",
-  "storage.k8s.io/storageclasses",
-  "storage.k8s.io/volumeattachments",
-]);
-
 /** Schemas of the kinds that only subresources speak. */
 function schemaNameOf({
   group,
@@ -410,6 +393,7 @@ const selectionParameters: readonly Json[] = [
   query("resourceVersion", "string"),
   query("resourceVersionMatch", "string"),
   query("sendInitialEvents", "boolean"),
+  query("shardSelector", "string"),
   query("timeoutSeconds", "integer"),
 ];
 

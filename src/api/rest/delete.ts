@@ -3,24 +3,17 @@
  * policies (k8s.io/apiserver, pkg/registry/rest/delete.go and generic/registry/store.go).
  */
 import { decode } from "#kinds/decode.ts";
+import type { AnyKind } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import type { Entry } from "#resources/cache/entry.ts";
 import type { Resource } from "#resources/registry.ts";
-import {
-  badRequest,
-  conflictError,
-  forbiddenError,
-  notFoundError,
-  successStatus,
-  unclassifiedError,
-} from "#base/status.ts";
-import type { GroupResource } from "#base/status.ts";
-import type { CurrentState, WriteControl } from "#resources/object-store.ts";
+import { badRequest, forbiddenError, notFoundError, qualified, successStatus } from "#base/status.ts";
+import type { WriteControl } from "#resources/object-store.ts";
 import { parseBody } from "#wire/body.ts";
-import { bodyFormat } from "#wire/negotiate.ts";
 import type { Answer } from "#wire/answer.ts";
 import { readListOptions } from "./list-options.ts";
+import { checkPreconditions, isDefinition } from "./preconditions.ts";
 import { readPage } from "./read.ts";
 import { placeOf } from "#resources/stored.ts";
 import { normalForm } from "./write.ts";
@@ -29,7 +22,11 @@ import { readDeleteOptions } from "./write-options.ts";
 import type { DeleteOptions } from "./write-options.ts";
 import { timestamp } from "#resources/generated.ts";
 
-/** Kinds whose deletion answers the object; all others answer a Status. */
+/** Whether the deletion of an object answers the object, or else a Status. */
+export function answersDeletedObject({ group, plural }: AnyKind): boolean {
+  return returnsObject.has(qualified({ group, resource: plural }));
+}
+
 const returnsObject: ReadonlySet<string> = new Set([
   "pods",
   "podtemplates",
@@ -42,6 +39,7 @@ const returnsObject: ReadonlySet<string> = new Set([
   "csinodes.storage.k8s.io",
   "storageclasses.storage.k8s.io",
   "volumeattachments.storage.k8s.io",
+  "volumeattributesclasses.storage.k8s.io",
   "deviceclasses.resource.k8s.io",
   "resourceclaims.resource.k8s.io",
   "resourceclaimtemplates.resource.k8s.io",
@@ -55,11 +53,9 @@ export async function deleteObject(core: ApiCore, request: ResourceRequest): Pro
   const refusal = resource.kind.deletion?.refusal?.(info.name);
   if (refusal !== undefined) throw forbiddenError(resource.groupResource, info.name, refusal);
   const { entry, deleted } = await deleteOne(core, request, info.name, options);
-  const plural =
-    resource.kind.group === "" ? resource.kind.plural : `${resource.kind.plural}.${resource.kind.group}`;
   // Who asks in the old way to delete what depends on it too is told that the object is still there.
   const status = !deleted && options.orphanDependents === false ? 202 : 200;
-  if (!deleted || returnsObject.has(plural)) return { type: "entry", status, resource, entry };
+  if (!deleted || answersDeletedObject(resource.kind)) return { type: "entry", status, resource, entry };
   const object = successStatus({
     name: entry.name,
     ...(resource.kind.group === "" ? {} : { group: resource.kind.group }),
@@ -70,8 +66,11 @@ export async function deleteObject(core: ApiCore, request: ResourceRequest): Pro
 }
 
 export async function deleteCollection(core: ApiCore, request: ResourceRequest): Promise<Answer> {
-  const options = readDeleteOptions(request.http, request.query, readBody(request));
   const listOptions = readListOptions(request.resource, request.query, false);
+  // The resourceVersion of the query is the list's, and no precondition.
+  const query = new URLSearchParams(request.query);
+  query.delete("resourceVersion");
+  const options = readDeleteOptions(request.http, query, readBody(request));
   warnOfOrphans(request, options);
   const page = await readPage(core, request, listOptions);
   // The page of everything is the cache's own list, which gets shorter with each deletion.
@@ -100,15 +99,10 @@ function warnOfOrphans({ resource, warnings }: ResourceRequest, options: DeleteO
 function readBody(request: ResourceRequest): Record<string, unknown> | undefined {
   const { http } = request;
   if (http.body.byteLength === 0) return undefined;
-  bodyFormat(http);
-  const { value } = parseBody(http, "DeleteOptions");
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw badRequest("the object provided is unrecognized (must be of type DeleteOptions)");
-  }
-  const given = value as Record<string, unknown>;
+  const { value: given } = parseBody(http, badRequest);
   const kind = given["kind"] as string | undefined;
   if (kind !== undefined && kind !== "DeleteOptions") {
-    throw unclassifiedError(
+    throw badRequest(
       `no kind "${kind}" is registered for version "${(given["apiVersion"] as string | undefined) ?? ""}" in scheme "pkg/apis/meta/internalversion/scheme/register.go:27"`,
     );
   }
@@ -221,8 +215,14 @@ function planDeletion(
     return planNamespaceDeletion(core, resource, object, options);
   }
   const nowMs = core.clock.nowMs();
-  if (object.metadata.deletionTimestamp === undefined)
+  if (object.metadata.deletionTimestamp === undefined) {
     resource.kind.deletion?.prepareDelete?.(object, timestamp(nowMs));
+    // The first deletion of a definition only starts that of its objects.
+    if (isDefinition(resource)) {
+      object.metadata.deletionTimestamp = timestamp(nowMs);
+      return { type: "put", object, thenDelete: false };
+    }
+  }
   const graceful = planGrace(resource, object, options, nowMs);
   const finalizersChanged = setPropagationFinalizers(resource, object, options);
   const hasFinalizers = (object.metadata.finalizers ?? []).length > 0;
@@ -230,7 +230,6 @@ function planDeletion(
   if (hasFinalizers) {
     // Finalizers wait beside a grace period, not instead of it.
     if (graceful === "none") markAsDeleting(object, nowMs);
-    if (isDefinition(resource)) delete object.metadata.deletionGracePeriodSeconds;
     return { type: "put", object, thenDelete: false };
   }
   if (graceful === "none") return { type: "delete" };
@@ -268,7 +267,7 @@ function planGrace(
 
 function markAsDeleting(object: KubeObject, nowMs: number): void {
   const { metadata } = object;
-  if (metadata.deletionGracePeriodSeconds === undefined && (metadata.generation ?? 0) > 0) {
+  if (metadata.deletionTimestamp === undefined && (metadata.generation ?? 0) > 0) {
     metadata.generation = (metadata.generation ?? 0) + 1;
   }
   if (metadata.deletionTimestamp === undefined || Date.parse(metadata.deletionTimestamp) > nowMs) {
@@ -295,7 +294,7 @@ function propagationFinalizer(
   before: readonly string[],
   options: DeleteOptions,
 ): "orphan" | "foregroundDeletion" | undefined {
-  if (resource.kind.group === "" && resource.kind.plural === "events") return undefined;
+  if (resource.kind.deletion?.defaultPropagation === "none") return undefined;
   if (options.orphanDependents !== undefined) return options.orphanDependents ? "orphan" : undefined;
   if (options.propagationPolicy !== undefined) {
     if (options.propagationPolicy === "Orphan") return "orphan";
@@ -324,64 +323,4 @@ function planNamespaceDeletion(
   }
   if (isEmptied && (object.metadata.finalizers ?? []).length === 0) return { type: "delete" };
   return { type: "put", object, thenDelete: false };
-}
-
-export function checkPreconditions(
-  resource: Resource,
-  current: Pick<CurrentState, "object">,
-  { preconditions }: DeleteOptions,
-): void {
-  if (preconditions === undefined) return;
-  const { metadata } = current.object;
-  if (isDefinition(resource) || isNamespace(resource)) {
-    checkStoredPreconditions(resource, current, preconditions);
-    return;
-  }
-  const subject: GroupResource = { group: resource.kind.group, resource: resource.kind.kind };
-  const name = metadata.name ?? "";
-  if (preconditions.uid !== undefined && preconditions.uid !== metadata.uid) {
-    throw conflictError(
-      subject,
-      name,
-      `the UID in the precondition (${preconditions.uid}) does not match the UID in record (${metadata.uid ?? ""}). The object might have been deleted and then recreated`,
-    );
-  }
-  if (
-    preconditions.resourceVersion !== undefined &&
-    preconditions.resourceVersion !== metadata.resourceVersion
-  ) {
-    throw conflictError(
-      subject,
-      name,
-      `the ResourceVersion in the precondition (${preconditions.resourceVersion}) does not match the ResourceVersion in record (${metadata.resourceVersion ?? ""}). The object might have been modified`,
-    );
-  }
-}
-
-function isDefinition({ kind }: Resource): boolean {
-  return kind.group === "apiextensions.k8s.io" && kind.plural === "customresourcedefinitions";
-}
-
-function isNamespace({ kind }: Resource): boolean {
-  return kind.group === "" && kind.plural === "namespaces";
-}
-
-/** These have a deletion of their own in upstream, which words this otherwise. */
-function checkStoredPreconditions(
-  resource: Resource,
-  { object: { metadata } }: Pick<CurrentState, "object">,
-  preconditions: NonNullable<DeleteOptions["preconditions"]>,
-): void {
-  for (const [field, name] of [
-    ["uid", "UID"],
-    ["resourceVersion", "ResourceVersion"],
-  ] as const) {
-    const wanted = preconditions[field];
-    if (wanted === undefined || wanted === metadata[field]) continue;
-    throw conflictError(
-      resource.groupResource,
-      metadata.name ?? "",
-      `Precondition failed: ${name} in precondition: ${wanted}, ${name} in object meta: ${metadata[field] ?? ""}`,
-    );
-  }
 }

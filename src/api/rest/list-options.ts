@@ -4,7 +4,8 @@
  */
 import { parseFieldSelector } from "#kinds/field-selector.ts";
 import type { FieldRequirement } from "#kinds/field-selector.ts";
-import { forbidden, invalidError, notSupported } from "#kinds/field-error.ts";
+import { goIntegerProblem } from "#kinds/go/go-integer.ts";
+import { forbidden, invalid, invalidError, notSupported } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { matchesRequirements, parseLabelSelector } from "#kinds/label-selector.ts";
@@ -13,7 +14,7 @@ import type { Entry } from "#resources/cache/entry.ts";
 import type { Resource } from "#resources/registry.ts";
 import { isTrue } from "#auth/request-info.ts";
 import { badRequest, unclassifiedError } from "#base/status.ts";
-import { parseInteger } from "./write-options.ts";
+import { integerOf } from "./write-options.ts";
 
 export interface Selection {
   labels: readonly LabelRequirement[];
@@ -37,8 +38,6 @@ export interface ListOptions extends Selection {
 }
 
 export function readListOptions(resource: Resource, query: URLSearchParams, isWatch: boolean): ListOptions {
-  const limit = query.get("limit");
-  const timeout = query.get("timeoutSeconds");
   const sendInitialEvents = query.get("sendInitialEvents");
   const options = {
     isWatch,
@@ -46,34 +45,32 @@ export function readListOptions(resource: Resource, query: URLSearchParams, isWa
     resourceVersionMatch: query.get("resourceVersionMatch") ?? "",
     sendInitialEvents: sendInitialEvents === null ? undefined : isTrue(sendInitialEvents),
     allowWatchBookmarks: isTrue(query.get("allowWatchBookmarks")),
-    limit: limit === null || limit === "" ? 0 : parseInteger(limit),
+    limit: integerOf(query, "limit") ?? 0,
     continue: query.get("continue") ?? "",
-    timeoutSeconds: timeout === null || timeout === "" ? undefined : parseInteger(timeout),
-    labels: readLabels(query.get("labelSelector") ?? ""),
-    fields: readFields(resource, query.get("fieldSelector") ?? ""),
+    timeoutSeconds: integerOf(query, "timeoutSeconds"),
+    labels: readSelector(parseLabelSelector, query.get("labelSelector")),
+    fields: readSelector(parseFieldSelector, query.get("fieldSelector")),
   };
   const errors = isWatch ? validateWatch(options) : validateList(options);
   if (errors.length > 0) throw invalidError({ group: "meta.k8s.io", kind: "ListOptions", name: "" }, errors);
+  checkFields(resource, options.fields);
   return options;
 }
 
-function readLabels(text: string): LabelRequirement[] {
+function readSelector<Requirement>(
+  parse: (text: string) => Requirement[],
+  text: string | null,
+): Requirement[] {
   try {
-    return parseLabelSelector(text);
+    return parse(text ?? "");
   } catch (error) {
     if (error instanceof RangeError) throw badRequest(error.message);
     throw error;
   }
 }
 
-function readFields(resource: Resource, text: string): SelectedField[] {
-  let requirements: SelectedField[];
-  try {
-    requirements = parseFieldSelector(text);
-  } catch (error) {
-    if (error instanceof RangeError) throw badRequest(error.message);
-    throw error;
-  }
+/** Refuses fields that can't be selected by, and notes how to read those that the stored version lacks. */
+function checkFields(resource: Resource, requirements: readonly SelectedField[]): void {
   const stored = resource.stored?.codec.fieldSelectors ?? {};
   for (const requirement of requirements) {
     const { field } = requirement;
@@ -87,7 +84,6 @@ function readFields(resource: Resource, text: string): SelectedField[] {
     if (resource.kind.fieldSelectors?.[field] !== undefined) continue;
     throw badRequest(unknownFieldMessage(resource, field));
   }
-  return requirements;
 }
 
 function hasOwnFieldSelectors(resource: Resource): boolean {
@@ -173,16 +169,15 @@ function validateWatch(options: ListOptions): FieldError[] {
   return errors;
 }
 
-/** A resourceVersion parameter as a revision; 0 for "" and "0". */
-export function parseResourceVersion(text: string): number {
-  if (text === "" || text === "0") return 0;
-  if (!/^\d+$/.test(text)) {
-    const quoted = JSON.stringify(text);
-    throw unclassifiedError(
-      `resourceVersion: Invalid value: ${quoted}: strconv.ParseUint: parsing ${quoted}: invalid syntax`,
-    );
-  }
-  return Number(text);
+/**
+ * A resourceVersion parameter as a revision; 0 for "". Where upstream's cache reads it and not its store, a wrong one is
+ * an error of the server's.
+ */
+export function parseResourceVersion(text: string, reader: "cache" | "store"): number {
+  const problem = text === "" ? undefined : goIntegerProblem(text, "Uint");
+  if (problem === undefined) return Number(text);
+  const message = `resourceVersion: ${invalid("", text, problem).message}`;
+  throw reader === "cache" ? unclassifiedError(message) : badRequest(`invalid resource version: ${message}`);
 }
 
 export function matches(selection: Selection, entry: Entry): boolean {

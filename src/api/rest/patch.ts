@@ -30,7 +30,7 @@ import {
   unknownFieldTexts,
 } from "#wire/body.ts";
 import { isTextTooDeep, tooDeep } from "#wire/depth.ts";
-import { describeJsonError } from "#kinds/json-error.ts";
+import { describeJsonError, jsonTypeOf } from "#kinds/json-error.ts";
 import { parseYaml } from "#wire/yaml/read.ts";
 import { YamlError } from "#wire/yaml/source.ts";
 import type { Answer } from "#wire/answer.ts";
@@ -38,7 +38,7 @@ import { versionsOf } from "#resources/versions.ts";
 import { applyUpdate, checkNames, resetFieldsOf } from "./write.ts";
 import { readWriteOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
-import type { FieldValidation } from "#wire/body.ts";
+import type { ExpectedKind, FieldValidation } from "#wire/body.ts";
 
 export type PatchFormat = "json" | "merge" | "strategic" | "apply";
 
@@ -127,7 +127,14 @@ export function patched(
       : format === "merge"
         ? applyMergePatch(document, patch.value)
         : applyStrategicMergePatch(document as never, strategic, schema, lookup);
-  const object = decodePatched(resource, result, patch.problems, options, request.warnings, strategic);
+  const object = decodePatched(
+    expectedKind(resource),
+    result,
+    patch.problems,
+    options,
+    request.warnings,
+    strategic,
+  );
   resource.kind.applyDefaults?.(object);
   checkNames(request, object);
   return object;
@@ -137,8 +144,9 @@ function schemaOf(resource: Resource): { schema: ReturnType<typeof findSchema>; 
   return { schema: resource.schema ?? findSchema(resource.kind.schemaName), lookup: findSchema };
 }
 
-function decodePatched(
-  resource: Resource,
+/** `strategic`: the patch, where it is a strategic one. */
+export function decodePatched(
+  expected: ExpectedKind,
   result: unknown,
   problems: readonly string[],
   options: WriteOptions,
@@ -146,13 +154,12 @@ function decodePatched(
   strategic?: unknown,
 ): KubeObject {
   if (typeof result !== "object" || result === null || Array.isArray(result)) {
-    throw badRequest(`the patched document is not an object: ${patchedText(resource, result)}`);
+    throw badRequest(`the patched document is not an object: ${patchedText(expected, result)}`);
   }
-  const expected = expectedKind(resource);
   const given = result as Record<string, unknown>;
   try {
     // Without a version, upstream reads the internal form of a built-in kind, which has none of these fields.
-    if (!given["apiVersion"] && strategic === undefined && !resource.custom) {
+    if (!given["apiVersion"] && strategic === undefined && expected.decode === undefined) {
       const lost = Object.keys(given).filter((key) => key !== "apiVersion" && key !== "kind");
       return decodeValue(
         { kind: given["kind"] },
@@ -172,7 +179,7 @@ function decodePatched(
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     const why = decodingProblem(error);
-    const shown = strategic === undefined ? patchedText(resource, result) : goFormat(strategic);
+    const shown = strategic === undefined ? patchedText(expected, result) : goFormat(strategic);
     const told = strategic === undefined ? why : restoreError(why);
     throw invalidError({ group: "", kind: "", name: "" }, [invalid("patch", shown, told)]);
   }
@@ -210,8 +217,8 @@ function decodeApplied(
  * The patched document as upstream shows it: what the patch has touched sorted, the rest in the order of its type, which
  * custom resources don't have.
  */
-function patchedText({ custom }: Resource, document: unknown): string {
-  if (custom) return JSON.stringify(deeplySorted(document));
+function patchedText(expected: ExpectedKind, document: unknown): string {
+  if (expected.decode !== undefined) return JSON.stringify(deeplySorted(document));
   return JSON.stringify(isObject(document) ? sortedByKey(document) : document);
 }
 
@@ -280,9 +287,8 @@ export function parseApplied(
   }
   const document = (value ?? {}) as Record<string, unknown>;
   if (typeof document !== "object" || Array.isArray(document)) {
-    const type = Array.isArray(value) ? "array" : typeof value === "boolean" ? "bool" : typeof value;
     throw badRequest(
-      `error decoding YAML: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${type} into Go value of type map[string]interface {}`,
+      `error decoding YAML: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type map[string]interface {}`,
     );
   }
   const { apiVersion, kind } = document;

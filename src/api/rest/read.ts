@@ -11,20 +11,20 @@ import {
   expiredError,
   expiredPageError,
   notFoundError,
-  unclassifiedError,
+  tooLargeResourceVersion,
 } from "#base/status.ts";
 import type { Answer, ListPage } from "#wire/answer.ts";
 import { parseResourceVersion, readListOptions, selectedName, selectsEverything } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
 import { cut, takeMatching } from "./select.ts";
-import { describeJsonError } from "#kinds/json-error.ts";
+import { decodeContinue, encodeContinue, newestRevision } from "./continue-token.ts";
 import { storedOf } from "#resources/stored.ts";
 import { servedEntries } from "#resources/versions.ts";
 
 export async function getObject(core: ApiCore, request: ResourceRequest): Promise<Answer> {
   const stored = storedOf(request.resource);
   const version = request.query.get("resourceVersion") ?? "";
-  const wanted = wantedVersion(request, version);
+  const wanted = parseResourceVersion(version, isCached(request) ? "cache" : "store");
   if (version === "") await core.hub.waitForNewest();
   else await core.hub.waitFor(wanted);
   const entry = stored.cache.get(objectKey(stored, request.namespace, request.info.name));
@@ -32,14 +32,9 @@ export async function getObject(core: ApiCore, request: ResourceRequest): Promis
   return { type: "entry", status: 200, resource: request.resource, entry };
 }
 
-/** Events alone are not read from upstream's cache, which calls a wrong version an error of its own. */
-function wantedVersion({ resource }: ResourceRequest, version: string): number {
-  try {
-    return parseResourceVersion(version);
-  } catch (error) {
-    if (resource.custom || resource.kind.plural !== "events") throw error;
-    throw badRequest(`invalid resource version: ${(error as Error).message}`);
-  }
+/** Events alone are not read from upstream's cache, and its store understands some parameters in another way. */
+function isCached({ resource }: ResourceRequest): boolean {
+  return resource.custom || resource.kind.plural !== "events";
 }
 
 export async function listObjects(core: ApiCore, request: ResourceRequest): Promise<Answer> {
@@ -51,20 +46,21 @@ export async function listObjects(core: ApiCore, request: ResourceRequest): Prom
 export async function readPage(
   core: ApiCore,
   request: ResourceRequest,
-  options: ListOptions,
+  given: ListOptions,
 ): Promise<ListPage> {
   const stored = storedOf(request.resource);
+  // Who takes any version gets all that there is at once.
+  const options = given.resourceVersion === "0" && isCached(request) ? { ...given, limit: 0 } : given;
   if (options.continue !== "") return continuePage(core, request, options, stored);
-  const wanted = parseResourceVersion(options.resourceVersion);
+  const wanted = parseResourceVersion(options.resourceVersion, "store");
   const isExact =
     options.resourceVersionMatch === "Exact" ||
     (options.resourceVersionMatch === "" && options.limit > 0 && wanted > 0);
   if (isExact) return exactPage(core, request, options, stored, wanted, "");
   if (options.resourceVersion === "") await core.hub.waitForNewest();
   else if (wanted > 0) await core.hub.waitFor(wanted);
-  const limit = options.resourceVersion === "0" ? 0 : options.limit;
   const all = cachedEntries(request, options, stored);
-  return pageOf(core, request, { ...options, limit }, stored, all, core.hub.revision);
+  return pageOf(core, request, options, stored, all, core.hub.revision);
 }
 
 function cachedEntries(
@@ -130,9 +126,8 @@ async function exactPage(
     const rest = only === undefined ? all.filter((entry) => entry.key >= startKey) : all;
     return pageOf(core, request, options, stored, rest, revision);
   }
-  if (revision > (await core.hub.waitForNewest())) {
-    throw unclassifiedError("etcdserver: mvcc: required revision is a future revision");
-  }
+  const newest = await core.hub.waitForNewest();
+  if (revision > newest) throw tooLargeResourceVersion(revision, newest);
   const prefix = request.namespace === "" ? stored.keyPrefix : `${stored.keyPrefix}${request.namespace}/`;
   const range =
     only === undefined
@@ -145,15 +140,6 @@ async function exactPage(
   });
   const all = result.kvs.map((kv) => Entry.fromKeyValue(stored.codec, stored.keyPrefix, kv));
   return pageOf(core, request, options, stored, all, revision);
-}
-
-/** In a token: go on with what is there when it is used, after the list's own revision has been compacted. */
-const newestRevision = -1;
-
-interface ContinueToken {
-  v: string;
-  rv: number;
-  start: string;
 }
 
 async function continuePage(
@@ -180,51 +166,4 @@ async function continuePage(
 function startAfter(stored: StoredResource, namespace: string, last: Entry): string {
   const prefix = namespace === "" ? stored.keyPrefix : `${stored.keyPrefix}${namespace}/`;
   return `${last.key.slice(prefix.length)}\0`;
-}
-
-function encodeContinue(revision: number, start: string): string {
-  const token: ContinueToken = { v: "meta.k8s.io/v1", rv: revision, start };
-  return Buffer.from(JSON.stringify(token)).toString("base64url");
-}
-
-function decodeContinue(text: string): ContinueToken {
-  let token: Partial<ContinueToken>;
-  try {
-    // The last character alone can't be a byte.
-    const wrong = text.length % 4 === 1 ? text.length - 1 : text.length;
-    const at = Math.min(wrong, text.match(/^[\w-]*/)?.[0].length ?? 0);
-    if (at < text.length) throw new Error(`illegal base64 data at input byte ${at}`);
-    token = parseToken(Buffer.from(text, "base64url"));
-  } catch (error) {
-    throw badRequest(`invalid continue token: continue key is not valid: ${(error as Error).message}`);
-  }
-  if (token.v !== "meta.k8s.io/v1") {
-    throw badRequest(
-      `invalid continue token: continue key is not valid: server does not recognize this encoded version ${String(token.v ?? "")}`,
-    );
-  }
-  if (
-    !Number.isSafeInteger(token.rv) ||
-    token.rv === undefined ||
-    (token.rv <= 0 && token.rv !== newestRevision)
-  ) {
-    throw badRequest(
-      "invalid continue token: continue key is not valid: incorrect encoded start resourceVersion (version meta.k8s.io/v1)",
-    );
-  }
-  if (typeof token.start !== "string" || token.start === "") {
-    throw badRequest(
-      "invalid continue token: continue key is not valid: encoded start key empty (version meta.k8s.io/v1)",
-    );
-  }
-  return { v: token.v, rv: token.rv, start: token.start };
-}
-
-function parseToken(bytes: Buffer): Partial<ContinueToken> {
-  try {
-    // What is no object has none of the fields.
-    return Object(JSON.parse(bytes.toString("utf8"))) as Partial<ContinueToken>;
-  } catch (error) {
-    throw new Error(describeJsonError(bytes.toString("latin1")), { cause: error });
-  }
 }

@@ -5,6 +5,7 @@
 import type { Watch, WatchEvent } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import type { HttpResponse } from "#base/http.ts";
+import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
@@ -15,8 +16,7 @@ import type { Resource, StoredResource } from "#resources/registry.ts";
 import { expiredError, internalError } from "#base/status.ts";
 import { transformObject } from "#wire/encode.ts";
 import { entryBytes, entryObject } from "#resources/served-entry.ts";
-import { encodeProtobuf, encodeProtobufEvent } from "#wire/protobuf-object.ts";
-import { notAcceptable } from "#wire/negotiate.ts";
+import { encodeProtobufEvent } from "#wire/protobuf-object.ts";
 import type { Representation } from "#wire/negotiate.ts";
 import { matches, parseResourceVersion, readListOptions } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
@@ -37,13 +37,6 @@ export async function watchObjects(
   representation: Representation,
 ): Promise<HttpResponse> {
   const options = readListOptions(request.resource, request.query, true);
-  // The end of a streamed list is marked by an object, and no table has one.
-  if (
-    options.sendInitialEvents === true &&
-    options.allowWatchBookmarks &&
-    representation.as?.kind === "Table"
-  )
-    throw notAcceptable(false);
   const selection =
     request.info.parts.length > 1
       ? {
@@ -105,7 +98,7 @@ class WatchSession {
     const { hub } = this.#core;
     const options = this.#options;
     const cache = storedOf(this.#resource).cache;
-    const wanted = parseResourceVersion(options.resourceVersion);
+    const wanted = parseResourceVersion(options.resourceVersion, "cache");
     const sendsState = options.sendInitialEvents ?? wanted === 0;
     if (options.resourceVersion === "") await hub.waitForNewest();
     else if (sendsState && wanted > 0) await hub.waitFor(wanted);
@@ -315,15 +308,18 @@ class WatchSession {
     if (this.#representation.as === undefined && this.#representation.format === "json") {
       return entryBytes(this.#resource, entry, `{"type":"${type}","object":`, "}\n");
     }
-    const object = transformObject(
-      this.#resource,
-      entryObject(this.#resource, entry),
-      this.#representation,
-      { query: this.#request.query, nowMs: this.#core.clock.nowMs() },
-      { headers: !this.#sentHeaders },
-    );
+    return this.#transformed(type, entryObject(this.#resource, entry));
+  }
+
+  /** As a table or as metadata, where that is asked for. Only the first table says what its columns are. */
+  #transformed(type: string, object: KubeObject): Buffer {
+    const context = { query: this.#request.query, nowMs: this.#core.clock.nowMs() };
+    const headers = !this.#sentHeaders;
     this.#sentHeaders = true;
-    return this.#event(type, object);
+    return this.#event(
+      type,
+      transformObject(this.#resource, object, this.#representation, context, { headers }),
+    );
   }
 
   #event(type: string, object: unknown): Buffer {
@@ -345,42 +341,10 @@ class WatchSession {
     const zero = findSchema(kind.schemaName) === undefined ? {} : zeroOf(kind.schemaName);
     const metadata = {
       resourceVersion: String(revision),
-      ...(endsInitialEvents ? { annotations: this.#endAnnotations() } : {}),
+      ...(endsInitialEvents ? { annotations: { "k8s.io/initial-events-end": "true" } } : {}),
     };
     const object = { kind: kind.kind, apiVersion: groupVersion, ...zero, metadata };
-    const shown =
-      this.#representation.as?.kind === "PartialObjectMetadata"
-        ? {
-            kind: "PartialObjectMetadata",
-            apiVersion: `meta.k8s.io/${this.#representation.as.version}`,
-            metadata,
-          }
-        : this.#representation.as?.kind === "Table"
-          ? transformObject(this.#resource, object, this.#representation, {
-              query: this.#request.query,
-              nowMs: this.#core.clock.nowMs(),
-            })
-          : object;
-    const frame = this.#event("BOOKMARK", shown);
-    this.#inTurn([], () => this.#write(frame));
-  }
-
-  /** Marks the end of the initial events; the blueprint is the empty list that they would have come in. */
-  #endAnnotations(): Record<string, string> {
-    const { kind, groupVersion } = this.#resource;
-    const { as, format } = this.#representation;
-    const isPartial = as?.kind === "PartialObjectMetadata";
-    const list = {
-      kind: `${isPartial ? as.kind : kind.kind}List`,
-      apiVersion: isPartial ? `meta.k8s.io/${as.version}` : groupVersion,
-      metadata: {},
-      items: null,
-    };
-    const blueprint = format === "protobuf" ? encodeProtobuf(list) : `${JSON.stringify(list)}\n`;
-    return {
-      "k8s.io/initial-events-end": "true",
-      "kubernetes.io/initial-events-list-blueprint": Buffer.from(blueprint as string).toString("base64"),
-    };
+    this.#inTurn([], () => this.#write(this.#transformed("BOOKMARK", object)));
   }
 
   #sendError(error: StatusError): void {

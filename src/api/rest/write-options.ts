@@ -5,7 +5,9 @@
 import type { HttpRequest } from "#base/http.ts";
 import { invalid, invalidError, forbidden, notSupported, required, tooLong } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import { goIntegerProblem } from "#kinds/go/go-integer.ts";
 import { badRequest } from "#base/status.ts";
+import { isTrue } from "#auth/request-info.ts";
 import type { FieldValidation } from "#wire/body.ts";
 
 export interface WriteOptions {
@@ -36,9 +38,8 @@ export function readWriteOptions(
       errors.push(forbidden("force", "may not be specified for non-apply patch"));
     }
   }
-  errors.push(...checkDryRun(query.getAll("dryRun")));
   const fieldManager = query.get("fieldManager") ?? "";
-  errors.push(...checkFieldManager(fieldManager));
+  errors.push(...checkFieldManager(fieldManager), ...checkDryRun(query.getAll("dryRun")));
   const fieldValidation = query.get("fieldValidation") ?? "";
   const known = ["", "Ignore", "Strict", "Warn"];
   if (!known.includes(fieldValidation)) {
@@ -49,7 +50,7 @@ export function readWriteOptions(
     dryRun: query.getAll("dryRun").length > 0,
     fieldManager,
     fieldValidation: fieldValidation === "" ? "Warn" : (fieldValidation as FieldValidation),
-    force: force === null ? undefined : force !== "false" && force !== "0",
+    force: force === null ? undefined : isTrue(force),
     fenceTerm: readFenceTerm(http),
   };
 }
@@ -90,26 +91,12 @@ function checkDryRun(values: readonly string[]): FieldError[] {
 function checkFieldManager(manager: string): FieldError[] {
   const errors: FieldError[] = [];
   if (Buffer.byteLength(manager) > 128) errors.push(tooLong("fieldManager", 128));
-  let position = 0;
-  for (const char of manager) {
-    const code = char.codePointAt(0) ?? 0;
-    if (code < 0x20 || (code >= 0x7f && code < 0xa0)) {
-      errors.push({
-        ...invalid("fieldManager", "", ""),
-        message:
-          `Invalid value: ${goQuote(manager)}: should not contain non-printable character U+${code.toString(16).toUpperCase().padStart(4, "0")} (at position ${position})`.replace(
-            "should not contain non-printable character",
-            "invalid character",
-          ),
-      });
-    }
-    position++;
+  for (const { 0: character, index } of manager.matchAll(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu)) {
+    const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
+    const position = Buffer.byteLength(manager.slice(0, index));
+    errors.push(invalid("fieldManager", manager, `invalid character U+${code} (at position ${position})`));
   }
   return errors;
-}
-
-function goQuote(text: string): string {
-  return JSON.stringify(text).replace(/\\u00([0-9a-f]{2})/g, "\\x$1");
 }
 
 /** Who owns the written fields: the given manager, or the program that wrote. */
@@ -167,22 +154,25 @@ export function readDeleteOptions(
 }
 
 function optionsFromQuery(query: URLSearchParams): Record<string, unknown> {
-  const grace = query.get("gracePeriodSeconds");
+  const grace = integerOf(query, "gracePeriodSeconds");
   const policy = query.get("propagationPolicy");
   const orphan = query.get("orphanDependents");
   const dryRun = query.getAll("dryRun");
+  const preconditions = [...query].filter(([name]) => name === "uid" || name === "resourceVersion");
   return {
-    ...(grace === null ? {} : { gracePeriodSeconds: parseInteger(grace) }),
+    ...(preconditions.length === 0 ? {} : { preconditions: Object.fromEntries(preconditions) }),
+    ...(grace === undefined ? {} : { gracePeriodSeconds: grace }),
     ...(policy === null ? {} : { propagationPolicy: policy }),
-    ...(orphan === null ? {} : { orphanDependents: orphan !== "false" && orphan !== "0" }),
+    ...(orphan === null ? {} : { orphanDependents: isTrue(orphan) }),
     ...(dryRun.length === 0 ? {} : { dryRun }),
   };
 }
 
-/** An integer parameter, with Go's error text. */
-export function parseInteger(text: string): number {
-  if (!/^[+-]?\d+$/.test(text)) {
-    throw badRequest(`strconv.ParseInt: parsing ${JSON.stringify(text)}: invalid syntax`);
-  }
+/** An integer parameter of 64 bits; undefined where it is not given. */
+export function integerOf(query: URLSearchParams, name: string): number | undefined {
+  const text = query.get(name);
+  if (text === null) return undefined;
+  const problem = goIntegerProblem(text, "Int");
+  if (problem !== undefined) throw badRequest(problem);
   return Number(text);
 }

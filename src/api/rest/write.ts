@@ -13,6 +13,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { schemaNameOfKind } from "#kinds/protobuf.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import { keepSpellings } from "#kinds/spellings.ts";
+import { goIntegerProblem } from "#kinds/go/go-integer.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { keepTimesIfUnchanged, updateManagedFields } from "#patch/apply/managed-fields.ts";
@@ -33,6 +34,7 @@ import {
 import { decodeObject, expectedKind } from "#wire/body.ts";
 import type { ExpectedKind } from "#wire/body.ts";
 import type { Answer } from "#wire/answer.ts";
+import { checkWritten } from "./preconditions.ts";
 import { keepSystemFields, wipeSystemFields } from "./object-meta.ts";
 import { placeOf } from "#resources/stored.ts";
 import { liveObject, storedObject, versionsOf } from "#resources/versions.ts";
@@ -112,9 +114,11 @@ async function storeCandidate(
   metadata.uid = newUid(core.random);
   metadata.creationTimestamp = request.now;
   if (track) {
+    // The annotations that stand for a status are owned, and go with the status.
+    const updated = { ...object, metadata: withVersionAnnotations(resource, object) };
     updateManagedFields({
       live: undefined,
-      updated: object,
+      updated,
       blank: resource.custom ? undefined : zeroOf(resource.kind.schemaName),
       manager: managerOf(options, request.http),
       apiVersion: resource.groupVersion,
@@ -123,6 +127,7 @@ async function storeCandidate(
       versions: versionsOf(core.registry, resource),
       resetFields: resource.kind.resetFields,
     });
+    if (updated.metadata.managedFields !== undefined) metadata.managedFields = updated.metadata.managedFields;
   }
   const admission = {
     operation: "CREATE" as const,
@@ -318,13 +323,7 @@ async function decideUpdate(
     keepSpellings(object, live, findSchema(kind.schemaName));
   const givenVersion = object.metadata.resourceVersion ?? "";
   object.metadata.resourceVersion = live.metadata.resourceVersion ?? "";
-  if (resource.conversion !== undefined) {
-    // What its version alone can't say stands in annotations, which the writer then owns.
-    const { metadata } = resource.conversion.fromStorage(
-      resource.conversion.toStorage(structuredClone(object)),
-    );
-    if (metadata.annotations !== undefined) object.metadata.annotations = metadata.annotations;
-  }
+  object.metadata = withVersionAnnotations(resource, object);
   if (tracks) {
     updateManagedFields({
       live,
@@ -369,6 +368,13 @@ async function decideUpdate(
   keepTimesIfUnchanged(normal, live);
   const stored = await storedObject(resource, normal);
   return { type: isDelete ? "delete" : "put", object: stored, companions, writer };
+}
+
+/** The metadata, with annotations for what the object's version alone can't say. Its writer owns them. */
+function withVersionAnnotations({ kind, conversion }: Resource, object: KubeObject): KubeObject["metadata"] {
+  if (conversion === undefined || kind.versionAnnotations === undefined) return object.metadata;
+  const { annotations } = conversion.fromStorage(conversion.toStorage(structuredClone(object))).metadata;
+  return annotations === undefined ? object.metadata : { ...object.metadata, annotations };
 }
 
 /** The kind's strategy for a changed object. Throws Invalid with everything that is wrong. */
@@ -434,8 +440,7 @@ function throwIfInvalid(
   if (errors.length === 0) return;
   // Upstream allocates before it validates: what is wrong with addresses and ports is then all it says.
   resource.companions?.(copyOf(object), live, dryRun);
-  // Upstream has one internal type of both kinds of events, of the core group.
-  const group = resource.kind.kind === "Event" && !resource.custom ? "" : resource.kind.group;
+  const group = resource.kind.internalGroup ?? resource.kind.group;
   throw invalidError({ group, kind: resource.kind.kind, name: object.metadata.name ?? "" }, errors);
 }
 
@@ -466,30 +471,20 @@ function checkVersion(request: ResourceRequest, object: KubeObject, live: KubeOb
   const { resource, info } = request;
   const version = object.metadata.resourceVersion ?? "";
   if (version === "" || version === "0") return;
-  if (!/^\d+$/.test(version)) {
-    throw unclassifiedError(`strconv.ParseUint: parsing ${JSON.stringify(version)}: invalid syntax`);
-  }
+  const problem = goIntegerProblem(version, "Uint");
+  if (problem !== undefined) throw unclassifiedError(problem);
   if (version !== live.metadata.resourceVersion) {
     throw conflictError(resource.groupResource, info.name, modifiedMessage);
   }
 }
 
 function checkUid(
-  request: ResourceRequest,
+  { resource, namespace, info }: ResourceRequest,
   uid: string | undefined,
   live: KubeObject | undefined,
   dryRun: boolean,
 ): void {
-  const { resource, info } = request;
-  if ((uid ?? "") === "" || uid === live?.metadata.uid) return;
-  // A dry run does not reach the part of upstream's storage that knows the common beginning of all keys.
-  const prefix = (resource.stored?.keyPrefix ?? "").replace(dryRun ? /^\/registry/ : "", "");
-  const key = prefix + (request.namespace === "" ? "" : `${request.namespace}/`) + info.name;
-  throw conflictError(
-    resource.groupResource,
-    info.name,
-    `StorageError: invalid object, Code: 4, Key: ${key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: ${uid}, UID in object meta: ${live?.metadata.uid ?? ""}`,
-  );
+  checkWritten(placeOf(resource, namespace, info.name), { uid }, live, dryRun);
 }
 
 export function checkNames(request: ResourceRequest, object: KubeObject): void {

@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { goIntegerProblem } from "#kinds/go/go-integer.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiCore, ApiRequest, ResourceRequest } from "../api-core.ts";
 import { joinSockets, relayedAnswer, requestOver } from "../listener/relay.ts";
@@ -112,11 +113,9 @@ async function podLog(agents: AgentProxy, core: ApiCore, request: ResourceReques
   checkLogOptions(request.query, request.info.name);
   const pod = await readPod(core, request);
   const container = chooseContainer(pod, request.query.get("container"));
-  const nodeName = pod.spec.nodeName ?? "";
-  // A pod that no node has yet has no logs: upstream answers with nothing.
-  if (nodeName === "") {
-    return rawAnswer({ status: 200, headers: { "content-type": "text/plain" }, body: new Uint8Array() });
-  }
+  // A pod that no node has yet has no logs.
+  if (!pod.spec.nodeName) return rawAnswer({ status: 204, headers: {}, body: new Uint8Array() });
+  const nodeName = await nodeOf(core, pod);
   const query = new URLSearchParams(request.query);
   query.delete("container");
   // Clients write True and 1 as well.
@@ -146,21 +145,26 @@ export async function readPod(core: ApiCore, request: ApiRequest): Promise<PodOb
 function chooseContainer(pod: PodObject, wanted: string | null): string {
   const name = pod.metadata.name ?? "";
   const containers = pod.spec.containers.map((each) => each.name);
-  const others = [...(pod.spec.initContainers ?? []), ...(pod.spec.ephemeralContainers ?? [])].map(
-    (each) => each.name,
-  );
+  const { initContainers = [], ephemeralContainers = [] } = pod.spec;
+  const all = [...initContainers, ...pod.spec.containers, ...ephemeralContainers].map((each) => each.name);
   if (wanted !== null && wanted !== "") {
-    if ([...containers, ...others].includes(wanted)) return wanted;
+    if (all.includes(wanted)) return wanted;
     throw badRequest(`container ${wanted} is not valid for pod ${name}`);
   }
   const annotated = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
   if (annotated !== undefined && containers.includes(annotated)) return annotated;
   const first = containers[0] ?? "";
   if (containers.length === 1) return first;
-  const list = containers.join(" ");
-  const inits = (pod.spec.initContainers ?? []).map((each) => each.name);
-  const initText = inits.length === 0 ? "" : ` or one of the init containers: [${inits.join(" ")}]`;
-  throw badRequest(`a container name must be specified for pod ${name}, choose one of: [${list}]${initText}`);
+  throw badRequest(`a container name must be specified for pod ${name}, choose one of: [${all.join(" ")}]`);
+}
+
+/** The name of the pod's node, which exists. */
+async function nodeOf(core: ApiCore, { metadata, spec: { nodeName = "" } }: PodObject): Promise<string> {
+  if (nodeName === "") throw badRequest(`pod ${metadata.name ?? ""} does not have a host assigned`);
+  const place = placeOf(core.registry.builtIn("", "nodes"), "", nodeName);
+  if ((core.store.cached(place) ?? (await core.store.readNewest(place))) !== undefined) return nodeName;
+  // Upstream calls whatever it misses here by the resource of the request.
+  throw notFoundError({ group: "", resource: "pods" }, nodeName);
 }
 
 /** Where a session with a pod's container goes: its node, and the agent's path. */
@@ -174,18 +178,21 @@ export async function sessionTarget(
   const pod = await readPod(core, request);
   const { namespace, name } = request.info;
   const base = [namespace, name].map(encodeURIComponent).join("/");
-  const assigned = (): string => {
-    const nodeName = pod.spec.nodeName ?? "";
-    if (nodeName === "") throw badRequest(`pod ${name} does not have a host assigned`);
-    return nodeName;
-  };
   if (subresource === "portforward") {
     const query = new URLSearchParams();
-    for (const port of request.query.getAll("ports")) query.append("port", port);
-    return { nodeName: assigned(), target: `/portForward/${base}?${query.toString()}` };
+    for (const ports of request.query.getAll("ports")) {
+      const problem = ports
+        .split(",")
+        .map((each) => goIntegerProblem(each, "Uint"))
+        .find(Boolean);
+      if (problem !== undefined) throw badRequest(`cannot convert to []int32: ${problem}`);
+      query.append("port", ports);
+    }
+    return { nodeName: await nodeOf(core, pod), target: `/portForward/${base}?${query.toString()}` };
   }
   if (subresource !== "exec" && subresource !== "attach") throw noSuchResource();
   const container = chooseContainer(pod, request.query.get("container"));
+  const nodeName = await nodeOf(core, pod);
   if (subresource === "exec" && request.query.getAll("command").length === 0) {
     throw badRequest("you must specify at least 1 command for the container");
   }
@@ -196,7 +203,7 @@ export async function sessionTarget(
   }
   for (const command of request.query.getAll("command")) query.append("command", command);
   return {
-    nodeName: assigned(),
+    nodeName,
     target: `/${subresource}/${base}/${encodeURIComponent(container)}?${query.toString()}`,
   };
 }

@@ -1,5 +1,6 @@
 /** Pod subresources that act on the stored Pod: binding (scheduling) and eviction (deletion within a budget). */
 import { StatusError } from "#base/errors.ts";
+import { describeErrors, notSupported, required } from "#kinds/field-error.ts";
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import type { LabelSelector } from "#kinds/label-selector.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -7,7 +8,8 @@ import { findSchema } from "#kinds/schemas.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { updateManagedFields } from "#patch/apply/managed-fields.ts";
 import type { Answer } from "#wire/answer.ts";
-import { checkPreconditions, deleteOne } from "../rest/delete.ts";
+import { deleteOne } from "../rest/delete.ts";
+import { checkPreconditions, checkWritten } from "../rest/preconditions.ts";
 import { ensureNamespace, normalForm, resetFieldsOf } from "../rest/write.ts";
 import { readDeleteOptions, readWriteOptions } from "../rest/write-options.ts";
 import type { DeleteOptions } from "../rest/write-options.ts";
@@ -49,17 +51,9 @@ export const bindingHandlers: MethodHandlers = {
     ensureNamespace(request, binding);
     const name =
       request.resource.kind.plural === "bindings" ? (binding.metadata.name ?? "") : request.info.name;
-    if (binding.metadata.name !== undefined && binding.metadata.name !== name) {
-      throw badRequest("name in URL does not match name in Binding object");
-    }
-    if (binding.metadata.name === undefined)
-      throw badRequest("name in URL does not match name in Binding object");
-    const target = binding["target"] as { kind?: string; name?: string } | undefined;
-    if (target?.kind !== undefined && target.kind !== "" && target.kind !== "Node") {
-      throw badRequest(`invalid: target.kind: must be Node, not ${target.kind}`);
-    }
-    const nodeName = target?.name ?? "";
-    if (nodeName === "") throw badRequest("invalid: target.name: Required value");
+    if (name === "") throw badRequest("Name parameter required.");
+    if (binding.metadata.name !== name) throw badRequest("name in URL does not match name in Binding object");
+    const nodeName = targetOf(binding);
     await admitPosted(core, request, { name, object: binding, speaks: expected, options });
     const pods = core.registry.builtIn("", "pods");
     const place = placeOf(pods, request.namespace, name);
@@ -67,33 +61,34 @@ export const bindingHandlers: MethodHandlers = {
     await core.store.update(place, control, (current) => {
       if (current === undefined) throw notFoundError(place.groupResource, name);
       const pod = current.object as PodObject;
-      checkBindable(pod, binding, nodeName, place.groupResource);
+      checkWritten(place, binding.metadata, pod, options.dryRun);
+      checkBindable(pod);
       bind(pod, binding, nodeName, request.now);
-      return { type: "put", object: pod };
+      return { type: "put", object: normalForm(pods, pod) };
     });
     return created;
   },
 };
 
-function checkBindable(
-  pod: PodObject,
-  binding: KubeObject,
-  nodeName: string,
-  resource: { group: string; resource: string },
-): void {
+/** The name of the node. Upstream gives what is wrong here no reason, and so it is a 500. */
+function targetOf(binding: KubeObject): string {
+  const { kind = "", name = "" } = (binding["target"] ?? {}) as { kind?: string; name?: string };
+  const errors =
+    kind === "" || kind === "Node" ? [] : [notSupported("target.kind", kind, ["Node", "<empty>"])];
+  if (name === "") errors.push(required("target.name"));
+  if (errors.length > 0) throw unclassifiedError(describeErrors(errors));
+  return name;
+}
+
+function checkBindable(pod: PodObject): void {
   const name = pod.metadata.name ?? "";
   const refuse = (why: string): StatusError =>
-    conflictError({ ...resource, resource: "pods/binding" }, name, why);
-  if (binding.metadata.uid !== undefined && binding.metadata.uid !== pod.metadata.uid) {
-    throw refuse(
-      `Precondition failed: UID in precondition: ${binding.metadata.uid}, UID in object meta: ${pod.metadata.uid ?? ""}`,
-    );
-  }
+    conflictError({ group: "", resource: "pods/binding" }, name, why);
   if (pod.metadata.deletionTimestamp !== undefined) {
     throw refuse(`pod ${name} is being deleted, cannot be assigned to a host`);
   }
   if ((pod.spec.nodeName ?? "") !== "")
-    throw refuse(`pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName ?? nodeName)}`);
+    throw refuse(`pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName)}`);
   if ((pod.spec.schedulingGates ?? []).length > 0) {
     throw refuse(`pod ${name} has non-empty .spec.schedulingGates`);
   }

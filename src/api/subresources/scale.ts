@@ -3,7 +3,6 @@
  * its replicas back into the object.
  */
 import { setMember } from "#base/member.ts";
-import { decode } from "#kinds/decode.ts";
 import { invalid, invalidError } from "#kinds/field-error.ts";
 import { nonNegativeErrors } from "#kinds/int-or-string.ts";
 import type { ScaleDescription } from "#kinds/kind.ts";
@@ -14,13 +13,15 @@ import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { applyPatch, isOwned, updateManagedFields } from "#patch/apply/managed-fields.ts";
-import { cloneJson, isObject, own, sortedByKey } from "#base/json.ts";
+import { cloneJson, own } from "#base/json.ts";
+import { requireTyped } from "#patch/apply/validate-typed.ts";
 import { applyJsonPatch } from "#patch/json-patch.ts";
 import { applyMergePatch } from "#patch/merge-patch.ts";
 import { applyStrategicMergePatch } from "#patch/strategic.ts";
 import type { Resource } from "#resources/registry.ts";
 import type { Answer } from "#wire/answer.ts";
-import { noteDuplicates, parseApplied, parsePatch, patchFormat } from "../rest/patch.ts";
+import { decodePatched, noteDuplicates, parseApplied, parsePatch, patchFormat } from "../rest/patch.ts";
+import type { ParsedPatch } from "../rest/patch.ts";
 import { placeOf } from "#resources/stored.ts";
 import { servedObject, versionsOf } from "#resources/versions.ts";
 import { applyUpdate, checkNames } from "../rest/write.ts";
@@ -68,7 +69,7 @@ export const scaleHandlers: MethodHandlers = {
     if (format === "apply") return applyScale(core, request, options);
     const patch = parsePatch(request.http, format, options.fieldValidation);
     return writeScale(core, request, options, (live) => {
-      const scale = patchedScale(request, live, patch.value, format);
+      const scale = patchedScale(request, live, patch, format, options);
       checkNames(request, scale);
       return scale;
     });
@@ -79,10 +80,11 @@ export const scaleHandlers: MethodHandlers = {
 const noReplicas = -(2 ** 31);
 
 function patchedScale(
-  { resource }: ResourceRequest,
+  { resource, warnings }: ResourceRequest,
   live: KubeObject,
-  patch: unknown,
+  { value: patch, problems }: ParsedPatch,
   format: "json" | "merge" | "strategic",
+  options: WriteOptions,
 ): Scale {
   const scale = scaleOf(resource, live);
   const { managedFields } = live.metadata;
@@ -98,14 +100,8 @@ function patchedScale(
       : format === "merge"
         ? applyMergePatch(document, patch)
         : applyStrategicMergePatch(document as never, cloneJson(patch), findSchema(schemaName), findSchema);
-  const decoded = decode(schemaName, result);
-  const problem = decoded.errors[0];
-  if (problem !== undefined) {
-    throw invalidError({ group: "", kind: "", name: "" }, [
-      invalid("patch", JSON.stringify(isObject(result) ? sortedByKey(result) : result), problem),
-    ]);
-  }
-  const changed = decoded.object as unknown as Scale;
+  const strategic = format === "strategic" ? patch : undefined;
+  const changed: Scale = decodePatched(scaleKind, result, problems, options, warnings, strategic);
   if (changed.spec?.replicas === noReplicas)
     throw badRequest(`the spec replicas field "${path}" cannot be empty`);
   return changed;
@@ -120,13 +116,13 @@ async function applyScale(core: ApiCore, request: ResourceRequest, options: Writ
     kind: resource.kind.kind,
     metadata: structuredClone(applied.metadata),
   };
-  const replicas = replicasOf(request, applied as Scale);
-  setPath(configuration, descriptionOf(resource).specReplicasPath, replicas);
   return update(core, request, options, undefined, (live) => {
     if (resource.custom)
       throw unclassifiedError(
         `failed to convert new object (/${request.info.name}; autoscaling/v1, Kind=Scale) to proper version: request to convert CR to an invalid group/version: autoscaling/v1`,
       );
+    requireTyped(applied, findSchema(schemaName), findSchema, "failed to create typed patch object OBJECT");
+    setPath(configuration, descriptionOf(resource).specReplicasPath, replicasOf(request, applied));
     const result = applyPatch({
       live: withFirstManager(resource, withoutZero(resource, live)),
       applied: configuration,

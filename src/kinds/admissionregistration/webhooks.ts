@@ -148,8 +148,8 @@ export function webhookClientErrors({ url, service }: Webhook["clientConfig"], p
   if (service === undefined) return webhookUrlErrors(url ?? "", `${path}.url`);
   const errors: FieldError[] = [];
   // Upstream passes these two in the wrong order and names the other one.
-  if (!service.namespace) errors.push(required(`${path}.service.name`, "service name is required"));
-  if (!service.name) errors.push(required(`${path}.service.namespace`, "service namespace is required"));
+  if (!service.namespace) errors.push(required(`${path}.service.name`));
+  if (!service.name) errors.push(required(`${path}.service.namespace`));
   const port = service.port ?? 443;
   if (port < 1 || port > 65535)
     errors.push(

@@ -16,6 +16,7 @@ export const event = defineKind<EventObject>({
   metadataChecks: [],
   verbs: allVerbs,
   createOnUpdate: true,
+  deletion: { defaultPropagation: "none" },
   validateName: pathSegmentErrors,
   validate: (event) => legacyErrors(event, "reportingComponent"),
   validateUpdate: (event) => legacyErrors(event, "reportingComponent"),

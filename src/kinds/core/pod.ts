@@ -122,12 +122,16 @@ export const pod = defineKind<PodObject>({
   },
   fieldSelectors: {
     "spec.nodeName": ({ spec }) => spec.nodeName ?? "",
+    // The field's name in the first clients.
+    "spec.host": ({ spec }) => spec.nodeName ?? "",
     "spec.restartPolicy": ({ spec }) => spec.restartPolicy ?? "",
     "spec.schedulerName": ({ spec }) => spec.schedulerName ?? "",
     "spec.serviceAccountName": ({ spec }) => spec.serviceAccountName ?? "",
     "spec.hostNetwork": ({ spec }) => String(spec.hostNetwork ?? false),
     "status.phase": ({ status }) => status?.phase ?? "",
     "status.podIP": ({ status }) => status?.podIPs?.[0]?.ip ?? status?.podIP ?? "",
+    // Upstream takes this one, and has no value for it.
+    "status.podIPs": () => "",
     "status.nominatedNodeName": ({ status }) => status?.nominatedNodeName ?? "",
   },
   columns: podColumns,

@@ -97,12 +97,13 @@ function validateSlice({ addressType, endpoints, ports }: EndpointSliceObject): 
   if (addressType === "") errors.push(required("addressType"));
   else if (!addressTypes.includes(addressType))
     errors.push(notSupported("addressType", addressType, addressTypes));
+  if ((ports ?? []).length > 20000) errors.push(tooMany("ports", ports?.length ?? 0, 20000));
+  else errors.push(...validatePorts(ports ?? []));
   if ((endpoints ?? []).length > 1000) errors.push(tooMany("endpoints", endpoints?.length ?? 0, 1000));
   else
     for (const [index, each] of (endpoints ?? []).entries())
       errors.push(...validateEndpoint(each, addressType, `endpoints[${index}]`));
-  if ((ports ?? []).length > 20000) return [...errors, tooMany("ports", ports?.length ?? 0, 20000)];
-  return [...errors, ...validatePorts(ports ?? [])];
+  return errors;
 }
 
 function validateEndpoint(endpoint: Endpoint, addressType: string, path: string): FieldError[] {

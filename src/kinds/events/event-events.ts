@@ -17,7 +17,9 @@ export const eventEvents = defineKind<EventObject>({
   schemaName: "io.k8s.api.events.v1.Event",
   verbs: allVerbs,
   metadataChecks: ["change"],
+  internalGroup: "",
   createOnUpdate: true,
+  deletion: { defaultPropagation: "none" },
   validate: validateEvent,
   validateUpdate: (object, old) => [
     ...legacyErrors(object, "reportingController"),

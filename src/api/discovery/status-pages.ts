@@ -1,0 +1,85 @@
+/** /statusz and /flagz: what the server says of itself, as text for people or as an object of config.k8s.io. */
+import { StatusError } from "#base/errors.ts";
+import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import type { Clock } from "#base/ports.ts";
+import { kubernetesLevel, kubernetesVersion } from "#base/version.ts";
+import { timestamp } from "#resources/generated.ts";
+import { finish } from "#wire/encode.ts";
+import { clausesOf } from "#wire/negotiate.ts";
+import type { ApiServerOptions } from "../options.ts";
+
+export interface ServerStatus {
+  clock: Clock;
+  startedMs: number;
+  /** The server's settings, named as the flags with which kube-apiserver would get them. */
+  flags: () => Readonly<Record<string, string>>;
+}
+
+/** By this name tools know the program that serves the API. */
+const component = "kube-apiserver";
+
+export function statusPage(http: HttpRequest, { clock, startedMs }: ServerStatus): HttpResponse {
+  const status = {
+    startTime: timestamp(startedMs),
+    uptimeSeconds: Math.max(0, Math.floor((clock.nowMs() - startedMs) / 1000)),
+    binaryVersion: kubernetesVersion.slice("v".length),
+    emulationVersion: kubernetesLevel,
+    paths: ["/flagz", "/healthz", "/livez", "/metrics", "/readyz", "/version"],
+  };
+  return page(http, "Statusz", status, {
+    Started: status.startTime,
+    Up: `${status.uptimeSeconds} s`,
+    "Binary version": status.binaryVersion,
+    "Emulation version": status.emulationVersion,
+    Paths: status.paths.join(" "),
+  });
+}
+
+/** What of the options is a setting, and is no secret. */
+export function flagsOf(
+  { serviceAccounts, serviceCidr, nodePorts }: ApiServerOptions,
+  at: ApiServerOptions["advertise"],
+): Record<string, string> {
+  return {
+    ...(at && { "advertise-address": at.address, "secure-port": String(at.port) }),
+    "service-account-issuer": serviceAccounts.issuer,
+    "service-cluster-ip-range": serviceCidr,
+    ...(nodePorts && { "service-node-port-range": `${nodePorts.first}-${nodePorts.last}` }),
+  };
+}
+
+export function flagsPage(http: HttpRequest, server: ServerStatus): HttpResponse {
+  const flags = server.flags();
+  return page(http, "Flagz", { flags }, flags);
+}
+
+/** The object is given only to who names its kind and version: the text promises nothing. */
+function page(
+  { headers }: HttpRequest,
+  kind: string,
+  fields: object,
+  lines: Readonly<Record<string, string>>,
+): HttpResponse {
+  for (const { type, subtype, parameters } of clausesOf(headers["accept"] || "*/*")) {
+    if (["*/*", "text/*", "text/plain"].includes(`${type}/${subtype}`)) return textPage(kind, lines);
+    const version = parameters.get("v") ?? "";
+    if (type !== "application" || (subtype !== "json" && subtype !== "yaml")) continue;
+    if (parameters.get("as") !== kind || parameters.get("g") !== "config.k8s.io") continue;
+    if (version !== "v1beta1" && version !== "v1alpha1") continue;
+    const object = { kind, apiVersion: `config.k8s.io/${version}`, metadata: { name: component }, ...fields };
+    return finish(200, object, { format: subtype, pretty: false, as: undefined });
+  }
+  throw new StatusError(
+    "NotAcceptable",
+    "only the following media types are accepted: application/json, application/yaml, text/plain",
+  );
+}
+
+function textPage(kind: string, lines: Readonly<Record<string, string>>): HttpResponse {
+  const body = Object.entries(lines).map(([name, value]) => `${name}: ${value}\n`);
+  return {
+    status: 200,
+    headers: { "content-type": "text/plain; charset=utf-8" },
+    body: Buffer.from(`${component} ${kind.toLowerCase()}\n\n${body.join("")}`),
+  };
+}

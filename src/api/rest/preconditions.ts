@@ -1,0 +1,89 @@
+/** Refuses a write or deletion that was meant for another object of the same name, or for another version of it. */
+import { conflictError } from "#base/status.ts";
+import type { GroupResource } from "#base/status.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { CurrentState, ObjectPlace } from "#resources/object-store.ts";
+import { objectKey } from "#resources/registry.ts";
+import type { Resource } from "#resources/registry.ts";
+import type { DeleteOptions } from "./write-options.ts";
+
+interface Preconditions {
+  uid?: string | undefined;
+  resourceVersion?: string | undefined;
+}
+
+/** Of an update or a binding, where an empty one is none. */
+export function checkWritten(
+  { stored, groupResource, namespace, name }: ObjectPlace,
+  { uid, resourceVersion }: Preconditions,
+  live: KubeObject | undefined,
+  dryRun: boolean,
+): void {
+  const failure = failureOf({ uid: uid || undefined, resourceVersion: resourceVersion || undefined }, live);
+  if (failure === undefined) return;
+  // A dry run does not reach the part of upstream's storage that knows the common beginning of all keys.
+  const key = objectKey(stored, namespace, name).replace(dryRun ? /^\/registry/ : "", "");
+  throw conflictError(
+    groupResource,
+    name,
+    `StorageError: invalid object, Code: 4, Key: ${key}, ResourceVersion: 0, AdditionalErrorMsg: ${failure}`,
+  );
+}
+
+/** Of a deletion or an eviction. */
+export function checkPreconditions(
+  resource: Resource,
+  current: Pick<CurrentState, "object">,
+  { preconditions }: DeleteOptions,
+): void {
+  if (preconditions === undefined) return;
+  const { metadata } = current.object;
+  if (isDefinition(resource) || isNamespace(resource)) {
+    // These have a deletion of their own in upstream, which words this otherwise.
+    const failure = failureOf(preconditions, current.object);
+    if (failure !== undefined) throw conflictError(resource.groupResource, metadata.name ?? "", failure);
+    return;
+  }
+  const subject: GroupResource = {
+    group: resource.kind.internalGroup ?? resource.kind.group,
+    resource: resource.kind.kind,
+  };
+  const name = metadata.name ?? "";
+  if (preconditions.uid !== undefined && preconditions.uid !== metadata.uid) {
+    throw conflictError(
+      subject,
+      name,
+      `the UID in the precondition (${preconditions.uid}) does not match the UID in record (${metadata.uid ?? ""}). The object might have been deleted and then recreated`,
+    );
+  }
+  if (
+    preconditions.resourceVersion !== undefined &&
+    preconditions.resourceVersion !== metadata.resourceVersion
+  ) {
+    throw conflictError(
+      subject,
+      name,
+      `the ResourceVersion in the precondition (${preconditions.resourceVersion}) does not match the ResourceVersion in record (${metadata.resourceVersion ?? ""}). The object might have been modified`,
+    );
+  }
+}
+
+export function isDefinition({ kind }: Resource): boolean {
+  return kind.group === "apiextensions.k8s.io" && kind.plural === "customresourcedefinitions";
+}
+
+function isNamespace({ kind }: Resource): boolean {
+  return kind.group === "" && kind.plural === "namespaces";
+}
+
+function failureOf(preconditions: Preconditions, live: KubeObject | undefined): string | undefined {
+  for (const [field, name] of [
+    ["uid", "UID"],
+    ["resourceVersion", "ResourceVersion"],
+  ] as const) {
+    const [wanted, found = ""] = [preconditions[field], live?.metadata[field]];
+    if (wanted !== undefined && wanted !== found)
+      return `Precondition failed: ${name} in precondition: ${wanted}, ${name} in object meta: ${found}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,26 @@
+/** Warns of formats in a CustomResourceDefinition that nothing checks. */
+import { isObject } from "#base/json.ts";
+import type { Schema } from "#kinds/schema.ts";
+import type { CustomResourceDefinition } from "./definition.ts";
+import { hasKnownFormat } from "./formats.ts";
+
+/** Of an update, only those that the stored definition does not have. */
+export function formatWarnings(crd: CustomResourceDefinition, old?: CustomResourceDefinition): string[] {
+  const stored = new Set(old === undefined ? [] : unknownFormats(old));
+  return unknownFormats(crd)
+    .filter((format) => !stored.has(format))
+    .map((format) => `unrecognized format ${JSON.stringify(format)}`);
+}
+
+function unknownFormats({ spec }: CustomResourceDefinition): string[] {
+  const found = new Set<string>();
+  const visit = (schema: Schema | boolean | undefined): void => {
+    if (!isObject(schema)) return;
+    const { format = "", items, allOf = [], anyOf = [], oneOf = [], not, properties = {} } = schema as Schema;
+    if (format !== "" && !hasKnownFormat(schema)) found.add(format);
+    for (const each of [items, ...allOf, ...anyOf, ...oneOf, not, ...Object.values(properties)]) visit(each);
+    visit((schema as Schema).additionalProperties);
+  };
+  for (const { schema } of spec.versions) visit(schema?.openAPIV3Schema);
+  return [...found];
+}

@@ -1,0 +1,48 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Schema } from "#kinds/schema.ts";
+import type { CustomResourceDefinition } from "./definition.ts";
+import { formatWarnings } from "./format-warnings.ts";
+import { validateValue } from "./validate-value.ts";
+
+function messages(value: unknown, schema: Schema, old?: unknown): string[] {
+  return validateValue(value, schema, "n", old).map(({ message }) => message.replace(/^[^:]*: [^:]*: /, ""));
+}
+
+test("numbers stay within their type and format, unless they are stored", () => {
+  const int32: Schema = { type: "integer", format: "int32" };
+  assert.deepEqual(messages(-(2 ** 31), int32), []);
+  assert.deepEqual(messages(2 ** 31, int32), [
+    "Checked value must be of type integer with format int32 in n",
+  ]);
+  assert.deepEqual(messages(2 ** 31, int32, 2 ** 31), []);
+  assert.deepEqual(messages(1e19, { type: "integer", format: "int64" }), [
+    'n in body must be of type int64: "float64"',
+    "Checked value must be of type integer with format int64 in n",
+  ]);
+  assert.deepEqual(messages(1.5, { type: "integer" }), [
+    'n in body must be of type integer: "number"',
+    "Checked value must be of type integer (default format) in n",
+  ]);
+  assert.equal(messages(3.5e38, { type: "number", format: "float" }).length, 1);
+  assert.deepEqual(messages(3.5e38, { type: "number", format: "double" }), []);
+});
+
+test("names are a format", () => {
+  assert.deepEqual(messages("a.b", { type: "string", format: "k8s-long-name" }), []);
+  assert.deepEqual(messages("a.b", { type: "string", format: "k8s-short-name" }), [
+    'n in body must be of type k8s-short-name: "a.b"',
+  ]);
+});
+
+test("a format that its type does not have is warned of when it is new", () => {
+  const definition = (properties: Record<string, Schema>) =>
+    ({ spec: { versions: [{ schema: { openAPIV3Schema: { properties } } }] } }) as CustomResourceDefinition;
+  const old = {
+    a: { type: "integer", format: "uint8" },
+    b: { type: "string", format: "date-time" },
+  } as const;
+  const more = { ...old, c: { type: "array", items: { type: "string", format: "int32" } } } as const;
+  assert.deepEqual(formatWarnings(definition(old)), ['unrecognized format "uint8"']);
+  assert.deepEqual(formatWarnings(definition(more), definition(old)), ['unrecognized format "int32"']);
+});
