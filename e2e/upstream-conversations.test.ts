@@ -5,7 +5,7 @@ import { needs } from "#base/needs.test-suite.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { startBoth } from "./upstream/both.ts";
 import type { SurfaceDifference } from "./upstream/surface.ts";
-import { compareMetrics, compareOpenApi, compareSurface } from "./upstream/surface.ts";
+import { compareMetrics, compareSurface } from "./upstream/surface.ts";
 import { converse, describeDifference } from "./upstream/conversations.ts";
 
 /** Conversations that come upon what is known to differ. */
@@ -34,7 +34,6 @@ test("conversations as with upstream", { skip: !hasUpstream && needs.condaForge 
   };
   try {
     await compareSurface(both, /./, onSurface);
-    await compareOpenApi(both, onSurface);
     await compareMetrics(both, onSurface);
     for (const talk of talks)
       await converse({

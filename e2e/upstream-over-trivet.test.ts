@@ -18,6 +18,9 @@ if (hasUpstream) keepToLoopback();
 
 const skip = hasUpstream ? missingConversations : needs.condaForge;
 
+/** Conversations that the peer, 1.34, answers otherwise than 1.36 over any datastore. */
+const ofLaterLevels = ["MutatingAdmissionPolicy", "list/resource-version/future"];
+
 test("upstream's API server keeps its objects in Trivet's datastore", { skip }, async () => {
   const directory = mkdtempSync("/tmp/trivet-e2e-upstream-");
   const [port, etcdPort] = [await freePort(), await freePort()];
@@ -38,7 +41,11 @@ test("upstream's API server keeps its objects in Trivet's datastore", { skip }, 
     },
   });
   try {
-    const report = await replay(upstream.kubeconfigPath, directory, "^(watch|list)/");
+    const report = await replay(
+      upstream.kubeconfigPath,
+      directory,
+      `^(?!.*(${ofLaterLevels.join("|")}))(watch|list)/`,
+    );
     assert.ok(report.length > 50, `${report.length} conversations`);
     assert.deepEqual(
       report.filter(({ fails }) => fails.length > 0),

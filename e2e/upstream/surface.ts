@@ -1,6 +1,6 @@
 /**
  * Asks upstream's API server and Trivet's the same about all that is not an object: paths, methods and headers
- * that are odd, health, discovery, OpenAPI, metrics, identities. Prints what differs.
+ * that are odd, health, discovery, metrics, identities; and the rare requests of `object-requests.txt`. Prints what differs.
  *
  *   node e2e/upstream/surface.ts [--upstream KUBECONFIG] [--trivet KUBECONFIG] [--only REGEX]
  */
@@ -9,7 +9,6 @@ import { parseArgs } from "node:util";
 import { startBoth } from "./both.ts";
 import { inSameWords, isKnown } from "./known-differences.ts";
 import type { Server } from "./server.ts";
-import type { Json } from "./mutations.ts";
 
 export interface SurfaceDifference {
   about: string;
@@ -363,32 +362,6 @@ function onlyWhatDiffers(left: string, right: string): { upstream: string; trive
   return found.upstream === found.trivet ? { upstream: left, trivet: right } : found;
 }
 
-/** Compares OpenAPI v3 and v2 without descriptions. */
-export async function compareOpenApi(
-  servers: readonly [upstream: Server, trivet: Server],
-  report: (difference: SurfaceDifference) => void,
-): Promise<void> {
-  const read = async (path: string): Promise<Json[]> =>
-    await Promise.all(servers.map(async (server) => (await server.ask("GET", path)).body));
-  const indexes = (await read("/openapi/v3")) as { paths: Record<string, Json> }[];
-  const paths = new Set(indexes.flatMap((each) => Object.keys(each.paths)));
-  for (const document of ["/openapi/v2", ...[...paths].map((path) => `/openapi/v3/${path}`)]) {
-    const [upstream, trivet] = (await read(document)).map(withoutDescriptions);
-    for (const [place, left, right] of differences(upstream, trivet, ""))
-      // Without their hashes, both shared bodies have the same name.
-      if (!place.startsWith(" parameters body"))
-        report({ about: `${document} ${place}`, upstream: brief(left), trivet: brief(right) });
-  }
-}
-
-/** Shared parameters of v2 are named for their content; a reference stands in `allOf` where it is described. */
-function withoutDescriptions(document: Json): Json {
-  const text = JSON.stringify(document)
-    .replace(/"allOf":\[(?:\{("\$ref":"[^"]*")\})\]/g, "$1")
-    .replace(/("(?:#\/parameters\/)?[A-Za-z]+)-[\w-]{8}"/g, '$1"');
-  return JSON.parse(text) as Json;
-}
-
 /** Of a datastore file that Trivet's API server does not have, and of upstream's watches of itself. */
 const onlyUpstreams = new Set(["apiserver_longrunning_requests", "apiserver_storage_size_bytes"]);
 
@@ -412,27 +385,6 @@ function shapeOf(metrics: string, name: string): string {
   return `${type} ${labels.replaceAll(/="[^"]*"/g, "")}`;
 }
 
-function brief(value: Json | undefined): string {
-  return (JSON.stringify(value) ?? "nothing").slice(0, 300);
-}
-
-function* differences(
-  left: Json | undefined,
-  right: Json | undefined,
-  place: string,
-): Generator<[string, Json | undefined, Json | undefined]> {
-  if (left === right) return;
-  if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) {
-    yield [place, left, right];
-    return;
-  }
-  const [from, to] = [left, right] as Record<string, Json>[];
-  for (const key of new Set([...Object.keys(from!), ...Object.keys(to!)])) {
-    const isText = key === "description" && typeof (from![key] ?? to![key]) === "string";
-    if (!isText) yield* differences(from![key], to![key], `${place} ${key}`);
-  }
-}
-
 if (import.meta.main) {
   const { values } = parseArgs({
     options: {
@@ -446,7 +398,6 @@ if (import.meta.main) {
     console.log(`${about}\n  upstream: ${left}\n  trivet:   ${right}`.replaceAll("\n", "\n  "));
   const both = [servers.upstream, servers.trivet] as const;
   await compareSurface(both, new RegExp(values.only), report);
-  if (new RegExp(values.only).test("openapi")) await compareOpenApi(both, report);
   if (new RegExp(values.only).test("metrics")) await compareMetrics(both, report);
   await servers.close();
 }

@@ -12,63 +12,64 @@ import { customKind } from "./custom-kind.ts";
 import type { CustomKind } from "./custom-kind.ts";
 import type { CustomResourceDefinition } from "./definition.ts";
 
-test(
-  "recorded custom resources: decoding, defaults, validation",
-  { skip: goldenAbsent, todo: "the new kinds and rules of 1.36 are not all served" },
-  () => {
-    const differences: string[] = [];
-    let compared = 0;
-    for (const { file, scenario } of goldenScenarios("crd").map(withId)) {
-      let custom: CustomKind | undefined;
-      for (const step of scenario.steps) {
-        const body = step.request.method === "POST" ? safeBody(() => goldenBody(scenario, step)) : undefined;
-        if (body === undefined) continue;
-        if (step.request.path.endsWith("/customresourcedefinitions")) {
-          const crd = body as CustomResourceDefinition;
-          const [version] = crd.spec.versions;
-          if (step.response.status === 201 && version !== undefined && step.name === "define")
-            custom = customKind(crd, version);
-          if (step.response.status !== 422) continue;
-          compared++;
-          const errors = validateDefinition(withDefinitionDefaults(crd));
-          const message =
-            errors.length === 0
-              ? "valid"
-              : invalidError(
-                  { group: "apiextensions.k8s.io", kind: crd.kind ?? "", name: crd.metadata.name ?? "" },
-                  errors,
-                ).message;
-          if (message !== step.response.body?.["message"])
-            differences.push(
-              `${file}: ${step.name}: ${message}\n   instead of ${String(step.response.body?.["message"])}`,
-            );
-          continue;
-        }
-        if (custom === undefined || !step.request.path.includes("/widgets")) continue;
-        compared++;
-        const outcome = replay(custom, body as Record<string, unknown>);
-        const recorded = step.response.body;
-        const expected =
-          step.response.status >= 400
-            ? String(recorded?.["message"]).replace(
-                /^Widget in version "v1" cannot be handled as a Widget: /,
-                "",
-              )
-            : recorded?.["spec"];
-        const isStrict = step.request.query?.["fieldValidation"] === "Strict" || step.name === "duplicate";
-        if (!isStrict && recorded !== undefined && !equalJson(outcome, expected))
-          differences.push(
-            `${file}: ${step.name}: ${JSON.stringify(outcome)}\n   instead of ${JSON.stringify(expected)}`,
-          );
+test("recorded custom resources: decoding, defaults, validation", { skip: goldenAbsent }, () => {
+  const differences: string[] = [];
+  let compared = 0;
+  for (const { file, scenario } of goldenScenarios("crd").map(withId)) {
+    let custom: CustomKind | undefined;
+    let defined: CustomResourceDefinition | undefined;
+    for (const step of scenario.steps) {
+      if (step.name === "tighten" && defined !== undefined) {
+        const { spec } = goldenBody(scenario, step) as CustomResourceDefinition;
+        custom = customKind(defined, spec.versions[0]!);
       }
+      const body = step.request.method === "POST" ? safeBody(() => goldenBody(scenario, step)) : undefined;
+      if (body === undefined) continue;
+      if (step.request.path.endsWith("/customresourcedefinitions")) {
+        const crd = body as CustomResourceDefinition;
+        const [version] = crd.spec.versions;
+        if (step.response.status === 201 && version !== undefined && step.name === "define")
+          custom = customKind((defined = crd), version);
+        if (step.response.status !== 422) continue;
+        compared++;
+        const errors = validateDefinition(withDefinitionDefaults(crd));
+        const message =
+          errors.length === 0
+            ? "valid"
+            : invalidError(
+                { group: "apiextensions.k8s.io", kind: crd.kind ?? "", name: crd.metadata.name ?? "" },
+                errors,
+              ).message;
+        if (message !== step.response.body?.["message"])
+          differences.push(
+            `${file}: ${step.name}: ${message}\n   instead of ${String(step.response.body?.["message"])}`,
+          );
+        continue;
+      }
+      if (custom === undefined || !step.request.path.includes("/widgets")) continue;
+      compared++;
+      const outcome = replay(custom, body as Record<string, unknown>);
+      const recorded = step.response.body;
+      const expected =
+        step.response.status >= 400
+          ? String(recorded?.["message"]).replace(
+              /^Widget in version "v1" cannot be handled as a Widget: /,
+              "",
+            )
+          : recorded?.["spec"];
+      const isStrict = step.request.query?.["fieldValidation"] === "Strict" || step.name === "duplicate";
+      if (!isStrict && recorded !== undefined && !equalJson(outcome, expected))
+        differences.push(
+          `${file}: ${step.name}: ${JSON.stringify(outcome)}\n   instead of ${JSON.stringify(expected)}`,
+        );
     }
-    assert.ok(compared > 250, `compared ${compared}`);
-    assert.deepEqual(
-      differences.map((each) => each.slice(0, 300)),
-      [],
-    );
-  },
-);
+  }
+  assert.ok(compared > 250, `compared ${compared}`);
+  assert.deepEqual(
+    differences.map((each) => each.slice(0, 300)),
+    [],
+  );
+});
 
 /** Names contain a placeholder, which is no name. */
 function withId(

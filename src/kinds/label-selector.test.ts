@@ -36,7 +36,8 @@ test("broken selectors are refused in upstream's words", () => {
     "a in (": "unable to parse requirement: found '', expected: ',', ')' or identifier",
     "a,": "found '', expected: identifier after ','",
     "=a": "found '=', expected: !, identifier, or 'end of string'",
-    "a>x": `unable to parse requirement: values[0][a]: Invalid value: "x": for 'Gt', 'Lt' operators, the value must be an integer`,
+    "/a": 'unable to parse requirement: <nil>: Invalid value: "/a": prefix part must be non-empty',
+    "a>x": `unable to parse requirement: values[0]: Invalid value: "x": for 'Gt', 'Lt' operators, the value must be an integer`,
   };
   for (const [text, message] of Object.entries(cases))
     assert.throws(

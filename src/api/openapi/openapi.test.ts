@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { recordings } from "#base/golden.test-suite.ts";
 import type { Clock } from "#base/ports.ts";
+import { kubernetesLevel } from "#base/version.ts";
 import { allKinds } from "#kinds/all.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import { goldenAbsent } from "#patch/apply/golden-schemas.test-suite.ts";
@@ -27,7 +28,7 @@ const clock: Clock = {
 };
 const publisher = new OpenApiPublisher({
   kinds: () => allKinds.map((kind) => ({ kind })),
-  version: "1.32",
+  version: kubernetesLevel,
   clock,
 });
 
@@ -138,49 +139,58 @@ test("OpenAPI v2 has the same definitions", () => {
   assert.doesNotMatch(JSON.stringify(v2), /components\/schemas/);
 });
 
-test(
-  "paths, operation ids and schemas are upstream's",
-  { skip: goldenAbsent, todo: "the new kinds and rules of 1.36 are not all served" },
-  () => {
-    const folder = join(recordings, "facts/openapi-v3/");
-    let same = 0;
-    const differences: string[] = [];
-    const count = (isSame: boolean, what: string) => {
-      if (isSame) same++;
-      else differences.push(what);
-    };
-    for (const file of readdirSync(folder)) {
-      if (/index|openid|dot-well/.test(file)) continue;
-      const path = file.replace(".json", "").replaceAll("_", "/");
-      const recorded = JSON.parse(readFileSync(folder + file, "utf8")) as Document;
-      const made = documentOf(path);
-      for (const [name, schema] of Object.entries(recorded.components.schemas))
-        count(sameJson(made.components.schemas[name], schema), `${path} schema ${name}`);
-      for (const [name, item] of Object.entries(recorded.paths))
-        for (const [method, operation] of Object.entries(item))
-          count(
-            sameJson(made.paths[name]?.[method], operation),
-            `${path} ${name} ${method} ${operation.operationId ?? ""}`,
-          );
-    }
-    // Connections and reviews are described in less detail; two schemas have member names that the
-    // normalized recording and ours write differently.
-    const undescribed =
-      /proxy|attach|exec|portforward|\/log|binding|eviction|token|finalize|componentstatus|reviews|getCodeVersion|JSONSchemaProps|IngressRule/;
-    assert.deepEqual(
-      differences.filter((each) => !undescribed.test(each)),
-      [],
-    );
-    assert.ok(same >= 2080, `${same} are the same`);
-  },
-);
+test("paths, operation ids and schemas are upstream's", { skip: goldenAbsent }, () => {
+  const folder = join(recordings, "facts/openapi-v3/");
+  let same = 0;
+  const differences: string[] = [];
+  const count = (isSame: boolean, what: string) => {
+    if (isSame) same++;
+    else differences.push(what);
+  };
+  for (const file of readdirSync(folder)) {
+    if (/index|openid|dot-well/.test(file)) continue;
+    const path = file.replace(".json", "").replaceAll("_", "/");
+    const recorded = JSON.parse(readFileSync(folder + file, "utf8")) as Document;
+    const made = documentOf(path);
+    for (const [name, schema] of Object.entries(recorded.components.schemas))
+      count(sameJson(made.components.schemas[name], schema), `${path} schema ${name}`);
+    for (const [name, item] of Object.entries(recorded.paths))
+      for (const [method, operation] of Object.entries(item))
+        count(
+          sameJson(made.paths[name]?.[method], operation),
+          `${path} ${name} ${method} ${operation.operationId ?? ""}`,
+        );
+  }
+  assert.deepEqual(differences, []);
+  assert.ok(same >= 2080, `${same} are the same`);
+});
+
+test("OpenAPI v2 has upstream's paths and definitions", { skip: goldenAbsent }, () => {
+  type V2 = Record<"paths" | "definitions", Record<string, unknown>>;
+  // Shared parameters are named for their content, descriptions included.
+  const read = (text: string) => JSON.parse(text.replace(/(#\/parameters\/\w+)-[\w-]{8}/g, "$1")) as V2;
+  const recorded = read(readFileSync(join(recordings, "facts/openapi-v2.json"), "utf8"));
+  const made = read(publisher.v2().body);
+  const differing = (["paths", "definitions"] as const).flatMap((part) =>
+    Object.keys({ ...recorded[part], ...made[part] }).filter(
+      (name) => !sameJson(made[part][name], recorded[part][name]),
+    ),
+  );
+  // Upstream lists them for groups that it does not serve, too.
+  assert.deepEqual(
+    differing,
+    ["DeleteOptions", "WatchEvent"].map((kind) => `io.k8s.apimachinery.pkg.apis.meta.v1.${kind}`),
+  );
+});
 
 function sameJson(left: unknown, right: unknown): boolean {
   const normal = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(normal);
     if (typeof value !== "object" || value === null) return value;
+    // A reference stands in `allOf` where it has a description, and Trivet describes one field more.
+    const { allOf, ...rest } = value as Schema;
     return Object.fromEntries(
-      Object.entries(value)
+      Object.entries(allOf?.[0]?.$ref === undefined ? value : { ...rest, ...allOf[0] })
         .filter(([key, each]) => !(key === "description" && typeof each === "string"))
         .sort(([a], [b]) => (a < b ? -1 : 1))
         .map(([key, each]) => [key, normal(each)]),

@@ -263,9 +263,7 @@ class Scope {
 
   /** Kinds whose deletion answers the object: those that upstream registers so. */
   deletionAnswer(): string {
-    return answersDeletedObject(this.kind)
-      ? this.schemas.object
-      : `${meta}.Status`;
+    return answersDeletedObject(this.kind) ? this.schemas.object : `${meta}.Status`;
   }
 
   patchTypes(): string[] {

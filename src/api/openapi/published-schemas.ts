@@ -9,7 +9,7 @@ const prefix = "#/components/schemas/";
 
 /** Everything that the paths refer to, and what that refers to, sorted by name. */
 export function publishedSchemas(
-  paths: unknown,
+  paths: Json,
   lookup: (name: string) => Schema | undefined,
   descriptions: Descriptions,
 ): Json {
@@ -20,10 +20,20 @@ export function publishedSchemas(
     if (found.has(name)) continue;
     const schema = lookup(name);
     if (schema === undefined) continue;
-    found.set(name, published(described(name, schema, descriptions)));
+    const identities = identitiesOf(name, paths);
+    const own = identities === undefined ? {} : { "x-kubernetes-group-version-kind": identities };
+    found.set(name, { ...published(described(name, schema, descriptions)), ...own });
     collectReferences(schema, pending);
   }
   return Object.fromEntries([...found].sort(([left], [right]) => (left < right ? -1 : 1)));
+}
+
+/** Two kinds are part of every group. A document names them in the core group and in its own. */
+function identitiesOf(name: string, paths: Json): Json[] | undefined {
+  const kind = /\.meta\.v1\.(DeleteOptions|WatchEvent)$/.exec(name)?.[1];
+  if (kind === undefined) return undefined;
+  const [, root, group, version] = (Object.keys(paths).at(-1) ?? "").split("/");
+  return [{ group: "", kind, version: "v1" }, ...(root === "apis" ? [{ group, kind, version }] : [])];
 }
 
 function collectReferences(value: unknown, into: string[]): void {
