@@ -1,15 +1,22 @@
-/** What a node takes and refuses, what it keeps over a restart and a reboot, and how it weighs and resizes what it has taken. */
+/** What a node takes and refuses, what it keeps over a restart and a reboot, and how it weighs and resizes what it has taken, and how it frees room. */
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { after, afterEach, before, describe, test } from "node:test";
+import { changeEnabled } from "#addons/state.ts";
 import { Cgroups } from "#agent/cgroups.ts";
 import { podUidLabel } from "#agent/cri/labels.ts";
+import { dockerArchive } from "#agent/images/docker-archive.ts";
+import { demoImageName, hostArchitecture, importArchive } from "#agent/images/images.ts";
 import { cpuWeight } from "#agent/plan/resources.ts";
 import { allowedSysctlsAnnotation } from "#agent/plan/sysctls.ts";
 import { leases, nodes, pods } from "#agent/types.ts";
 import type { Node, Pod, PodSpec, PodStatus } from "#agent/types.ts";
-import { missingContainers } from "./containers.ts";
+import { ImageCollector } from "#agent/upkeep/image-collector.ts";
+import { missingContainers, quiet } from "./containers.ts";
 import { waitFor } from "./harness.ts";
+import { startRegistry } from "./pod-files/registry.ts";
 import { createPod } from "./pods/play.ts";
 import { cgroupParent, nodeAddress, nodeName, startScratchNode } from "./pods/scratch-node.ts";
 import type { ScratchNode } from "./pods/scratch-node.ts";
@@ -36,7 +43,7 @@ const withPort = {
 
 describe("a node", { skip: missingContainers }, () => {
   let node: ScratchNode;
-  before(async () => void (node = await startScratchNode("trivet")));
+  before(async () => void (node = await startScratchNode("trivet", { upkeepIntervalMs: 250 })));
   after(() => node?.close());
   afterEach(async () => {
     for (const { metadata } of (await node.client.list(pods)).items) await remove(metadata.name!);
@@ -287,5 +294,97 @@ describe("a node", { skip: missingContainers }, () => {
     const first = await owner();
     await node.client.delete(nodes, undefined, nodeName);
     assert.notEqual(await owner(), first);
+  });
+
+  /** Pulls an image of its own from a registry of its own, and imports it as well under `also`. Resolves to its name. */
+  async function pulled(word: string, also?: string): Promise<string> {
+    await using stack = new AsyncDisposableStack();
+    const entries = [{ path: word, type: "file" as const }];
+    const archive = dockerArchive({
+      name: also ?? word,
+      architecture: hostArchitecture(),
+      entries,
+      config: {},
+    });
+    const host = await startRegistry(stack, "me:secret", undefined, "127.0.0.1", archive);
+    const settings = join(node.directory, "containerd/certs.d", host);
+    await mkdir(settings, { recursive: true });
+    await writeFile(join(settings, "hosts.toml"), `server = "http://${host}"\n[host]\n`);
+    const name = `${host}/team/${word}:1`;
+    await node.runtime.pullImage(name, { username: "me", password: "secret" }, undefined);
+    if (also) {
+      await importArchive(join(node.directory, "c.sock"), await archive);
+      await waitFor(also, () => node.runtime.imageStatus(also));
+    }
+    return name;
+  }
+
+  const arePresent = (...names: string[]) =>
+    Promise.all(names.map(async (name) => (await node.runtime.imageStatus(name)) !== undefined));
+
+  test("removes old images, but none that is needed, shared, or also imported", async () => {
+    const names = [
+      await pulled("old"),
+      await pulled("needed"),
+      await pulled("shared"),
+      await pulled("both", "a.test/both:1"),
+    ];
+    let [nowMs, isEnabled] = [0, false];
+    const collector = new ImageCollector({
+      runtime: node.runtime,
+      containerdSocket: join(node.directory, "c.sock"),
+      clock: { monotonicMs: () => nowMs },
+      logger: quiet,
+      pods: () => [{ metadata: {}, spec: { containers: [{ name: "waiting", image: names[1]! }] } }],
+      isEnabled: () => Promise.resolve(isEnabled),
+      isShared: (name) => Promise.resolve(name === names[2]),
+    });
+    const presentAfter = async (hours: number) => {
+      nowMs = hours * 3_600_000;
+      await collector.collect({ imageHighPercent: 100, imageLowPercent: 100, imageMaximumAgeMs: 86_400_000 });
+      return arePresent(...names, demoImageName);
+    };
+    assert.deepEqual(await presentAfter(0), [true, true, true, true, true]);
+    assert.deepEqual(await presentAfter(25), [true, true, true, true, true], "the add-on is disabled");
+    isEnabled = true;
+    assert.deepEqual(await presentAfter(25), [false, true, true, true, true]);
+  });
+
+  // The last one: afterwards the node takes no pods for minutes.
+  test("short of disk, removes unused images, then evicts by use, spares critical pods and refuses others", async () => {
+    const volume = { volumes: [{ name: "data", emptyDir: {} }] };
+    const writer = main(stubborn, {
+      volumeMounts: [{ name: "data", mountPath: "/data" }],
+      lifecycle: { postStart: exec("head -c 2m /dev/urandom > /data/file") },
+    });
+    await Promise.all([
+      run("modest", {
+        ...volume,
+        containers: [{ ...writer.containers[0]!, resources: { requests: { "ephemeral-storage": "1Mi" } } }],
+      }),
+      run("wasteful", { ...volume, ...writer }),
+      run("vital", { priorityClassName: "system-node-critical" }),
+    ]);
+    const unused = await pulled("unused");
+    await changeNode({ annotations: { "trivet.dev/eviction-hard": "nodefs.available<1Pi" } });
+    await changeEnabled(node.client, () => new Set(["eviction", "image-collection"]));
+
+    const [modest, wasteful] = [await until("modest", isOver), await until("wasteful", isOver)];
+    assert.deepEqual([modest.phase, modest.reason], ["Failed", "Evicted"]);
+    assert.match(
+      wasteful.message ?? "",
+      /^The node was low on resource: ephemeral-storage\. Threshold quantity: 1Pi, .* was using 2\d{3}Ki, request is 0,/,
+    );
+    assert.ok(wasteful.conditions?.some(({ type }) => type === "DisruptionTarget"));
+    const [first, second] = [(await get("wasteful")).metadata, (await get("modest")).metadata];
+    assert.ok(Number(first.resourceVersion) < Number(second.resourceVersion), "the larger excess goes first");
+    assert.deepEqual(await node.runtime.listContainers({ [podUidLabel]: first.uid! }), []);
+    assert.ok(!existsSync(join(node.directory, "agent/pods", first.uid!)));
+    assert.deepEqual(await arePresent(unused, demoImageName), [false, true]);
+    assert.equal(
+      (await run("late", {}, isOver)).message,
+      "Pod was rejected: The node had condition: [DiskPressure]. ",
+    );
+    assert.ok(isReady((await get("vital")).status ?? {}));
   });
 });

@@ -1,4 +1,4 @@
-/** A private registry on this machine (the pull side of the OCI distribution API) in which every name is the pause image. */
+/** A private registry on this machine (the pull side of the OCI distribution API) in which every name is the same image. */
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -20,8 +20,9 @@ export async function startRegistry(
   login: string,
   tls?: { cert: string; key: string },
   host = "127.0.0.1",
+  archive = buildPauseImage(),
 ): Promise<string> {
-  const { manifest, blobs } = await image();
+  const { manifest, blobs } = await image(await archive);
   const basic = `Basic ${btoa(login)}`;
   const token = randomUUID();
   const server = tls ? createTlsServer(tls, answer) : createServer(answer);
@@ -47,9 +48,9 @@ export async function startRegistry(
   }
 }
 
-async function image(): Promise<{ manifest: Buffer; blobs: Buffer[] }> {
+async function image(ofOneLayer: Buffer): Promise<{ manifest: Buffer; blobs: Buffer[] }> {
   const archive = extract();
-  archive.end(await buildPauseImage());
+  archive.end(ofOneLayer);
   const [config, layer] = (await Array.fromAsync(archive, (entry) => buffer(entry))) as Buffer[] as [
     Buffer,
     Buffer,

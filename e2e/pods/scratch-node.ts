@@ -9,6 +9,7 @@ import { Cgroups } from "#agent/cgroups.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { nodes, serviceAccounts } from "#agent/types.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
+import { trivetNodesGroup } from "#base/node-users.ts";
 import { createClient } from "#client/client.ts";
 import type { Client } from "#client/types.ts";
 import { issue } from "#cluster/certificates.ts";
@@ -29,6 +30,8 @@ export interface ScratchNode {
   client: Client;
   kubeconfigPath: string;
   runtime: RuntimeClient;
+  /** Has the files of containerd, and its socket. */
+  directory: string;
   /** Stops the agent, does the work, and starts another agent. */
   withoutAgent(work: () => Promise<unknown>): Promise<void>;
   close(): Promise<void>;
@@ -40,12 +43,13 @@ interface Ground {
   socket: string;
 }
 
-/** Resolves when the node takes pods. `settings`: more of a KubeletConfiguration. */
+/** Resolves when the node takes pods. `settings`: more of its AgentOptions or KubeletConfiguration. */
 export async function startScratchNode(program: "trivet" | "kubelet", settings = {}): Promise<ScratchNode> {
   const undo = new AsyncDisposableStack();
   try {
     const ground = await prepare(undo);
-    const start = () => (program === "trivet" ? startTrivet(ground) : startKubelet(ground, settings));
+    const start = () =>
+      program === "trivet" ? startTrivet(ground, settings) : startKubelet(ground, settings);
     let agent = await start();
     undo.defer(() => agent.close());
     const runtime = undo.adopt(new RuntimeClient(ground.socket), (each) => each.close());
@@ -63,6 +67,7 @@ export async function startScratchNode(program: "trivet" | "kubelet", settings =
       client,
       kubeconfigPath: ground.plane.kubeconfigPath,
       runtime,
+      directory: ground.directory,
       async withoutAgent(work) {
         await agent.close();
         await work();
@@ -107,14 +112,17 @@ async function prepare(undo: AsyncDisposableStack): Promise<Ground> {
   return { directory, plane, socket: containers.containerd.socket };
 }
 
-function clientOf(plane: ControlPlane, name: string, group: string): Client {
-  const user = { name, groups: [group, "system:authenticated"] };
+function clientOf(plane: ControlPlane, name: string, ...groups: string[]): Client {
+  const user = { name, groups: [...groups, "system:authenticated"] };
   return createClient({ transport: plane.api.handler, userAgent: "test", user });
 }
 
-function startTrivet({ directory, plane, socket }: Ground): Promise<{ close(): Promise<void> }> {
+function startTrivet(
+  { directory, plane, socket }: Ground,
+  settings: object,
+): Promise<{ close(): Promise<void> }> {
   return startAgent({
-    client: clientOf(plane, `system:node:${nodeName}`, "system:nodes"),
+    client: clientOf(plane, `system:node:${nodeName}`, "system:nodes", trivetNodesGroup),
     nodeName,
     nodeIPs: [nodeAddress],
     containerdSocket: socket,
@@ -126,6 +134,7 @@ function startTrivet({ directory, plane, socket }: Ground): Promise<{ close(): P
     leaseRenewMs: 10_000,
     clusterDns: ["10.96.0.10"],
     clusterDomain: "cluster.local",
+    ...settings,
   });
 }
 

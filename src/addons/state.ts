@@ -3,18 +3,18 @@
  * a key for each enabled one. So it is replicated, watched, backed up and readable like everything else.
  */
 import { StatusError } from "#base/errors.ts";
+import { addonsName, addonsNamespace, enabledValue } from "#base/node-addons.ts";
 import type { Client, ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 
 export const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
-export const stateNamespace = "kube-system";
-export const stateName = "trivet-addons";
+export const stateNamespace = addonsNamespace;
+export const stateName = addonsName;
 
 export interface StateObject extends KubeObject {
   data?: Record<string, string>;
 }
 
-const enabledValue = "enabled";
 const triesMax = 10;
 
 export function enabledIn(state: StateObject | undefined): Set<string> {

@@ -45,6 +45,7 @@ import type { AgentServer, ServingOptions } from "./stream/server.ts";
 import { Tokens } from "./tokens.ts";
 import { nodes, pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
+import { Upkeep } from "./upkeep/upkeep.ts";
 import { VolumeManager } from "./volumes/volume-manager.ts";
 import type { SharingOptions } from "./image-sharing/context.ts";
 
@@ -87,6 +88,8 @@ export interface AgentOptions {
   /** Undefined: this node never promises anything. */
   fencing?: NodeFencing;
   statusIntervalMs?: number;
+  /** How often the node looks for shortages. Default 10 s. */
+  upkeepIntervalMs?: number;
 }
 
 export interface Agent {
@@ -130,6 +133,7 @@ class NodeAgent implements Agent {
   #pods: IndexedInformer<Pod>;
   #services: IndexedInformer<Service>;
   #registration: Registration;
+  #upkeep: Upkeep;
   #server: AgentServer | undefined;
   #imageSharing: ImageSharing | undefined;
   #logTimer: Timer | undefined;
@@ -180,12 +184,14 @@ class NodeAgent implements Agent {
         clock,
         hasAppArmor: machine.hasAppArmor,
         allocatable: { cpu: machine.cpuCount * 1000, memory: node().allocatable.memory },
+        pressures: () => this.#upkeep.pressures,
         knownNode: () => this.#registration.node,
         readNode: () => client.get(nodes, undefined, options.nodeName),
         preempt: (uid) => this.#workers.get(uid)?.preempt(),
         onChange: (claims) => this.#weigh(claims),
       }),
       images: new ImagePuller(runtime, clock, this.#imageSharing, options.registryLogins),
+      onImageUse: (id) => this.#upkeep.images.use(id),
       fencing: options.fencing,
       probes: new ProbeManager({
         runtime,
@@ -209,6 +215,14 @@ class NodeAgent implements Agent {
       startLimit: new Semaphore(4),
     };
     this.#workers = new PodWorkers(this.#context);
+    this.#upkeep = new Upkeep(this.#context, {
+      intervalMs: options.upkeepIntervalMs ?? 10_000,
+      containerdSocket: options.containerdSocket,
+      workers: this.#workers,
+      node: () => this.#registration.node,
+      isShared: async (name) => (await this.#imageSharing?.holds(name)) === true,
+      warn: (reason, message) => recorder.event(nodeTarget(options.nodeName), "Warning", reason, message),
+    });
     this.#registration = new Registration({
       client,
       clock,
@@ -275,6 +289,7 @@ class NodeAgent implements Agent {
     await this.#attachFencing();
     this.#registration.start();
     this.#keepLogsSmall();
+    this.#upkeep.start();
     void this.#workers.follow(this.#pods);
     void this.#pods.whenSynced().then(() => podsKnown.declare());
   }
@@ -283,6 +298,7 @@ class NodeAgent implements Agent {
     this.#closed = true;
     await this.#options.fencing?.detach();
     this.#logTimer?.cancel();
+    this.#upkeep.close();
     this.#pods.stop();
     this.#services.stop();
     this.#registration.close();
@@ -358,7 +374,8 @@ class NodeAgent implements Agent {
       version: version ?? kubernetesVersion,
       ...this.#machine,
     };
-    const status = await readNodeStatus(this.#context, facts, old);
+    const present = (await this.#upkeep.shortages()).map(({ pressure }) => pressure);
+    const status = await readNodeStatus(this.#context, facts, [...present, ...this.#upkeep.pressures], old);
     this.#healthy = isNodeReady(status);
     return status;
   }

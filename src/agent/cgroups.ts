@@ -81,6 +81,11 @@ export class Cgroups {
     return (await this.#read("memory", join(this.podPath(pod), id), file)) ?? 0;
   }
 
+  /** Its processes and threads. */
+  async taskCount(pod: Pod): Promise<number> {
+    return (await this.#read("pids", this.podPath(pod), "pids.current")) ?? 0;
+  }
+
   /** Like `create`, with the given limits. None is ever lifted, since no resize can do that. */
   async limit(pod: Pod, { cpuShares: shares, cpuQuotaUs, memoryLimitBytes }: CgroupLimits): Promise<void> {
     const path = this.podPath(pod);

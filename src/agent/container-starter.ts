@@ -126,7 +126,7 @@ async function ensureImage(
 ) {
   const { pod } = input;
   try {
-    return await context.images.ensure({
+    const image = await context.images.ensure({
       pod,
       container,
       sandbox: input.sandboxConfig,
@@ -134,6 +134,8 @@ async function ensureImage(
       event,
       signal: input.signal,
     });
+    context.onImageUse(image.id);
+    return image;
   } catch (error) {
     if (!(error instanceof ImageError)) throw error;
     event("Warning", "Failed", `Error: ${error.reason}`);

@@ -28,6 +28,8 @@ export interface AgentContext {
   admission: Admission;
   fencing?: NodeFencing | undefined;
   images: ImagePuller;
+  /** A container or a volume is about to be made of the image with this id. */
+  onImageUse(id: string): void;
   probes: ProbeManager;
   volumes: VolumeManager;
   references: References;

@@ -2,6 +2,7 @@
  * The node authorizer: a kubelet reads what belongs to its node, and otherwise has the role system:node
  * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). What it writes is limited by NodeRestriction.
  */
+import { addonsName, addonsNamespace } from "#base/node-addons.ts";
 import { nodeNameOf, trivetNodesGroup } from "#base/node-users.ts";
 import { catalogueName, catalogueNamespace } from "#base/shared-images.ts";
 import { qualified } from "#base/status.ts";
@@ -16,13 +17,14 @@ import { selectedValue } from "./selectors.ts";
 
 const kubeletRules = defaultClusterRoles.find(({ name }) => name === "system:node")!.rules.map(expandRule);
 
-/** For the overlay, Services, network policies, the node's own part of the DNS Service, and shared images. */
+/** For the overlay, Services, network policies, the node's own part of the DNS Service, shared images, and which add-ons are enabled. */
 const trivetRules = [
   ["get,list,watch | core | namespaces,nodes,pods"],
   ["get,list,watch | discovery.k8s.io | endpointslices"],
   ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
+  [`get | core | configmaps | ${addonsName}`, addonsNamespace],
 ].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));
 
 const reads = ["get", "list", "watch"];

@@ -27,7 +27,16 @@ const registry = checked(
   },
 );
 
-export const builtInAddons = ["dashboard", "fencing", "image-sharing", "metrics", "rebalance", "registry"];
+export const builtInAddons = [
+  "dashboard",
+  "eviction",
+  "fencing",
+  "image-collection",
+  "image-sharing",
+  "metrics",
+  "rebalance",
+  "registry",
+];
 
 const addonName = checked({ ...value.text, schema: { enum: builtInAddons } }, (name) =>
   builtInAddons.includes(name)

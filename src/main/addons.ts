@@ -6,6 +6,7 @@ import { imageSharingAddon } from "#addons/image-sharing.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
+import { evictionAddon, imageCollectionAddon } from "#addons/upkeep.ts";
 import type { ApiServer } from "#api/server.ts";
 import type { Backend } from "#base/backend.ts";
 import type { Logger } from "#base/ports.ts";
@@ -15,7 +16,9 @@ import type { NodeRegistry } from "./registry.ts";
 
 const sameOnAllNodes = [
   dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
+  evictionAddon,
   fencingAddon,
+  imageCollectionAddon,
   imageSharingAddon(async ({ client, clock }) =>
     (await import("#agent/image-sharing/catalogue-route.ts")).catalogueRoute(client, clock),
   ),

@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { json } from "node:stream/consumers";
 import { cataloguePath, reportAnnotation } from "#base/shared-images.ts";
 import type { Catalogue, ImageReport } from "#base/shared-images.ts";
-import { diskPressureFraction } from "../plan/node-status.ts";
+import { diskPressureFraction } from "../plan/upkeep-settings.ts";
 import { nodes } from "../types.ts";
 import type { ConfigMap, Node } from "../types.ts";
 import { unlessAborted } from "../unless-aborted.ts";

@@ -77,6 +77,10 @@ export class ImageSharing implements SharedImages {
     return (await member.current(name, candidates))?.image;
   }
 
+  async holds(name: string): Promise<boolean> {
+    return ((await this.#load())?.holds(name).length ?? 0) > 0;
+  }
+
   /** Blobs are for the cluster's nodes. The rest is for the command line, which shows this node's own certificate. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? "/", "https://agent");

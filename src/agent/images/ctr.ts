@@ -55,8 +55,7 @@ export async function imageRoots(socket: string): Promise<Map<string, Omit<Descr
 
 /** The digests of all blobs of pulled images, each with that of its uncompressed form. */
 export async function pulledBlobs(socket: string): Promise<Map<string, string>> {
-  const lines = (await ask(socket, "content", "list")).matchAll(/^(sha256:\w+)(.*)/gm);
-  const labelsOf = new Map(lines.map(([, digest = "", labels = ""]) => [digest, labels]));
+  const labelsOf = await blobLabels(socket);
   const pulled = new Map<string, string>();
   for (const [digest, labels] of labelsOf) {
     if (!labels.includes("containerd.io/distribution.source.")) continue;
@@ -68,9 +67,27 @@ export async function pulledBlobs(socket: string): Promise<Map<string, string>> 
   return pulled;
 }
 
+/** By name, the repositories that its manifest was pulled from: HOST/PATH, without a port. */
+export async function pullSources(socket: string): Promise<Map<string, string[]>> {
+  const labelsOf = await blobLabels(socket);
+  // Commas part both the labels and the paths in one of them.
+  const sourcesOf = (labels = "") =>
+    [...labels.matchAll(/distribution\.source\.([^=]+)=([^=\s]+)(?=,[^,=]+=|\s*$)/g)].flatMap(
+      ([, host, paths = ""]) => paths.split(",").map((path) => `${host}/${path}`),
+    );
+  return new Map(
+    [...(await imageRoots(socket))].map(([name, { digest }]) => [name, sourcesOf(labelsOf.get(digest))]),
+  );
+}
+
 /** Unlike CRI's removal, it leaves the image's other names. */
 export async function removeName(socket: string, name: string): Promise<void> {
   await ask(socket, "images", "remove", name);
+}
+
+async function blobLabels(socket: string): Promise<Map<string, string>> {
+  const lines = (await ask(socket, "content", "list")).matchAll(/^(sha256:\w+)(.*)/gm);
+  return new Map(lines.map(([, digest = "", labels = ""]) => [digest, labels]));
 }
 
 function ask(socket: string, ...words: string[]): Promise<string> {

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile, statfs } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
+import type { Supplies } from "../plan/pressure.ts";
 
 export interface Machine {
   cpuCount: number;
@@ -36,26 +37,19 @@ export async function readMachine(dataDir: string): Promise<Machine> {
   };
 }
 
-export interface MachineLoad {
-  availableMemoryBytes: number;
-  availableDiskFraction: number;
-  availableInodesFraction: number;
-  availablePids: number;
-}
-
-export async function readLoad(dataDir: string): Promise<MachineLoad> {
+export async function readSupplies(dataDir: string): Promise<Supplies> {
   const memory = await readText("/proc/meminfo");
-  const availableKib = Number(/^MemAvailable:\s+(\d+)/m.exec(memory)?.[1] ?? 0);
+  const bytesOf = (name: string) =>
+    Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(memory)?.[1] ?? 0) * 1024;
   const disk = await statfs(dataDir);
   const load = await readText("/proc/loadavg");
   const tasks = Number(/\/(\d+) /.exec(load)?.[1] ?? 0);
   const limit = Number((await readText("/proc/sys/kernel/pid_max")).trim() || 32768);
   return {
-    availableMemoryBytes: availableKib * 1024,
-    availableDiskFraction: disk.bavail / disk.blocks,
-    // Some file systems count no inodes.
-    availableInodesFraction: disk.files === 0 ? 1 : disk.ffree / disk.files,
-    availablePids: limit - tasks,
+    "memory.available": { available: bytesOf("MemAvailable"), capacity: bytesOf("MemTotal") },
+    "nodefs.available": { available: disk.bavail * disk.bsize, capacity: disk.blocks * disk.bsize },
+    "nodefs.inodesFree": { available: disk.ffree, capacity: disk.files },
+    "pid.available": { available: limit - tasks, capacity: limit },
   };
 }
 

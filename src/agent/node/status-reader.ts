@@ -3,18 +3,18 @@ import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import type { AgentContext } from "../context.ts";
 import { isNodeReady, nodeStatus, runtimeProblem } from "../plan/node-status.ts";
 import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
-import { readLoad } from "./machine.ts";
+import type { Pressure } from "../plan/pressure.ts";
 
 /** `old`: what the API has, for the times of transitions. */
 export async function readNodeStatus(
   context: AgentContext,
   facts: NodeFactsInput,
+  pressures: readonly Pressure[],
   old: NodeStatus | undefined,
 ): Promise<NodeStatus> {
   const problem = await findProblem(context, isNodeReady(old));
-  const load = await readLoad(context.paths.dataDir);
   const images = problem?.includes("runtime") ? [] : await largestImages(context);
-  return nodeStatus(facts, { problem, ...load }, images, old?.conditions ?? [], context.clock.nowMs());
+  return nodeStatus(facts, { problem, pressures }, images, old?.conditions ?? [], context.clock.nowMs());
 }
 
 /** Why the node can't run pods now, in upstream's words. */

@@ -10,7 +10,12 @@ import { dotted, forbiddenSysctl } from "./sysctls.ts";
 
 function hostOf(pods: Pod[], node: Partial<Node> = {}): Host {
   const status = { allocatable: { cpu: "1", memory: "1Gi", pods: "3" } };
-  return { node: { metadata: { name: "a" }, status, ...node }, hasAppArmor: true, claims: pods.map(claimOf) };
+  return {
+    node: { metadata: { name: "a" }, status, ...node },
+    hasAppArmor: true,
+    pressures: [],
+    claims: pods.map(claimOf),
+  };
 }
 
 function podWith(more: Partial<Container>, spec: Partial<PodSpec> = {}, uid = "u"): Pod {

@@ -11,6 +11,7 @@ import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
 import type { Quantity } from "#kinds/quantity.ts";
 import type { Node, Pod } from "../types.ts";
 import { allContainers } from "./containers.ts";
+import type { Pressure } from "./pressure.ts";
 import { appArmorProfile } from "./security.ts";
 import { allowedSysctlsAnnotation, forbiddenSysctl } from "./sysctls.ts";
 
@@ -33,8 +34,19 @@ export interface Claim {
 export interface Host {
   node: Node;
   hasAppArmor: boolean;
+  /** Those that the node evicts pods for. */
+  pressures: readonly Pressure[];
   /** Of the pods that were admitted and have not ended. */
   claims: readonly Claim[];
+}
+
+export const evictedReason = "Evicted";
+
+/** That of system-cluster-critical. */
+const criticalPriority = 2_000_000_000;
+
+export function isCritical({ spec }: Pod): boolean {
+  return (spec.priority ?? 0) >= criticalPriority;
 }
 
 export function claimOf(pod: Pod): Claim {
@@ -50,11 +62,33 @@ export function claimed(claims: readonly Claim[], resource: string): number {
 
 /** The first reason against the pod; undefined when it may run. */
 export function refusalOf(pod: Pod, host: Host): Failure | undefined {
-  for (const rule of [sysctls, operatingSystem, groupsPolicy, resources, affinity, ports, taints, appArmor]) {
+  for (const rule of [
+    pressure,
+    sysctls,
+    operatingSystem,
+    groupsPolicy,
+    resources,
+    affinity,
+    ports,
+    taints,
+    appArmor,
+  ]) {
     const refusal = rule(pod, host);
     if (refusal) return refusal;
   }
   return undefined;
+}
+
+function pressure(pod: Pod, { pressures }: Host): Failure | undefined {
+  if (pressures.length === 0 || isCritical(pod)) return undefined;
+  const tainted = {
+    metadata: {},
+    spec: { taints: [{ key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" }] },
+  };
+  const bearsLowMemory =
+    qosClassOf(pod.spec) !== "BestEffort" || !untoleratedTaint(pod, tainted, ["NoSchedule"]);
+  if (bearsLowMemory && pressures.every((each) => each === "MemoryPressure")) return undefined;
+  return { reason: evictedReason, message: `The node had condition: [${pressures.join(" ")}]. ` };
 }
 
 function sysctls({ spec }: Pod, { node }: Host): Failure | undefined {

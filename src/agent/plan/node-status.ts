@@ -2,7 +2,9 @@
 import type { NodeCondition, NodeStatus } from "kubernetes-types/core/v1.js";
 import { initContainerResize, podLevelResize } from "#kinds/core/declared-features.ts";
 import type { RuntimeCondition } from "../cri/messages.ts";
+import type { Pressure } from "./pressure.ts";
 import { timestamp } from "./timestamp.ts";
+import { diskPressureFraction } from "./upkeep-settings.ts";
 
 export interface NodeFactsInput {
   nodeName: string;
@@ -27,21 +29,13 @@ export interface NodeFactsInput {
 export interface NodeHealth {
   /** Undefined: all is well. Else what is wrong, for the Ready condition. */
   problem: string | undefined;
-  availableMemoryBytes: number;
-  availableDiskFraction: number;
-  availableInodesFraction: number;
-  availablePids: number;
+  pressures: readonly Pressure[];
 }
 
 export interface NodeImage {
   names: string[];
   sizeBytes: number;
 }
-
-const memoryPressureBytes = 100 * 1024 * 1024;
-export const diskPressureFraction = 0.1;
-const inodePressureFraction = 0.05;
-const pidPressure = 1000;
 
 export function nodeStatus(
   facts: NodeFactsInput,
@@ -120,11 +114,9 @@ export function nodeConditions(
   old: readonly NodeCondition[],
   nowMs: number,
 ): NodeCondition[] {
-  const memory = health.availableMemoryBytes < memoryPressureBytes;
-  const disk =
-    health.availableDiskFraction < diskPressureFraction ||
-    health.availableInodesFraction < inodePressureFraction;
-  const pids = health.availablePids < pidPressure;
+  const memory = health.pressures.includes("MemoryPressure");
+  const disk = health.pressures.includes("DiskPressure");
+  const pids = health.pressures.includes("PIDPressure");
   const own: [string, boolean, string, string][] = [
     ["MemoryPressure", memory, ...pressure(memory, "Memory", "memory available")],
     ["DiskPressure", disk, ...pressure(disk, "Disk", "disk pressure")],

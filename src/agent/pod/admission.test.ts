@@ -13,6 +13,7 @@ function admissionOf(readNode: () => Promise<Node>, monotonicMs = () => 0): Admi
     clock: { monotonicMs },
     hasAppArmor: false,
     allocatable: { cpu: 1000, memory: 0 },
+    pressures: () => [],
     knownNode: () => known,
     readNode,
     preempt: () => undefined,

@@ -15,6 +15,7 @@ export interface AdmissionOptions {
   clock: Pick<Clock, "monotonicMs">;
   hasAppArmor: boolean;
   allocatable: Room["allocatable"];
+  pressures(): Host["pressures"];
   /** The Node as last seen, and as the API has it now. */
   knownNode(): Node | undefined;
   readNode(): Promise<Node>;
@@ -120,6 +121,7 @@ export class Admission {
   }
 
   #host(node: Node): Host {
-    return { node, hasAppArmor: this.#options.hasAppArmor, claims: [...this.#claims.values()] };
+    const { hasAppArmor } = this.#options;
+    return { node, hasAppArmor, pressures: this.#options.pressures(), claims: [...this.#claims.values()] };
   }
 }

@@ -26,7 +26,7 @@ export async function releasePod(context: AgentContext, uid: string): Promise<vo
   await context.cgroups.remove(uid);
 }
 
-/** Of a pod that is deleted: containers, sandboxes and logs. */
+/** Of a pod that is deleted or was evicted: containers, sandboxes and logs. */
 export async function removeFromRuntime({ cache, paths, runtime }: AgentContext, pod: Pod): Promise<void> {
   const uid = pod.metadata.uid ?? "";
   const { containers, sandboxes } = cache.view(uid);

@@ -6,6 +6,7 @@ import type { Timer } from "#base/ports.ts";
 import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
+import { evictedReason } from "../plan/admission.ts";
 import type { Failure } from "../plan/admission.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
 import { preempted, preemptedCondition } from "../plan/preemption.ts";
@@ -44,6 +45,8 @@ export class PodWorker {
   #failures = 0;
   /** Undefined until its containers are being stopped. */
   #stopGraceSeconds: number | undefined;
+  /** Of an eviction: settles when the API has been told that the pod was not at fault, or could not be. */
+  #eviction: Promise<void> | undefined;
   #closed = false;
 
   /**
@@ -73,6 +76,10 @@ export class PodWorker {
   /** The status as the agent knows it, newer than the API's. */
   get status(): PodStatus | undefined {
     return this.#reporter.status;
+  }
+
+  get isRunning(): boolean {
+    return this.#stage === "running";
   }
 
   /** The pod as the API has it now. */
@@ -107,6 +114,20 @@ export class PodWorker {
   async preempt(): Promise<void> {
     await this.#reporter.addCondition(preemptedCondition);
     this.#fail("Warning", preempted);
+  }
+
+  /** Ends the pod without a grace period, whether or not the API answers. Resolves once its room is free, or that has failed. */
+  async evict(failure: Failure): Promise<void> {
+    if (!this.isRunning) return;
+    this.#eviction = this.#reporter
+      .addCondition({ ...preemptedCondition, message: failure.message })
+      .catch((error: unknown) => {
+        this.#context.logger.warn("an evicted pod could not be marked as disrupted", {
+          error: errorText(error),
+        });
+      });
+    this.#fail("Warning", failure);
+    await this.#loop;
   }
 
   /** A probe has a new verdict. It is told at once: a sync may be waiting for a pull, a hook or a grace period. */
@@ -239,9 +260,10 @@ export class PodWorker {
     const view = await cache.refresh(this.uid);
     this.#reporter.report();
     const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? 1;
-    this.#stopGraceSeconds = gracePeriodSeconds(this.pod, this.#removed ? removedGrace : undefined);
+    const ownGrace = this.#removed ? removedGrace : undefined;
+    this.#stopGraceSeconds = gracePeriodSeconds(this.pod, this.#eviction ? 0 : ownGrace);
     await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);
-    await cache.refresh(this.uid);
+    await Promise.all([cache.refresh(this.uid), this.#eviction]);
     this.#stage = "ended";
     admission.release(this.uid);
     this.#reporter.end();
@@ -250,7 +272,7 @@ export class PodWorker {
   /** Cleans up, and once the pod is deleted takes it out of the API. */
   async #finish(): Promise<void> {
     const deleting = this.#removed || this.pod.metadata.deletionTimestamp !== undefined;
-    if (deleting) await removeFromRuntime(this.#context, this.pod);
+    if (deleting || this.status?.reason === evictedReason) await removeFromRuntime(this.#context, this.pod);
     await releasePod(this.#context, this.uid);
     if (!deleting) return;
     await this.#reporter.flush();

@@ -37,6 +37,11 @@ export class PodWorkers {
     return [...this.#workers.values()].map(({ pod, status }) => (status ? { ...pod, status } : pod));
   }
 
+  /** Those that were admitted and are not being ended. */
+  runningPods(): Pod[] {
+    return [...this.#workers.values()].filter(({ isRunning }) => isRunning).map(({ pod }) => pod);
+  }
+
   imageArrived(name: string): void {
     for (const worker of this.#workers.values()) worker.imageArrived(name);
   }

@@ -6,7 +6,7 @@ import { statfs } from "node:fs/promises";
 import { cpus, uptime } from "node:os";
 import type { AgentContext } from "../context.ts";
 import { podUidLabel } from "../cri/labels.ts";
-import { readLoad } from "../node/machine.ts";
+import { readSupplies } from "../node/machine.ts";
 import type { Pod } from "../types.ts";
 import { networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
@@ -107,7 +107,7 @@ export class UsageReader {
 
   async machine(): Promise<MachineUsage> {
     const { clock, memoryCapacityBytes, paths } = this.#context;
-    const { availableMemoryBytes } = await readLoad(paths.dataDir);
+    const availableMemoryBytes = (await readSupplies(paths.dataDir))["memory.available"].available;
     const busyMs = cpus().reduce(
       (sum, { times }) => sum + times.user + times.nice + times.sys + times.irq,
       0,

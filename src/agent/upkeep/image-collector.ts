@@ -1,0 +1,92 @@
+/** Removes images that nobody uses, the longest unused first. Their last uses are not kept over a restart: they count from it. */
+import { statfs } from "node:fs/promises";
+import type { Clock, Logger } from "#base/ports.ts";
+import type { RuntimeImage } from "../cri/messages.ts";
+import type { RuntimeClient } from "../cri/runtime-client.ts";
+import { pullSources } from "../images/ctr.ts";
+import { canBePulledAgain, namesOf, unusedImages } from "../plan/image-collection.ts";
+import type { UpkeepSettings } from "../plan/upkeep-settings.ts";
+import type { Pod } from "../types.ts";
+
+export interface ImageCollectorOptions {
+  runtime: RuntimeClient;
+  containerdSocket: string;
+  clock: Pick<Clock, "monotonicMs">;
+  logger: Logger;
+  pods(): Pod[];
+  /** Asked only when there is something to remove. */
+  isEnabled(): Promise<boolean>;
+  /** The cluster keeps an import of this name on every node. */
+  isShared(name: string): Promise<boolean>;
+}
+
+type Limits = Pick<UpkeepSettings, "imageHighPercent" | "imageLowPercent" | "imageMaximumAgeMs">;
+
+/** Leaves a pod the time to get from its pull to its container. */
+const minimumAgeMs = 120_000;
+
+export class ImageCollector {
+  readonly #options: ImageCollectorOptions;
+  /** By id: when it was last needed, or else first seen. */
+  readonly #lastUses = new Map<string, { atMs: number; wasNeeded: boolean }>();
+
+  constructor(options: ImageCollectorOptions) {
+    this.#options = options;
+  }
+
+  /** The image is needed now. */
+  use(id: string): void {
+    this.#lastUses.set(id, { atMs: this.#options.clock.monotonicMs(), wasNeeded: true });
+  }
+
+  /** Resolves to false if the disk is to be freed down to the low mark, and could not be. */
+  async collect({ imageHighPercent, imageLowPercent, imageMaximumAgeMs }: Limits): Promise<boolean> {
+    const { runtime, logger, containerdSocket } = this.#options;
+    const unused = await this.#unused();
+    const { mountpoint } = await runtime.imageFilesystem();
+    // At 100 the mark is never reached, as with the kubelet.
+    const isFull = imageHighPercent < 100 && (await usedPercent(mountpoint)) >= imageHighPercent;
+    const isExpired = ({ id }: RuntimeImage) => imageMaximumAgeMs > 0 && this.#ageMs(id) > imageMaximumAgeMs;
+    if (!(isFull || unused.some(isExpired)) || !(await this.#options.isEnabled())) return true;
+    const hasRoom = async () => !isFull || (await usedPercent(mountpoint)) <= imageLowPercent;
+    const sources = unused.some((each) => each.repoDigests.length > 0)
+      ? await pullSources(containerdSocket)
+      : new Map();
+    for (const image of unused.filter((each) => canBePulledAgain(each, sources))) {
+      if (!isExpired(image) && (await hasRoom())) break;
+      const names = namesOf(image);
+      if ((await Promise.all(names.map((name) => this.#options.isShared(name)))).includes(true)) continue;
+      // Nothing may be awaited between this and the removal.
+      if (this.#lastUses.get(image.id)?.wasNeeded && this.#ageMs(image.id) < minimumAgeMs) continue;
+      await runtime.removeImage(image.id);
+      logger.info("an unused image was removed", { names });
+    }
+    return hasRoom();
+  }
+
+  async #unused(): Promise<RuntimeImage[]> {
+    const { clock, runtime } = this.#options;
+    const [images, containers] = await Promise.all([runtime.listImages(), runtime.listContainers()]);
+    const ofContainers = containers.flatMap(({ image, imageRef }) => [imageRef, image?.image ?? ""]);
+    const unused = unusedImages(images, this.#options.pods(), ofContainers);
+    for (const image of images) {
+      if (unused.includes(image))
+        this.#lastUses.getOrInsert(image.id, { atMs: clock.monotonicMs(), wasNeeded: false });
+      else this.use(image.id);
+    }
+    for (const id of this.#lastUses.keys())
+      if (!images.some((each) => each.id === id)) this.#lastUses.delete(id);
+    return unused.sort((a, b) => this.#ageMs(b.id) - this.#ageMs(a.id));
+  }
+
+  #ageMs(id: string): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    return nowMs - (this.#lastUses.get(id)?.atMs ?? nowMs);
+  }
+}
+
+/** What is reserved for root counts as used. */
+async function usedPercent(path: string): Promise<number> {
+  const { bavail, blocks } = await statfs(path);
+  return 100 - (100 * bavail) / blocks;
+}
