@@ -10,6 +10,7 @@ import { defaultPorts } from "#cluster/identity.ts";
 import { readAuthorities } from "#cluster/pki.ts";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
 import { Kubectl, must, waitFor } from "./harness.ts";
+import { filesWith } from "./on-disk.ts";
 
 const { api, agent, peer } = defaultPorts;
 
@@ -124,6 +125,13 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
         assert.equal(statSync(join(dataDir, file)).mode & 0o077, 0, file);
     },
   );
+
+  await t.test("1.2.27, 1.2.28: Secrets are encrypted at rest", async () => {
+    await kubectl.ok("create secret generic cis --from-literal=password=not-on-the-disk".split(" "));
+    assert.notDeepEqual(filesWith(dataDir, "k8s:enc:trivet:v1:"), []);
+    assert.deepEqual(filesWith(dataDir, "not-on-the-disk"), []);
+    await kubectl.ok(["delete", "secret", "cis"]);
+  });
 
   await t.test("2.4 to 2.7: the datastore has a CA of its own, and demands a certificate", async () => {
     await assert.rejects(status(peer, "/"), /certificate required/);

@@ -25,9 +25,12 @@ describe("recovery", { skip }, () => {
 
   test("a backup while a node is down is whole, private and never overwrites", async () => {
     await lab.kubectl.ok(["create", "configmap", "kept", "--from-literal=a=1"]);
+    await lab.kubectl.ok(["create", "secret", "generic", "kept", "--from-literal=a=1"]);
     await waitFor("three voters", async () => (await voters(lab, "n1")) === 3 || undefined);
     await lab.do("kill", "n3");
     await waitFor("a leader", async () => (await lab.leader(["n3"])) || undefined);
+    const rotated = await lab.exec("n2", "encryption", "rotate");
+    assert.match(rotated.stdout, /^held by: +n1, n2, n3$/m, rotated.stderr);
     const taken = await lab.exec("n2", "backup", backup);
     assert.equal(taken.code, 0, taken.stderr);
     assert.match(taken.stdout, /whole and unchanged/);
@@ -176,7 +179,7 @@ describe("recovery", { skip }, () => {
     );
     assert.equal(restored.code, 0, restored.stderr);
     const kubectl = new Kubectl(lab.kubeconfig, `https://${address}:16443`);
-    await kubectl.ok(["get", "configmap", "kept"]);
+    await kubectl.ok(["get", "configmap,secret", "kept"]);
     assert.notEqual((await kubectl.run(["get", "configmap", "later"])).code, 0);
     const watch = await kubectl.run(["get", "--raw", `/api/v1/configmaps?watch=1&resourceVersion=${seen}`]);
     assert.match(watch.stdout + watch.stderr, /410|too old|Expired|Gone/);

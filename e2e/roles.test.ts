@@ -1,10 +1,12 @@
 /** The roles of a datastore that grows, and how they heal. */
 import { after, describe, test } from "node:test";
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import type { DrillReport } from "#cli/drill.ts";
 import { TestLab } from "./lab.ts";
+import { filesWith } from "./on-disk.ts";
 import { Writer } from "./writer.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
@@ -63,6 +65,23 @@ describe("roles", { skip }, () => {
     const renewed = await lab.exec("n3", "certs", "--renew");
     assert.equal(renewed.code, 0, renewed.stderr);
     assert.equal(witness.highAvailability.members.find((each) => each.name === "n3")?.witness, true);
+    await lab.kubectl.ok([
+      "create",
+      "secret",
+      "generic",
+      "door",
+      "--from-literal=password=not-for-witnesses",
+    ]);
+    const { dataDir } = lab.node("n3");
+    await waitFor(
+      "the witness's copy",
+      () => filesWith(dataDir, "/registry/secrets/default/door").length > 0,
+    );
+    assert.deepEqual(filesWith(dataDir, "not-for-witnesses"), []);
+    assert.deepEqual(
+      readdirSync(`${dataDir}/pki`).filter((name) => name.includes("encryption")),
+      [],
+    );
     const leader = await lab.leader();
     const other = leader === "n1" ? "n2" : "n1";
 

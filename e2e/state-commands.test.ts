@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, Kubectl, launcher, must, run, skipUnlessRoot, waitFor } from "./harness.ts";
+import { filesWith } from "./on-disk.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 
@@ -92,6 +93,34 @@ describe("questions to a running node", { skip }, () => {
     assert.match(all, /"highAvailability"/);
     assert.match(all, /NAME|Name/);
     assert.doesNotMatch(all, /PRIVATE KEY/);
+  });
+
+  test("a Secret is encrypted on the disk, and sql reads it through a rotation, also with the node down", async () => {
+    const password = "only-in-a-secret";
+    await kubectl.ok(["create", "secret", "generic", "door", `--from-literal=password=${password}`]);
+    assert.match(await trivet("encryption", "rotate"), /^stored: +1 with trivet:[0-9a-f]+$/m);
+    assert.match(await trivet("history", "secret", "door"), /kubectl-create/);
+
+    const passphrase = join(directory, "passphrase");
+    writeFileSync(passphrase, "correct horse battery\n", { mode: 0o600 });
+    await trivet("backups", "schedule", "@yearly", "--passphrase-file", passphrase);
+    const locked = await run(launcher, ["backups", "verify", "latest", "--data-dir", dataDir]);
+    assert.match(locked.stderr, /it is encrypted: give its passphrase with --passphrase-file\n$/);
+    assert.match(
+      await trivet("backups", "restore", "latest", "--dry-run", "--passphrase-file", passphrase),
+      /whole and unchanged/,
+    );
+
+    node.kill("SIGTERM");
+    await once(node, "exit");
+    assert.deepEqual(filesWith(dataDir, password), []);
+    assert.notDeepEqual(filesWith(dataDir, "grey"), []);
+    const question = "SELECT object ->> '$.data.password' AS p FROM versions WHERE name = 'door'";
+    assert.equal(await trivet("sql", question), `p\n${btoa(password)}\n${btoa(password)}\n`);
+    rmSync(join(dataDir, "pki", "encryption.key"));
+    const lost = await run(launcher, ["serve", "--data-dir", dataDir, "--components", "api", "--port", "0"]);
+    assert.match(lost.stderr, /^trivet: the key of encryption is lost: /m);
+    assert.equal(lost.code, 73);
   });
 
   function server(): string {

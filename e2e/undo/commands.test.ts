@@ -105,9 +105,10 @@ describe("undo on a node", { skip }, () => {
     const file = join(directory, "backup");
     await trivet(`backup ${file}`);
     await trivet("backups now");
-    await kubectl("delete cm settings");
+    await kubectl("delete cm/settings secret/database");
     assert.equal(await trivet("undo-history off --yes"), "undo history is off\n");
-    await trivet("undelete cm settings -n shop --from latest --yes");
+    await trivet("undelete cm/settings secret/database -n shop --from latest --yes");
+    assert.equal(await kubectl("get secret database -o jsonpath={.data.password}"), btoa("hunter2"));
     assert.equal(await kubectl("get cm settings -o jsonpath={.data.colour}"), "blue");
     truncateSync(file, 20_000);
     assert.match(

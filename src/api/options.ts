@@ -50,6 +50,8 @@ export interface ApiServerOptions {
   agentDialer?: AgentDialer;
   /** Where webhooks, aggregated API servers and proxied Services are not called while there is a choice. */
   machines?: AvoidedAddresses;
+  /** What is wrong with KMS plugins. With it there is the health check `kms-providers`. */
+  kmsProblems?: () => string[];
   /** Tells of changes among the datastore's members, until the returned function is called. Default: they are polled. */
   onMembers?: (callback: () => void) => () => void;
   /** Default: aggregated API servers are called without a certificate. */

@@ -149,7 +149,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     options.advertise ?? (listener && { address: listener.address.host, port: listener.address.port });
   const discovery = new DiscoveryPages({
     registry,
-    health: { hub, isStarted: () => startUp.isDone },
+    health: { hub, isStarted: () => startUp.isDone, kmsProblems: options.kmsProblems },
     status: { clock, startedMs: clock.nowMs(), flags: () => flagsOf(options, address()) },
     tokens,
     address: () => {

@@ -157,7 +157,7 @@ export class BackupKeeper {
   async #attempt(order: Omit<Order, "cluster">, slotMs?: number): Promise<Taken> {
     if (this.#isClosed) throw new Error("the node is stopping");
     const { node, dataDir, clock, logger } = this.#options;
-    const { destination, sinceMs } = this.#policy;
+    const { destination, passphrase, sinceMs } = this.#policy;
     const before = this.#outcomes().find((each) => each.node === node);
     const base = {
       node,
@@ -170,7 +170,13 @@ export class BackupKeeper {
       running.abort(new Error("it took more than two hours")),
     );
     try {
-      const job = { ...order, cluster: clusterTag(this.#membership.clusterId), dataDir, destination };
+      const job = {
+        ...order,
+        cluster: clusterTag(this.#membership.clusterId),
+        dataDir,
+        destination,
+        passphrase,
+      };
       const taken = await this.#options.run(job, running.signal);
       this.#failed.count = 0;
       logger.info("a backup was taken", { backup: taken.backup.name, place: placeOf(destination, dataDir) });

@@ -6,6 +6,8 @@ export interface Policy {
   schedule: string;
   destination: Destination;
   keep: Retention;
+  /** Encrypts each backup whole. */
+  passphrase?: string | undefined;
 }
 
 /** Without a path: `backups` in each node's data directory. */

@@ -48,10 +48,16 @@ function checkedRequest(request: TakeRequest): TakeRequest {
 }
 
 /** As far as the node relies on it; a wrong bucket fails in the backup's own process. */
-function checkedPolicy({ schedule, destination, keep }: Policy): Policy {
+function checkedPolicy({ schedule, destination, keep, passphrase }: Policy): Policy {
   parseSchedule(schedule);
   const isKnown =
     destination.type === "directory" ? (destination.path ?? "/").startsWith("/") : destination.type === "s3";
   if (!isKnown) throw new RangeError("a destination is an absolute directory or a bucket");
-  return { schedule, destination, keep: parseRetention(retentionText(keep)) };
+  if (typeof (passphrase ?? "") !== "string") throw new RangeError("a passphrase is a text");
+  return {
+    schedule,
+    destination,
+    keep: parseRetention(retentionText(keep)),
+    ...(passphrase && { passphrase }),
+  };
 }

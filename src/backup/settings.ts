@@ -1,6 +1,7 @@
 /** From what an administrator types or declares to a policy. What is not given stays as it is. */
 import { isAbsolute, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { readInput } from "#apiconfig/input-file.ts";
 import type { Destination, Policy } from "./policy.ts";
 import { placeOf } from "./policy.ts";
 import { parseRetention, retentionText } from "./retention.ts";
@@ -13,17 +14,32 @@ export interface BackupSettings extends BucketSettings {
   /** An absolute directory, or s3://BUCKET/PREFIX. */
   to?: string | undefined;
   keep?: string | number | undefined;
+  /** Or "off". */
+  passphraseFile?: string | undefined;
 }
+
+const passphraseLengthMin = 12;
 
 /** Reads the files that the settings name. Throws with one sentence. */
 export function resolvePolicy(settings: BackupSettings, present: Policy, environment = process.env): Policy {
   const schedule = settings.schedule?.trim() ?? present.schedule;
   parseSchedule(schedule);
+  const { passphraseFile: file } = settings;
+  const passphrase = file === "off" ? undefined : (readPassphrase(file) ?? present.passphrase);
   return {
     schedule,
     keep: settings.keep === undefined ? present.keep : parseRetention(String(settings.keep)),
     destination: resolveDestination(settings, present.destination, environment),
+    ...(passphrase === undefined ? {} : { passphrase }),
   };
+}
+
+/** Undefined without a file. Throws with one sentence. */
+export function readPassphrase(file: string | undefined): string | undefined {
+  if (file === undefined) return undefined;
+  const passphrase = readInput(file).trim();
+  if (passphrase.length >= passphraseLengthMin) return passphrase;
+  throw new Error(`${file} must hold a passphrase of at least ${passphraseLengthMin} characters`);
 }
 
 export function resolveDestination(
@@ -54,6 +70,8 @@ export function policyChanges(before: Policy, after: Policy, dataDir: string): s
   const changes = Object.entries(shown(after))
     .filter(([what, value]) => value !== old[what])
     .map(([what, value]) => `backup ${what}: ${old[what]} -> ${value}`);
+  if (before.passphrase !== after.passphrase)
+    changes.push(`backup passphrase: ${after.passphrase === undefined ? "removed" : "set"}`);
   const [from, to] = [before.destination, after.destination];
   if (from.type === "s3" && to.type === "s3")
     for (const what of ["endpoint", "region", "addressing", "credentials", "ca"] as const)

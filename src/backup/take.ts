@@ -1,6 +1,7 @@
 /** Takes one backup into a destination, and then removes what the rule no longer keeps. */
 import { join } from "node:path";
 import { copyBackup } from "#cluster/backup.ts";
+import { writeEncrypted } from "#encryption/passphrase.ts";
 import type { StoredBackup } from "./destination.ts";
 import { listBackups, openStorage } from "./destination.ts";
 import { fileOf, nameBackup } from "./names.ts";
@@ -26,6 +27,7 @@ export interface Job extends Order {
   /** Of the running node that is asked. */
   dataDir: string;
   destination: Destination;
+  passphrase?: string | undefined;
 }
 
 export interface Taken {
@@ -38,16 +40,21 @@ export interface Taken {
 export async function takeLocalBackup(
   dataDir: string,
   label: string,
-  { signal }: { signal?: AbortSignal | undefined } = {},
+  { signal, passphrase }: Pick<Job, "passphrase"> & { signal?: AbortSignal | undefined } = {},
 ): Promise<{ name: string; path: string }> {
   const order = { label, cluster: await clusterOfNode(dataDir), timeMs: Date.now(), keep: { last: 3 } };
-  const { backup } = await takeBackup({ ...order, dataDir, destination: localDestination }, signal);
+  const { backup } = await takeBackup(
+    { ...order, dataDir, destination: localDestination, passphrase },
+    signal,
+  );
   return { name: backup.name, path: join(placeOf(localDestination, dataDir), fileOf(backup)) };
 }
 
 export function takeBackup(job: Job, signal?: AbortSignal): Promise<Taken> {
   return storeBackup(openStorage(job.destination, job.dataDir, signal), job, (write) =>
-    withBackup(job.dataDir, false, (source) => copyBackup(source, write), signal),
+    writeEncrypted(job.passphrase, write, (each) =>
+      withBackup(job.dataDir, false, (source) => copyBackup(source, each), signal),
+    ),
   );
 }
 

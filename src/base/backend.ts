@@ -21,6 +21,10 @@ export interface KeyValue {
   version: number;
   /** Lease id as decimal string, "0" for none. */
   lease: string;
+  /** What is stored, where `value` has been decrypted from it. */
+  encrypted?: Uint8Array;
+  /** Why `value` could not be decrypted: it is as stored, and no object. */
+  failure?: Error;
 }
 
 export interface RangeRequest {

@@ -7,6 +7,8 @@ export interface StateQuery {
   /** `objects` are those of this revision, or of this time. Default: the newest. */
   at?: { revision: number } | { timeMs: number };
   rowsMax: number;
+  /** For what is encrypted: the cluster's keys, and the node whose configuration has others. */
+  decryption?: { dataDir: string; keys: Readonly<Record<string, string>> };
 }
 
 export interface QueryAnswer {
@@ -17,4 +19,6 @@ export interface QueryAnswer {
   isCut: boolean;
   /** What `objects` showed. */
   revision: number;
+  /** Why objects are left out that could not be decrypted. */
+  unreadable?: string;
 }

@@ -5,26 +5,33 @@ import { closeSync, fstatSync, fsyncSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { StatusError } from "#base/errors.ts";
 import { withBackup } from "#backup/node-backup.ts";
+import { readPassphrase } from "#backup/settings.ts";
 import type { BackupSummary } from "#cluster/backup.ts";
 import { copyBackup, verifyBackup } from "#cluster/backup.ts";
+import { readDecrypted, writeEncrypted } from "#encryption/passphrase.ts";
 import type { CommandContext } from "./context.ts";
 import { mebibytes } from "./image-texts.ts";
 
 const reportEveryMs = 2_000;
 
+export interface PassphraseFlags {
+  passphraseFile?: string | undefined;
+}
+
 export async function backupCommand(
   context: CommandContext,
   file: string,
-  flags: { dataDir: string; force?: boolean; unconfirmed?: boolean; verify?: boolean },
+  flags: PassphraseFlags & { dataDir: string; force?: boolean; unconfirmed?: boolean; verify?: boolean },
 ): Promise<void> {
   if (flags.verify === true) {
-    context.print(describeBackup(await verifyInput(fileInput(file))).join("\n"));
+    context.print(describeBackup(await verifyInput(fileInput(file, flags))).join("\n"));
     return;
   }
   if (file !== "-" && existsSync(file) && flags.force !== true)
     throw new Error(
       `${file} exists: choose another name, or replace it with "trivet backup ${file} --force"`,
     );
+  const passphrase = readPassphrase(flags.passphraseFile);
   const take = async (report: (detail: string) => void): Promise<BackupSummary> => {
     let reportedMs = Date.now();
     const onProgress = (sizeBytes: number): void => {
@@ -33,7 +40,9 @@ export async function backupCommand(
       report(`${mebibytes(sizeBytes)} so far`);
     };
     return withBackup(flags.dataDir, flags.unconfirmed === true, async (source) =>
-      file === "-" ? copyBackup(source, toStandardOutput, onProgress) : toFile(file, source, onProgress),
+      file === "-"
+        ? writeEncrypted(passphrase, toStandardOutput, (write) => copyBackup(source, write, onProgress))
+        : toFile(file, source, onProgress, passphrase),
     );
   };
   let summary: BackupSummary | undefined;
@@ -54,9 +63,15 @@ export interface BackupInput {
   read(): AsyncIterable<Uint8Array>;
 }
 
-export function fileInput(file: string): BackupInput {
+export function fileInput(file: string, flags: PassphraseFlags = {}): BackupInput {
   if (!existsSync(file)) throw new Error(`there is no file ${file}`);
-  return { name: file, read: () => createReadStream(file, { highWaterMark: 1 << 20 }) };
+  return decrypting({ name: file, read: () => createReadStream(file, { highWaterMark: 1 << 20 }) }, flags);
+}
+
+/** A backup that is not encrypted needs no passphrase, and takes any. */
+export function decrypting(stored: BackupInput, flags: PassphraseFlags): BackupInput {
+  const passphrase = readPassphrase(flags.passphraseFile);
+  return { name: stored.name, read: () => readDecrypted(stored.read(), passphrase) };
 }
 
 /** Reads all of it and checks it. Throws with what is wrong with it. */
@@ -87,6 +102,7 @@ export async function toFile(
   file: string,
   source: AsyncIterable<Uint8Array>,
   onProgress: (sizeBytes: number) => void,
+  passphrase?: string,
 ): Promise<BackupSummary> {
   const partial = `${file}.partial`;
   rmSync(partial, { force: true });
@@ -96,7 +112,7 @@ export async function toFile(
     const write = async (bytes: Uint8Array): Promise<void> => {
       for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at);
     };
-    const summary = await copyBackup(source, write, onProgress);
+    const summary = await writeEncrypted(passphrase, write, (each) => copyBackup(source, each, onProgress));
     fsyncSync(descriptor);
     if (isReplaced()) throw new Error(`another "trivet backup" has taken over ${file}`);
     renameSync(partial, file);

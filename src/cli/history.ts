@@ -2,13 +2,12 @@
 import type { Author } from "#audit/authors.ts";
 import { allKinds } from "#kinds/all.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { readJournal } from "#undo/journal/read.ts";
-import { journalDirectory } from "#undo/journal/segments.ts";
 import { describeChanges } from "#undo/object-changes.ts";
 import { formatTime } from "#undo/plan/moment.ts";
 import type { Change } from "#undo/plan/timeline.ts";
 import { askForAuthors } from "./authors.ts";
 import type { CommandContext } from "./context.ts";
+import { readNodeJournal } from "./encryption/stored-values.ts";
 import { askState } from "./sql.ts";
 import { requireRoot } from "./system.ts";
 
@@ -51,7 +50,7 @@ export async function historyCommand(
     parameters: [kindOf(kind), name, flags.namespace, flags.namespace],
     rowsMax: versionsMax,
   });
-  const journal = await readJournal(journalDirectory(flags.dataDir));
+  const journal = await readNodeJournal(flags.dataDir);
   const changes = (journal?.changes ?? []).filter(
     ({ identity: { kind: its, metadata } }) =>
       metadata.name === name &&

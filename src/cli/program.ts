@@ -4,6 +4,7 @@ import { FatalError, exitCodes } from "#base/errors.ts";
 import { addBackupCommands } from "./backups/commands.ts";
 import type { CommandContext } from "./context.ts";
 import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
+import { addEncryptionCommands } from "./encryption/commands.ts";
 import { dataDir, formats } from "./flags.ts";
 import { addRegistryCommands } from "./registry/commands.ts";
 import { addServeCommand } from "./serve-command.ts";
@@ -108,6 +109,7 @@ export function createProgram(context: CommandContext): Command {
     .action(async (kind, name, flags) =>
       (await import("./history.ts")).historyCommand(context, kind, name, flags),
     );
+  addEncryptionCommands(program, context);
   addUpgradeCommands(program, context);
   addToolCommands(program, context);
   addRecoveryCommands(program, context);

@@ -1,21 +1,28 @@
 /** `trivet restore`: a one-node cluster from a backup, on this machine, in place of the node that may be here. */
 import { isIPv4 } from "node:net";
+import { resolve } from "node:path";
 import { StatusError } from "#base/errors.ts";
-import type { BackupSummary } from "#cluster/backup.ts";
+import type { BackupSecrets, BackupSummary } from "#cluster/backup.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { NewNode } from "#cluster/join.ts";
+import type { ApiServerFlags } from "#cluster/node-settings.ts";
+import { changeNodeSettings, readNodeSettings } from "#cluster/node-settings.ts";
 import { dropPrepared, prepareRestore, putInPlace, restoreKeys } from "#cluster/restore.ts";
-import type { BackupInput } from "./backup-command.ts";
+import { restoreDataKeys } from "#encryption/command-side.ts";
+import type { BackupInput, PassphraseFlags } from "./backup-command.ts";
 import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import { requireLinux, requireRoot } from "./system.ts";
 import type { NodeFlags } from "./up.ts";
 import { describeNode, prepareMachine, requireFreePorts, startAndWait } from "./up.ts";
 import { kubectlUsers } from "./user-kubeconfig.ts";
 
-export interface RestoreFlags extends NodeFlags {
+export interface RestoreFlags extends NodeFlags, PassphraseFlags {
+  encryptionKeyFile?: string;
+  encryptionProviderConfig?: string;
   at?: string;
   yes?: boolean;
   dryRun?: boolean;
@@ -46,6 +53,7 @@ export async function restoreCommand(
   requireRoot("restore");
   if (present !== undefined && flags.yes !== true)
     throw new Error([...text, 'say so with "--yes"'].join("\n  "));
+  await checkApiServerFiles(apiServerFlags(flags));
   await prepareMachine(context, flags.dataDir);
   // Everything that can fail for the backup's sake fails before the present node is touched.
   await context.progress.step("restoring", async (report) => {
@@ -55,6 +63,7 @@ export async function restoreCommand(
         source: input.read(),
         takeOver: flags.takeOver === true,
         nowMs: Date.now(),
+        keepSecrets: keysKeeper(flags),
         onChunk: (chunks) => {
           if (chunks % 400 === 0) report(`${chunks} of ${summary.chunks} chunks`);
         },
@@ -78,6 +87,7 @@ export async function restoreCommand(
     throw error;
   }
   const aside = putInPlace(flags.dataDir, Date.now());
+  keepFlags(flags);
   if (aside !== undefined) context.progress.line(`  what was here lies in ${aside}`);
   await startAndWait(context, flags, kubectlUsers());
   context.print(afterwards(summary, node, flags.takeOver === true).join("\n"));
@@ -98,11 +108,37 @@ async function restoreKeysOnly(
     throw new Error('this puts the keys of the backup in place of this node\'s: say so with "--yes"');
   if (isStarted(flags.dataDir))
     throw new Error('the node runs, with keys that it can read: "trivet stop" stops it');
+  await checkApiServerFiles(apiServerFlags(flags));
   await context.progress.step("keys", async () => {
-    const aside = await restoreKeys(flags.dataDir, input.read(), Date.now());
+    const aside = await restoreKeys(flags.dataDir, input.read(), Date.now(), keysKeeper(flags));
+    keepFlags(flags);
     return aside === undefined ? "put back" : `put back; the old ones lie in ${aside}`;
   });
   await startAndWait(context, flags);
+}
+
+/** The node's, and those of the command in their place. */
+function apiServerFlags({
+  dataDir,
+  encryptionKeyFile,
+  encryptionProviderConfig,
+}: RestoreFlags): ApiServerFlags {
+  return {
+    ...readNodeSettings(dataDir).apiServer,
+    ...(encryptionKeyFile && { "encryption-key-file": resolve(encryptionKeyFile) }),
+    ...(encryptionProviderConfig && { "encryption-provider-config": resolve(encryptionProviderConfig) }),
+  };
+}
+
+function keepFlags(flags: RestoreFlags): void {
+  if (flags.encryptionKeyFile ?? flags.encryptionProviderConfig)
+    changeNodeSettings(flags.dataDir, { apiServer: apiServerFlags(flags) });
+}
+
+function keysKeeper(flags: RestoreFlags): (directory: string, secrets: Partial<BackupSecrets>) => void {
+  const keyFile = apiServerFlags(flags)["encryption-key-file"];
+  return (directory, { encryptionKeys = {} }) =>
+    restoreDataKeys(flags.dataDir, directory, encryptionKeys, keyFile);
 }
 
 /** A revision ("12345") or a time that JavaScript's Date understands ("2026-11-23T20:15:00Z"). */

@@ -6,6 +6,7 @@ import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
 import { headerOf } from "#cluster/backup.ts";
 import { withBackup } from "#backup/node-backup.ts";
 import type { CommandContext } from "./context.ts";
+import { dataKeysOf } from "./encryption/stored-values.ts";
 import { NotRunningError } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
 import { parseMoment } from "./restore-command.ts";
@@ -54,7 +55,12 @@ export async function askState(
   const newest = await commitState(context, dataDir);
   if (!existsSync(path))
     throw new Error("this node has no copy of the datastore: ask on one that has (see trivet status)");
-  const answer = await context.hooks.query(path, query);
+  const answer = await context.hooks.query(path, {
+    ...query,
+    decryption: { dataDir, keys: await dataKeysOf(dataDir) },
+  });
+  if (answer.unreadable !== undefined)
+    context.progress.line(`what can't be decrypted is left out, such as ${answer.unreadable}`);
   if (query.at === undefined && newest !== undefined && answer.revision < newest)
     throw new Error(
       "this node's copy of the datastore is not up to date: ask on another one (see trivet status)",

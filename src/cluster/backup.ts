@@ -12,13 +12,15 @@ import type { ClusterSettings } from "./identity.ts";
 import type { Authorities } from "./pki.ts";
 import { requireAdministrator } from "./recovery.ts";
 
+export { Pieces } from "#replica/backup/backup-file.ts";
 export { readBackupValues } from "#replica/backup/backup-values.ts";
 
 export interface BackupOptions {
   replica: Pick<ReplicaHandle, "backup">;
   node: string;
   version: string;
-  authorities: Authorities;
+  /** Asked once the state is frozen, so that no key that it needs is missing. */
+  secrets(unconfirmed: boolean): Promise<BackupSecrets>;
   settings: ClusterSettings;
   nowMs(): number;
 }
@@ -26,6 +28,8 @@ export interface BackupOptions {
 /** What a backup keeps secret. */
 export interface BackupSecrets {
   authorities: Authorities;
+  /** The keys of encryption at rest, by id. */
+  encryptionKeys?: Readonly<Record<string, string>>;
 }
 
 /** What a whole backup says of itself. */
@@ -41,9 +45,9 @@ export function createBackupRoute(options: BackupOptions): HttpHandler {
     if (request.method !== "GET") throw new StatusError("MethodNotAllowed", "a backup is read with GET");
     const unconfirmed = new URLSearchParams(request.query).get("unconfirmed") === "true";
     const { info, chunks } = await options.replica.backup(unconfirmed);
-    const { node, version, authorities, settings } = options;
+    const { node, version, settings } = options;
     const header: BackupHeader = { trivet: version, node, timeMs: options.nowMs(), ...info, settings };
-    const body = writeBackup(header, { authorities } satisfies BackupSecrets, chunks);
+    const body = writeBackup(header, await options.secrets(unconfirmed), chunks);
     // Who went away reads no end: the frozen state is let go now, not after its idle time.
     request.signal.addEventListener("abort", () => void body.return(undefined));
     return { status: 200, headers: { "content-type": "application/octet-stream" }, body };

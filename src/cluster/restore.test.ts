@@ -68,7 +68,7 @@ before(async () => {
     replica,
     node: "n1",
     version: "9.9.9",
-    authorities,
+    secrets: async () => ({ authorities }),
     settings: identity.settings,
     nowMs: () => 1_700_000_000_000,
   });

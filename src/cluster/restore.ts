@@ -22,7 +22,11 @@ export interface NodeRestore {
   takeOver: boolean;
   nowMs: number;
   onChunk?: (chunks: number) => void;
+  keepSecrets?: KeepSecrets;
 }
+
+/** Writes what other rooms keep of a backup's secrets into the directory that is being prepared. */
+type KeepSecrets = (directory: string, secrets: Partial<BackupSecrets>) => void;
 
 /** What a node consists of, in the order in which it is laid aside; without the last there is no node. */
 const parts = ["node.json", "kubeconfig", "undo", "replica", "pki", "applied-config.json"];
@@ -55,6 +59,7 @@ export async function prepareRestore(restore: NodeRestore): Promise<Restored> {
       throw new StatusError("BadRequest", "the backup can't be used: it has no keys");
     writeAuthorities(directory, authorities);
     readAuthorities(directory);
+    restore.keepSecrets?.(directory, restored.secrets as Partial<BackupSecrets>);
     writeIdentity(directory, identityOf(node, restored));
     return restored;
   } catch (error) {
@@ -84,6 +89,7 @@ export async function restoreKeys(
   dataDir: string,
   source: AsyncIterable<Uint8Array>,
   nowMs: number,
+  keepSecrets?: KeepSecrets,
 ): Promise<string | undefined> {
   let secrets: Partial<BackupSecrets> = {};
   for await (const record of readBackup(source))
@@ -95,6 +101,7 @@ export async function restoreKeys(
   rmSync(directory, { recursive: true, force: true });
   writeAuthorities(directory, authorities);
   readAuthorities(directory);
+  keepSecrets?.(directory, secrets);
   const aside = existsSync(join(dataDir, "pki")) ? asidePath(dataDir, nowMs) : undefined;
   if (aside !== undefined) {
     mkdirSync(aside, { mode: 0o700 });

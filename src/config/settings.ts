@@ -105,6 +105,7 @@ export const settings = {
     value.text,
     "which are kept: a number, or last=4,daily=7,weekly=4,monthly=6",
   ),
+  "backup-passphrase-file": setting("<file>", value.path, "a passphrase that encrypts them whole"),
   "backup-to": setting("<place>", value.pathOrUrl, "where they go: a directory or s3://BUCKET/PREFIX"),
   "backup-s3-endpoint": setting("<url>", value.text, "the S3 server: https://HOST[:PORT]"),
   "backup-s3-region": setting("<region>", value.text, "the bucket's region"),

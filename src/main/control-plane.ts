@@ -15,6 +15,7 @@ import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { tokenIssuer, writeIdentity } from "#cluster/identity.ts";
+import type { BackupOptions } from "#cluster/backup.ts";
 import { createBackupRoute } from "#cluster/backup.ts";
 import { createFrontProxy } from "#cluster/front-proxy.ts";
 import { createManagement } from "#cluster/management.ts";
@@ -23,6 +24,7 @@ import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { noteApiNames } from "#cluster/taken-hosts.ts";
+import type { Encryption } from "#encryption/encryption.ts";
 import { allKinds } from "#kinds/all.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { probePort } from "#manager/probe-port.ts";
@@ -37,6 +39,7 @@ import type { ApiFiles } from "./api-files.ts";
 import { apiFiles } from "./api-files.ts";
 import { auditAuthorsRoute, nodeAudit } from "./audit.ts";
 import { startBackups } from "./backups.ts";
+import { backupSecrets, encryptionRoute, encryptionWarnings, nodeEncryption } from "./encryption.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { nodeTransport } from "./node-transport.ts";
@@ -86,12 +89,14 @@ export async function startControlPlane(
     const serving: ServingNode = {};
     const files = apiFiles(dataDir, identity.name, serving, logger);
     running.push({ close: async () => files.reloader.close() });
+    const encryption = await nodeEncryption(dataDir, identity, { pki, replica, files }, logger);
+    running.push(encryption);
     const api = await startApi(
       identity,
       present,
       replica,
       logger,
-      { ...options, dataDir, machines, files },
+      { ...options, dataDir, machines, files, encryption },
       serving,
     );
     running.push({ close: () => api.close() });
@@ -114,7 +119,7 @@ export async function startControlPlane(
     await api.ready();
     if (!options.apiOnly) await settleNewCluster(as(masters), identity);
     const directory = journalDirectory(dataDir);
-    const recorder = new Recorder({ backend: replica.backend, directory, clock: systemClock, logger });
+    const recorder = new Recorder({ backend: encryption.backend, directory, clock: systemClock, logger });
     running.push(recorder);
     api.addRoute(catchUpRoute(recorder));
     running.push(forgetMoves(dataDir, replica, systemClock));
@@ -123,7 +128,13 @@ export async function startControlPlane(
       serving.backups = startBackups(api, { ...keeping, replica, client: as(masters), logger });
       running.push(serving.backups);
     }
-    const etcdApi = await startNodeEtcdApi({ dataDir, identity, pki, replica, logger });
+    const etcdApi = await startNodeEtcdApi({
+      dataDir,
+      identity,
+      secrets: backupSecrets(pki, encryption),
+      replica,
+      logger,
+    });
     renewal.etcdApi = etcdApi;
     running.push(etcdApi);
     // Before, only masters could ask; now roles say who else may: the dashboard's users.
@@ -212,16 +223,22 @@ async function startApi(
   present: PresentPki,
   replica: ReplicaHandle,
   logger: Logger,
-  options: ControlPlaneOptions & { dataDir: string; machines: KnownMachines; files: ApiFiles },
+  options: ControlPlaneOptions & {
+    dataDir: string;
+    machines: KnownMachines;
+    files: ApiFiles;
+    encryption: Encryption;
+  },
   serving: ServingNode,
 ): Promise<ServingApi> {
   const { settings, address, ports } = identity;
   const { pki } = present;
+  const { encryption } = options;
   const management = createManagement(managementOptions(identity, pki, replica, serving, logger));
   const audit = await nodeAudit(options.dataDir, options.files, () => server.registry, logger);
   const server: ApiServer = createApiServer({
     auditor: audit.auditor,
-    backend: replica.backend,
+    backend: encryption.backend,
     kinds: allKinds,
     clock: systemClock,
     random: systemRandom,
@@ -239,16 +256,21 @@ async function startApi(
     advertise: { address, port: options.apiPort ?? ports.api },
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },
-      { prefix: "/trivet/v1/backup", handler: backupRoute(identity, pki, replica) },
+      {
+        prefix: "/trivet/v1/backup",
+        handler: backupRoute(identity, backupSecrets(pki, encryption), replica),
+      },
+      encryptionRoute(encryption),
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },
       auditAuthorsRoute(audit),
     ],
     moreMetrics: async () =>
-      exposition(options.files.reloader.families()) +
+      exposition([...options.files.reloader.families(), encryption.transformer.family()]) +
       (serving.backups?.metrics() ?? "") +
       (await replica
         .metrics()
         .catch((error: unknown) => `# without the datastore's numbers: ${String(error)}\n`)),
+    ...(encryption.config && { kmsProblems: encryption.config.problems }),
     machines: options.machines,
     onMembers: (callback) => replica.onStatus(callback),
     frontProxy: createFrontProxy(pki.authorities.cluster, () => systemClock.nowMs()),
@@ -258,6 +280,7 @@ async function startApi(
       key: present.pki.apiClient.key,
     })),
   });
+  serving.warnings = () => encryptionWarnings(encryption, server.registry);
   const listening = await server.listen({
     host: options.apiOnly ? "127.0.0.1" : "0.0.0.0",
     port: options.apiPort ?? ports.api,
@@ -279,12 +302,16 @@ function nodePortsOf({ settings }: NodeIdentity): { first: number; last: number 
   return { first, last };
 }
 
-function backupRoute(identity: NodeIdentity, pki: NodePki, replica: ReplicaHandle): HttpHandler {
+function backupRoute(
+  identity: NodeIdentity,
+  secrets: BackupOptions["secrets"],
+  replica: ReplicaHandle,
+): HttpHandler {
   return createBackupRoute({
     replica,
     node: identity.name,
     version,
-    authorities: pki.authorities,
+    secrets,
     settings: identity.settings,
     nowMs: () => systemClock.nowMs(),
   });

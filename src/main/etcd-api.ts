@@ -7,7 +7,7 @@ import { systemClock } from "#client/system-clock.ts";
 import type { EtcdPki } from "#cluster/etcd-pki.ts";
 import { ensureEtcdPki } from "#cluster/etcd-pki.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
-import type { NodePki } from "#cluster/pki.ts";
+import type { BackupOptions } from "#cluster/backup.ts";
 import { writeBackup } from "#replica/backup/backup-file.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import type { Running } from "./serve.ts";
@@ -16,7 +16,7 @@ import { version } from "#base/version.ts";
 export interface NodeEtcdApiOptions {
   dataDir: string;
   identity: NodeIdentity;
-  pki: NodePki;
+  secrets: BackupOptions["secrets"];
   replica: Pick<ReplicaHandle, "backend" | "clusterId" | "transferLeadership" | "backup" | "metrics">;
   logger: Logger;
 }
@@ -79,7 +79,7 @@ async function listen(options: NodeEtcdApiOptions, port: number, pki: EtcdPki): 
 
 /** The same file as "trivet backup" makes, so that "trivet restore" takes it. */
 async function* backupOf(options: NodeEtcdApiOptions): AsyncGenerator<Uint8Array> {
-  const { identity, pki, replica } = options;
+  const { identity, secrets, replica } = options;
   const { info, chunks } = await replica.backup(false);
   const header = {
     trivet: version,
@@ -88,7 +88,7 @@ async function* backupOf(options: NodeEtcdApiOptions): AsyncGenerator<Uint8Array
     ...info,
     settings: identity.settings,
   };
-  yield* writeBackup(header, { authorities: pki.authorities }, chunks);
+  yield* writeBackup(header, await secrets(false), chunks);
 }
 
 /** The first 16 hex digits of an id that may have hyphens. */

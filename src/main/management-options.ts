@@ -32,6 +32,8 @@ export interface ServingNode {
   backups?: NodeBackups;
   /** All its parts run, the kubelet too. */
   hasStarted?: true;
+  /** What will need its owner's hand. */
+  warnings?: () => string[];
   /** Issues all its certificates anew. */
   renew?: () => Promise<string[]>;
 }
@@ -116,6 +118,8 @@ export function managementOptions(
     },
     status: async () => {
       const seen = await replica.status();
+      const expiring = expiryWarnings(endingAuthorities(pki), systemClock.nowMs()).warnings ?? [];
+      const warnings = [...expiring, ...(serving.warnings?.() ?? [])];
       return {
         ...composeStatus(
           identity.name,
@@ -131,7 +135,7 @@ export function managementOptions(
         ),
         addonNotes: serving.addons?.notes() ?? [],
         backups: serving.backups?.status(),
-        ...expiryWarnings(endingAuthorities(pki), systemClock.nowMs()),
+        ...(warnings.length === 0 ? {} : { warnings }),
       };
     },
   };

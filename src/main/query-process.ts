@@ -1,18 +1,45 @@
 /** The process of one query: is sent it, sends the outcome, and ends. */
 import { StatusError } from "#base/errors.ts";
-import type { StateQuery } from "#base/state-query.ts";
+import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { Decrypt } from "#encryption/command-side.ts";
+import { withDecrypt } from "#encryption/command-side.ts";
 import { queryState } from "#store/query.ts";
 import type { QueryOutcome } from "./query.ts";
 
 process.once("message", ({ statePath, query }: { statePath: string; query: StateQuery }) => {
-  process.send?.(outcomeOf(statePath, query), () => process.exit());
+  void outcomeOf(statePath, query).then((outcome) => process.send?.(outcome, () => process.exit()));
 });
 
-function outcomeOf(statePath: string, query: StateQuery): QueryOutcome {
+async function outcomeOf(statePath: string, query: StateQuery): Promise<QueryOutcome> {
   try {
-    return { answer: queryState(statePath, query) };
+    if (query.decryption === undefined) return { answer: queryState(statePath, query) };
+    const { dataDir, keys } = query.decryption;
+    return {
+      answer: await withDecrypt(dataDir, { keys, clock }, (decrypt) => answerOf(statePath, query, decrypt)),
+    };
   } catch (error) {
     const reason = error instanceof StatusError ? error.reason : "InternalError";
     return { reason, message: (error as Error).message };
+  }
+}
+
+/** SQL can't wait: a run that has met keys which a KMS plugin must give first is made again when it has. */
+async function answerOf(statePath: string, query: StateQuery, decrypt: Decrypt): Promise<QueryAnswer> {
+  for (;;) {
+    const awaited: Promise<unknown>[] = [];
+    const left: Pick<QueryAnswer, "unreadable"> = {};
+    const answer = queryState(statePath, query, (key, stored) => {
+      try {
+        const plain = decrypt(key, stored);
+        if (!(plain instanceof Promise)) return plain;
+        awaited.push(plain);
+      } catch (error) {
+        left.unreadable = `${key}: ${(error as Error).message}`;
+      }
+      return stored;
+    });
+    if (awaited.length === 0) return { ...answer, ...left };
+    await Promise.allSettled(awaited);
   }
 }

@@ -127,7 +127,13 @@ test("the etcd API is served with its next certificate", async (t) => {
     backup: async () => Promise.reject(new Error("nobody asks for one")),
     metrics: async () => "",
   };
-  const etcdApi = await startNodeEtcdApi({ dataDir, identity, pki, replica, logger: quiet });
+  const etcdApi = await startNodeEtcdApi({
+    dataDir,
+    identity,
+    secrets: async () => pki,
+    replica,
+    logger: quiet,
+  });
   t.after(() => etcdApi.close());
   const port = identity.settings.etcdApiPort ?? 0;
   const client = {

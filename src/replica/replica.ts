@@ -223,6 +223,11 @@ export class Replica {
     return this.#state.store;
   }
 
+  /** The cluster's. */
+  get format(): number {
+    return this.#state.format;
+  }
+
   get stopped(): boolean {
     return this.#stopped;
   }

@@ -81,6 +81,8 @@ export interface ReplicaStatus {
   /** How many voters the cluster is to have, where it has nodes enough. */
   voterTarget: number;
   decisions: RoleDecision[];
+  /** The cluster's stored format, where the leader has said it. */
+  format?: number | undefined;
   /** Why this node does not take writes at present, e.g. a full disk. */
   trouble: string | undefined;
   /** Where an etcd of the owner's is the datastore: how that is. */

@@ -72,7 +72,7 @@ export class ObjectStore {
   }
 
   cached(place: ObjectPlace): Entry | undefined {
-    return place.stored.cache.get(objectKey(place.stored, place.namespace, place.name));
+    return place.stored.cache.getServed(objectKey(place.stored, place.namespace, place.name));
   }
 
   /** Stores a new object. Answers AlreadyExists when there is one. */

@@ -14,9 +14,12 @@ export interface FormatRange {
 /**
  * Of this release. Whoever changes a file or a message so that an older release could not read it raises `max`.
  * 2: leases (see `formatOf` in command.ts). 3: large values are in files of their own (value-files.ts).
- * 4: the newest row of a key may stand in `newer` (tables.ts).
+ * 4: the newest row of a key may stand in `newer` (tables.ts). 5: objects may be encrypted.
  */
-export const supportedFormats: FormatRange = { min: 1, max: 4 };
+export const supportedFormats: FormatRange = { min: 1, max: 5 };
+
+/** The API server of a release before it would take an encrypted value for an object. */
+export const encryptionFormat = 5;
 
 /** Throws FatalError "unsupported" for what another release has written and this one can't read. */
 export function checkFormat(found: number, formats: FormatRange, what: string): void {

@@ -13,13 +13,21 @@ import { FileValueDisk, valuesPath } from "./value-disk.ts";
 
 /**
  * `versions` has each kept version of each object, a deletion with an empty `object`; `objects` those that there are at
- * the revision. Objects are JSON text. Throws StatusError: Expired for what was compacted, BadRequest for SQL that can't be run.
+ * the revision. Objects are JSON text, as `plainOf` makes it of what is stored.
+ * Throws StatusError: Expired for what was compacted, BadRequest for SQL that can't be run.
  */
-export function queryState(path: string, query: StateQuery): QueryAnswer {
+export function queryState(
+  path: string,
+  query: StateQuery,
+  plainOf = (_key: string, stored: Uint8Array): Uint8Array => stored,
+): QueryAnswer {
   const database = new DatabaseSync(path, { readOnly: true });
   const values = new FileValueDisk(valuesPath(path));
-  database.function("stored_value", (place, sizeBytes, value) =>
-    place === null ? value : largeValue(values, Number(place), Number(sizeBytes)),
+  database.function("stored_value", (key, place, sizeBytes, value) =>
+    plainOf(
+      String(key),
+      place === null ? (value as Uint8Array) : largeValue(values, Number(place), Number(sizeBytes)),
+    ),
   );
   try {
     database.exec("PRAGMA temp_store = MEMORY; BEGIN");
@@ -82,7 +90,7 @@ function views(revision: number): string {
         object ->> '$.metadata.namespace' AS namespace, object ->> '$.metadata.name' AS name,
         revision, time, object, key
       FROM (
-        SELECT h.key, h.revision, iif(h.version > 0, CAST(stored_value(h.place, h.size, h.value) AS TEXT), NULL) AS object,
+        SELECT h.key, h.revision, iif(h.version > 0, CAST(stored_value(h.key, h.place, h.size, h.value) AS TEXT), NULL) AS object,
           (SELECT strftime('%Y-%m-%dT%H:%M:%SZ', m.value / 1000, 'unixepoch') FROM main.meta m
             WHERE m.name >= 'moment/' AND m.name <= 'moment/' || printf('%016d', h.revision)
             ORDER BY m.name DESC LIMIT 1) AS time

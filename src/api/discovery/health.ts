@@ -53,6 +53,7 @@ export const healthPaths = Object.entries(checks).flatMap(([endpoint, names]) =>
 export interface Health {
   hub: WatchHub;
   isStarted: () => boolean;
+  kmsProblems?: (() => string[]) | undefined;
 }
 
 export function isHealthPath(path: string): boolean {
@@ -65,8 +66,11 @@ export function healthFamily(health: Health): Family {
     name: "kubernetes_healthcheck",
     help: "Whether a check passes.",
     type: "gauge",
-    samples: Object.entries(checks).flatMap(([type, names]) =>
-      names.map((name) => ({ labels: { name, type }, value: isHealthy(name, health) ? 1 : 0 })),
+    samples: Object.keys(checks).flatMap((type) =>
+      checksOf(type, health).map((name) => ({
+        labels: { name, type },
+        value: isHealthy(name, health) ? 1 : 0,
+      })),
     ),
   };
 }
@@ -74,8 +78,8 @@ export function healthFamily(health: Health): Family {
 /** Undefined when the path is no health page. */
 export function healthPage(request: ApiRequest, health: Health): HttpResponse | undefined {
   const [, endpoint = "", ...rest] = request.http.path.split("/");
-  const names = Object.hasOwn(checks, endpoint) ? checks[endpoint] : undefined;
-  if (names === undefined) return undefined;
+  if (!Object.hasOwn(checks, endpoint)) return undefined;
+  const names = checksOf(endpoint, health);
   if (rest.length > 0) {
     const check = rest.join("/");
     if (!names.includes(check)) return undefined;
@@ -105,7 +109,15 @@ export function healthPage(request: ApiRequest, health: Health): HttpResponse | 
     : text(200, "ok");
 }
 
-function isHealthy(check: string, { hub, isStarted }: Health): boolean {
+/** A restart would not bring a KMS plugin back, so /livez does not ask for it. */
+function checksOf(endpoint: string, { kmsProblems }: Health): readonly string[] {
+  const names = checks[endpoint]!;
+  if (kmsProblems === undefined || endpoint === "livez") return names;
+  return names.toSpliced(names.findLastIndex((name) => name.startsWith("etcd")) + 1, 0, "kms-providers");
+}
+
+function isHealthy(check: string, { hub, isStarted, kmsProblems }: Health): boolean {
+  if (check === "kms-providers") return kmsProblems?.().length === 0;
   if (startHooks.includes(check)) return isStarted();
   return check === "ping" || check === "log" || check === "shutdown" || hub.isFeeding;
 }

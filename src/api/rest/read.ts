@@ -27,7 +27,7 @@ export async function getObject(core: ApiCore, request: ResourceRequest): Promis
   const wanted = parseResourceVersion(version, isCached(request) ? "cache" : "store");
   if (version === "") await core.hub.waitForNewest();
   else await core.hub.waitFor(wanted);
-  const entry = stored.cache.get(objectKey(stored, request.namespace, request.info.name));
+  const entry = stored.cache.getServed(objectKey(stored, request.namespace, request.info.name));
   if (entry === undefined) throw notFoundError(request.resource.groupResource, request.info.name);
   return { type: "entry", status: 200, resource: request.resource, entry };
 }
@@ -69,9 +69,12 @@ function cachedEntries(
   stored: StoredResource,
 ): readonly Entry[] {
   const key = selectedKey(request, options, stored);
-  if (key === undefined) return stored.cache.list(request.namespace);
-  const entry = stored.cache.get(key);
-  return entry === undefined ? [] : [entry];
+  if (key !== undefined) {
+    const entry = stored.cache.getServed(key);
+    return entry === undefined ? [] : [entry];
+  }
+  stored.cache.checkServed(request.namespace);
+  return stored.cache.list(request.namespace);
 }
 
 /** Of the only object that can be selected. */

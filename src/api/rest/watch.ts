@@ -18,7 +18,7 @@ import { transformObject } from "#wire/encode.ts";
 import { entryBytes, entryObject } from "#resources/served-entry.ts";
 import { encodeProtobufEvent } from "#wire/protobuf-object.ts";
 import type { Representation } from "#wire/negotiate.ts";
-import { matches, parseResourceVersion, readListOptions } from "./list-options.ts";
+import { matches, parseResourceVersion, readListOptions, selectedName } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
 import { ConversionQueue } from "./conversion-queue.ts";
 import { storedOf } from "#resources/stored.ts";
@@ -102,6 +102,7 @@ class WatchSession {
     const sendsState = options.sendInitialEvents ?? wanted === 0;
     if (options.resourceVersion === "") await hub.waitForNewest();
     else if (sendsState && wanted > 0) await hub.waitFor(wanted);
+    cache.checkServed(this.#request.namespace, selectedName(options));
     this.#startTimers();
     this.#cleanups.push(
       cache.watch({ onEvent: (event) => this.#onNews(event), onBroken: () => this.#end() }),
@@ -194,6 +195,12 @@ class WatchSession {
       {
         onEvents: (events, revision) => {
           if (isDone) return;
+          // What history has under a key that is gone can't be replayed: the client lists anew.
+          if (events.some(({ kv, previous }) => (kv.failure ?? previous?.failure) !== undefined)) {
+            stop();
+            this.#sendError(this.#tooOld());
+            return this.#end();
+          }
           for (const event of events) {
             const change = changeOf(stored, event);
             if (change !== undefined) this.#onEvent(change);
@@ -212,11 +219,7 @@ class WatchSession {
           if (error === undefined) return;
           const isExpired = error instanceof StatusError && error.reason === "Expired";
           this.#sendError(
-            isExpired
-              ? expiredError(`too old resource version: ${this.#delivered} (${this.#core.hub.revision})`)
-              : error instanceof StatusError
-                ? error
-                : internalError(error),
+            isExpired ? this.#tooOld() : error instanceof StatusError ? error : internalError(error),
           );
           this.#end();
         },
@@ -224,6 +227,10 @@ class WatchSession {
     );
     if (isDone) feed.watch.cancel();
     this.#cleanups.push(stop);
+  }
+
+  #tooOld(): StatusError {
+    return expiredError(`too old resource version: ${this.#delivered} (${this.#core.hub.revision})`);
   }
 
   #startTimers(): void {

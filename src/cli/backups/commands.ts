@@ -3,6 +3,9 @@ import type { Command } from "commander";
 import type { CommandContext } from "../context.ts";
 import { dataDir, formats, nodeFlags } from "../flags.ts";
 
+const passphraseFlag = "--passphrase-file <file>";
+const ofEncrypted = "of a backup that is encrypted";
+
 export function addBackupCommands(program: Command, context: CommandContext): void {
   dataDir(
     program
@@ -11,6 +14,7 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
   )
     .option("--force", "replace a file of this name")
     .option("--unconfirmed", "without asking a majority: what this node has")
+    .option(passphraseFlag, "encrypt it whole with the passphrase in this file")
     .option("--verify", "check a backup instead of taking one")
     .addHelpText("after", '\nFor schedules, S3 and backups by name, see "trivet backups --help".')
     .action(async (file, flags) =>
@@ -25,6 +29,7 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
     placeFlags(backups.command(usage).description(description), direction);
   dataDir(command("schedule [when]", 'show or set the schedule: 6h, "0 3 * * *", or off', "to"))
     .option("--keep <rule>", "a number, or counts such as last=4,daily=7,weekly=4,monthly=6")
+    .option(passphraseFlag, 'encrypt them whole with the passphrase in this file, or "off"')
     .action(async (schedule, flags) =>
       (await import("./schedule.ts")).scheduleCommand(context, { ...flags, schedule }),
     );
@@ -37,9 +42,9 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
   restoreFlags(
     command("restore <name>", 'restore the backup of a name or label, or "latest"', "from"),
   ).action(async (name, flags) => (await import("./stored.ts")).restoreByName(context, name, flags));
-  dataDir(command("verify <name>", "read all of a backup and check it", "from")).action(async (name, flags) =>
-    (await import("./stored.ts")).verifyCommand(context, name, flags),
-  );
+  dataDir(command("verify <name>", "read all of a backup and check it", "from"))
+    .option(passphraseFlag, ofEncrypted)
+    .action(async (name, flags) => (await import("./stored.ts")).verifyCommand(context, name, flags));
   dataDir(command("delete <name>", "delete a backup", "from")).action(async (name, flags) =>
     (await import("./stored.ts")).deleteCommand(context, name, flags),
   );
@@ -52,6 +57,9 @@ function restoreFlags(command: Command): Command {
       "--take-over",
       "the other nodes of the old cluster are taken into the restored one when they meet it",
     )
+    .option(passphraseFlag, ofEncrypted)
+    .option("--encryption-key-file <file>", "keep the node's key of encryption at rest here")
+    .option("--encryption-provider-config <file>", "the EncryptionConfiguration that the cluster had")
     .option("--keys-only", "put back the cluster's keys alone; the datastore stays as it is")
     .option("--dry-run", "check the backup and say what would be done")
     .option("--yes", "lay the node that is here aside without asking");

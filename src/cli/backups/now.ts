@@ -24,7 +24,7 @@ export async function nowCommand(
   { dataDir, ...settings }: BackupSettings & { dataDir: string },
 ): Promise<void> {
   checkLabel(label);
-  const usual = (await readPolicy(dataDir)).policy.destination;
+  const { destination: usual, passphrase } = (await readPolicy(dataDir)).policy;
   const destination = resolveDestination({ ...settings, to: typedPlace(settings.to) }, usual);
   const isUsual = isDeepStrictEqual(destination, usual);
   let name = "";
@@ -32,7 +32,14 @@ export async function nowCommand(
     const { backup } = isUsual
       ? await askNode(dataDir, { label })
       : await forkJob(
-          { label, dataDir, destination, cluster: await clusterOfNode(dataDir), timeMs: Date.now() },
+          {
+            label,
+            dataDir,
+            destination,
+            passphrase,
+            cluster: await clusterOfNode(dataDir),
+            timeMs: Date.now(),
+          },
           AbortSignal.timeout(timeoutMs),
         );
     if (isUsual && destination.type === "directory")

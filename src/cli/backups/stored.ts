@@ -10,8 +10,8 @@ import type { BucketSettings } from "#backup/s3/bucket-settings.ts";
 import { resolveDestination } from "#backup/settings.ts";
 import { timeText } from "#backup/state.ts";
 import { formatDuration } from "#kinds/time.ts";
-import type { BackupInput } from "../backup-command.ts";
-import { describeBackup, fileInput, verifyInput } from "../backup-command.ts";
+import type { BackupInput, PassphraseFlags } from "../backup-command.ts";
+import { decrypting, describeBackup, fileInput, verifyInput } from "../backup-command.ts";
 import type { CommandContext } from "../context.ts";
 import { mebibytes } from "../image-texts.ts";
 import type { RestoreFlags } from "../restore-command.ts";
@@ -19,7 +19,7 @@ import { restoreCommand } from "../restore-command.ts";
 import { table } from "../status.ts";
 import { typedPlace } from "./plan.ts";
 
-interface PlaceFlags extends BucketSettings {
+interface PlaceFlags extends BucketSettings, PassphraseFlags {
   dataDir: string;
   from?: string;
 }
@@ -63,7 +63,9 @@ export async function listCommand(
 /** A file always comes first; only a backup's full name is looked for elsewhere. */
 export function restoreFileOrName(context: CommandContext, file: string, flags: RestoreFlags): Promise<void> {
   const isName = !existsSync(file) && parseFileName(fileOf({ name: file })) !== undefined;
-  return isName ? restoreByName(context, file, flags) : restoreCommand(context, fileInput(file), flags);
+  return isName
+    ? restoreByName(context, file, flags)
+    : restoreCommand(context, fileInput(file, flags), flags);
 }
 
 export function restoreByName(
@@ -99,7 +101,9 @@ export async function withNamedBackup<T>(
   const done = new AbortController();
   const storage = openStorage(backup.destination, flags.dataDir, done.signal);
   // A damaged backup is not read to its end, and its connection would keep the command alive.
-  return use({ name: backup.name, read: () => storage.read(fileOf(backup)) }).finally(() => done.abort());
+  return use(decrypting({ name: backup.name, read: () => storage.read(fileOf(backup)) }, flags)).finally(() =>
+    done.abort(),
+  );
 }
 
 async function find(name: string, flags: PlaceFlags): Promise<Found> {

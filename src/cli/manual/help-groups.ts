@@ -12,6 +12,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "voters",
     "pod-failover",
     "drill",
+    "encryption",
     "upgrade",
   ],
   "This node:": ["start", "stop", "stop-pods", "restart", "reset", "serve", "certs", "inspect"],

@@ -19,6 +19,11 @@ const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
     const { parseAuthorizationConfig } = await import("#auth/sign-on/authorization-config.ts");
     parseAuthorizationConfig(readConfigFile(path));
   },
+  async "encryption-provider-config"(path) {
+    const { parseEncryptionConfig } = await import("#encryption/configured/encryption-config.ts");
+    parseEncryptionConfig(readConfigFile(path));
+  },
+  "encryption-key-file": async (path) => (await import("#encryption/own/key-files.ts")).readKeyFile(path),
   "authentication-token-webhook-config-file": checkKubeconfig,
   async "audit-policy-file"(path) {
     (await import("#audit/policy-file.ts")).parsePolicy(readConfigFile(path));
@@ -37,6 +42,7 @@ export const apiServerGroups = (Object.keys(apiServerSettings) as Flag[]).map((k
     facts: single(value?.toString()),
     needsRestart: true,
     checkFiles: () => checkApiServerFiles({ [key]: value }),
+    verify: async () => (await import("../encryption/verify-settings.ts")).verifySetting(dataDir, key, value),
     write: () =>
       changeNodeSettings(dataDir, { apiServer: { ...readNodeSettings(dataDir).apiServer, [key]: value } }),
   }),

@@ -47,7 +47,7 @@ function noteBegun({ name, before, difference }: Change, dataDir: string): void 
 }
 
 /** A node is Ready a moment before all its routes serve, and the leader may change while others join. */
-async function patiently(timeoutMs: number, work: () => Promise<unknown>): Promise<unknown> {
+export async function patiently<T>(timeoutMs: number, work: () => Promise<T>): Promise<T> {
   const deadlineMs = performance.now() + Math.min(timeoutMs, 20_000);
   for (;;) {
     try {

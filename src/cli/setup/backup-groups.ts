@@ -1,12 +1,13 @@
 /**
- * The settings of scheduled backups. A place or a retention rule that leaves the file stays in force: the defaults might
+ * The settings of scheduled backups. A place, a retention rule or a passphrase that leaves the file stays in force: the defaults might
  * delete backups, or put the next ones on the disk that they are to protect.
  */
+import { statSync } from "node:fs";
 import { defaultPolicy } from "#backup/policy.ts";
 import { parseRetention } from "#backup/retention.ts";
 import { parseSchedule } from "#backup/schedule.ts";
 import type { BackupSettings } from "#backup/settings.ts";
-import { resolveDestination } from "#backup/settings.ts";
+import { readPassphrase, resolveDestination } from "#backup/settings.ts";
 import type { Fact } from "#config/changes.ts";
 import { single } from "#config/changes.ts";
 import { readInput } from "#apiconfig/input-file.ts";
@@ -48,6 +49,19 @@ const retention: Group = {
     keep === undefined ? stays : sending(dataDir, single(keep), { keep }),
 };
 
+const passphrase: Group = {
+  ...ofCluster,
+  name: "backup-passphrase-file",
+  keys: ["backup-passphrase-file"],
+  prepare({ "backup-passphrase-file": file }, { dataDir }) {
+    if (file === undefined) return stays;
+    readPassphrase(file);
+    // A digest of a passphrase could be guessed at: the file's time tells of a change.
+    const digest = digestOf([file, statSync(file).mtimeMs]);
+    return sending(dataDir, [{ id: "", text: file, digest }], { passphraseFile: file });
+  },
+};
+
 const schedule: Group = {
   ...ofCluster,
   name: "backup-schedule",
@@ -57,7 +71,7 @@ const schedule: Group = {
     sending(dataDir, single(schedule), { schedule: schedule ?? "off" }),
 };
 
-export const backupGroups = [destination, retention, schedule];
+export const backupGroups = [destination, retention, passphrase, schedule];
 
 function sending(dataDir: string, facts: Fact[], settings: BackupSettings): Prepared {
   return { facts, isAtomic: true, send: async () => (await planBackups(dataDir, settings)).apply() };

@@ -59,6 +59,7 @@ function undoFlags(command: Command, [usual, other]: [string, string]): Command 
     .addOption(new Option(`--${usual} <moment>`, `as they were at ${moments}`).conflicts([other, "from"]))
     .addOption(new Option(`--${other} <moment>`, `the same as --${usual}`).conflicts("from"))
     .option("--from <backup>", 'as they are in this backup: a file, a name or "latest"')
+    .option("--passphrase-file <file>", "of that backup, if it is encrypted")
     .option("--dry-run", "show the difference and change nothing")
     .option("-y, --yes", "do it without asking")
     .option(

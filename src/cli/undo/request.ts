@@ -18,6 +18,7 @@ export interface UndoFlags extends SelectionFlags {
   to?: string;
   since?: string;
   from?: string;
+  passphraseFile?: string;
   prune?: boolean;
   force?: boolean;
   dryRun?: boolean;

@@ -4,18 +4,20 @@ import { StatusError } from "#base/errors.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
+import type { BackupSecrets } from "#cluster/backup.ts";
 import { readBackupValues } from "#cluster/backup.ts";
 import { readIdentity } from "#cluster/identity.ts";
+import { withDecrypt } from "#encryption/command-side.ts";
 import type { Journal } from "#undo/journal/read.ts";
-import { readJournal } from "#undo/journal/read.ts";
-import { journalDirectory } from "#undo/journal/segments.ts";
 import { parseObject } from "#undo/journal/sieve.ts";
 import { isKept } from "#undo/plan/kept.ts";
 import type { Past } from "#undo/survey.ts";
-import type { BackupInput } from "../backup-command.ts";
+import type { BackupInput, PassphraseFlags } from "../backup-command.ts";
 import { fileInput } from "../backup-command.ts";
 import type { CommandContext } from "../context.ts";
+import { readNodeJournal } from "../encryption/stored-values.ts";
 import { callManagement, kubeconfigPath } from "../management-client.ts";
 import { requireNode } from "../node-commands.ts";
 import { requireRoot } from "../system.ts";
@@ -54,7 +56,7 @@ export async function currentJournal(dataDir: string, afterRevision?: number): P
       'the node is still starting, or runs a release without undo history: see "trivet status"',
     );
   });
-  return readJournal(journalDirectory(dataDir), afterRevision);
+  return readNodeJournal(dataDir, afterRevision);
 }
 
 export async function pastOfJournal(dataDir: string): Promise<Past> {
@@ -65,22 +67,29 @@ export async function pastOfJournal(dataDir: string): Promise<Past> {
 }
 
 /** `from`: a file, or what `trivet backups restore` takes. */
-export async function pastOfBackup(context: CommandContext, from: string, dataDir: string): Promise<Past> {
+export async function pastOfBackup(
+  context: CommandContext,
+  from: string,
+  flags: PassphraseFlags & { dataDir: string },
+): Promise<Past> {
+  const { dataDir, passphraseFile } = flags;
+  const read = (input: BackupInput): Promise<Past> => readPast(input, dataDir);
   const found = statSync(from, { throwIfNoEntry: false });
   if (found?.isDirectory() === true) throw new Error(`${from} is a directory: name a backup in it`);
-  if (found !== undefined || from.includes("/")) return readPast(fileInput(from));
+  if (found !== undefined || from.includes("/")) return read(fileInput(from, flags));
   const { withNamedBackup } = await import("../backups/stored.ts");
-  return withNamedBackup(context, from, { dataDir }, readPast);
+  return withNamedBackup(context, from, { dataDir, passphraseFile }, read);
 }
 
-async function readPast(input: BackupInput): Promise<Past> {
+async function readPast(input: BackupInput, dataDir: string): Promise<Past> {
   try {
-    const { header, values } = await readBackupValues(input.read(), "/registry/");
-    const objects = values
-      .values()
-      .map(parseObject)
-      .filter((each) => each !== undefined);
-    return { backup: objects.filter(isKept).toArray(), timeMs: header.timeMs };
+    const { header, secrets, values } = await readBackupValues(input.read(), "/registry/");
+    const keys = (secrets as BackupSecrets).encryptionKeys ?? {};
+    const plain = await withDecrypt(dataDir, { keys, clock }, (decrypt) =>
+      Promise.all(values.entries().map(async ([key, value]) => decrypt(key, value))),
+    );
+    const objects = plain.map(parseObject).filter((each) => each !== undefined);
+    return { backup: objects.filter(isKept), timeMs: header.timeMs };
   } catch (error) {
     throw error instanceof StatusError
       ? new Error(`${input.name}: ${error.message}`, { cause: error })

@@ -33,7 +33,7 @@ export async function undoCommand(
   await withCluster(context, verb, flags.dataDir, async (client) => {
     const past = await (flags.from === undefined
       ? pastOfJournal(flags.dataDir)
-      : pastOfBackup(context, flags.from, flags.dataDir));
+      : pastOfBackup(context, flags.from, flags));
     if (isList) await listDeletions(context, client, past, words, flags);
     else await undo(context, client, past, { verb, words, flags });
   });

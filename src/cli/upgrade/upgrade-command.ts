@@ -12,6 +12,7 @@ import type { Plan } from "#upgrade/plan.ts";
 import { rollOut } from "#upgrade/rollout.ts";
 import { findOffer, offerOf } from "#upgrade/source.ts";
 import type { Offer } from "#upgrade/source.ts";
+import { scheduledPassphrase } from "../backups/plan.ts";
 import type { CommandContext } from "../context.ts";
 import { declaredReleaseSource } from "../setup/release-source.ts";
 import { table } from "../status.ts";
@@ -160,7 +161,8 @@ async function backUp({ context, flags, view }: Run): Promise<void> {
   await context.progress.step("backup", async () => {
     if (identityOf(flags.dataDir).settings.datastore !== undefined)
       return "none: the datastore is an external etcd";
-    return (await takeLocalBackup(flags.dataDir, "before-upgrade")).path;
+    const passphrase = await scheduledPassphrase(flags.dataDir);
+    return (await takeLocalBackup(flags.dataDir, "before-upgrade", { passphrase })).path;
   });
 }
 

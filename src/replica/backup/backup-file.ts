@@ -180,7 +180,7 @@ function refused(why: string): StatusError {
 }
 
 /** A stream of pieces of any size, read by the length that is wanted. */
-class Pieces {
+export class Pieces {
   readonly #source: AsyncIterator<Uint8Array>;
   #held: Buffer[] = [];
   #heldBytes = 0;

@@ -8,11 +8,13 @@ import { readBackup } from "./backup-file.ts";
 export async function readBackupValues(
   source: AsyncIterable<Uint8Array>,
   prefix: string,
-): Promise<{ header: BackupHeader; values: Map<string, Uint8Array> }> {
+): Promise<{ header: BackupHeader; secrets: unknown; values: Map<string, Uint8Array> }> {
   let header: BackupHeader | undefined;
+  let secrets: unknown;
   const values = new Map<string, Uint8Array>();
   for await (const record of readBackup(source)) {
     if (record.type === "header") header = record.header;
+    if (record.type === "secrets") secrets = record.secrets;
     if (record.type !== "chunk") continue;
     for (const { key, version, value } of rowsOfChunk(record.chunk)) {
       if (version === 0) values.delete(key);
@@ -21,5 +23,5 @@ export async function readBackupValues(
     }
   }
   assert(header !== undefined, "a whole backup has a header");
-  return { header, values };
+  return { header, secrets, values };
 }

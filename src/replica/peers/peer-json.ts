@@ -73,6 +73,7 @@ const report = record({
   cluster,
   checksum: optional(record({ index: count, value: count })),
   failuresToQuorumLoss: integer,
+  format: optional(count),
 });
 
 /** By method: what its arguments are. */

@@ -30,6 +30,8 @@ export interface Report {
   /** A past state and its checksum: whoever has another one at this index has diverged. */
   checksum: { index: number; value: number } | undefined;
   failuresToQuorumLoss: number;
+  /** The cluster's. A leader of 0.1.0 does not say it. */
+  format?: number;
 }
 
 export interface NewMember extends Omit<MemberRecord, "id" | "witness"> {

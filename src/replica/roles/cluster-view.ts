@@ -115,6 +115,7 @@ export class ClusterView {
       }),
       voterTarget: this.voterTarget(cluster),
       decisions: cluster.decisions,
+      format: report?.format,
       trouble,
     };
   }
@@ -180,6 +181,7 @@ export class ClusterView {
       cluster,
       checksum: this.divergence.newest,
       failuresToQuorumLoss: online - (Math.floor(voters.length / 2) + 1),
+      format: this.#replica.format,
     };
   }
 

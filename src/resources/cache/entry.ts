@@ -11,6 +11,7 @@ import { rawJson } from "#kinds/go/raw-json.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Labels } from "#kinds/label-selector.ts";
+import { unreadableError } from "./unreadable-objects.ts";
 
 const metadataStart = '"metadata":{';
 
@@ -163,6 +164,7 @@ export class Entry {
   }
 
   static fromKeyValue(codec: ObjectCodec, keyPrefix: string, kv: KeyValue): Entry {
+    if (kv.failure !== undefined) throw unreadableError(kv.key, kv.failure);
     const own = codec.of(kv.value);
     return new Entry(own, placeOf(kv.key, keyPrefix), own.item(kv.value, kv.modRevision), kv.modRevision);
   }

@@ -6,6 +6,7 @@ import type { KeyValue, WatchEvent } from "#base/backend.ts";
 import { Entry } from "./entry.ts";
 import type { ObjectCodec } from "./entry.ts";
 import { OrderedEntries } from "./ordered-entries.ts";
+import { UnreadableObjects } from "./unreadable-objects.ts";
 
 export interface CacheEvent {
   type: "ADDED" | "MODIFIED" | "DELETED";
@@ -29,6 +30,8 @@ const historyLimit = 1024;
 export class ResourceCache {
   #codec: ObjectCodec;
   readonly keyPrefix: string;
+  /** Their entries are as they were last readable, or absent. */
+  readonly unreadable = new UnreadableObjects();
   readonly #entries = new Map<string, Entry>();
   readonly #ordered = new OrderedEntries();
   #history: CacheEvent[] = [];
@@ -62,6 +65,17 @@ export class ResourceCache {
     return this.#ordered.between(`${this.keyPrefix}${namespace}/`, `${this.keyPrefix}${namespace}0`);
   }
 
+  /** As `get`, for a client: throws where the object can't be decrypted. */
+  getServed(key: string): Entry | undefined {
+    this.unreadable.check(key);
+    return this.get(key);
+  }
+
+  /** Throws where an object of this namespace ("" for all), and of this name if there is one, can't be decrypted. */
+  checkServed(namespace: string, name?: string): void {
+    this.unreadable.checkBelow(namespace === "" ? this.keyPrefix : `${this.keyPrefix}${namespace}/`, name);
+  }
+
   /** Starts anew from a complete listing as of `revision`. Watchers are ended: they may have missed something. */
   replace(kvs: readonly KeyValue[], revision: number, codec = this.#codec): void {
     const before = new Map(this.#entries);
@@ -69,8 +83,13 @@ export class ResourceCache {
     this.#codec = codec;
     this.breakWatchers();
     this.#entries.clear();
+    this.unreadable.clear();
     for (const kv of kvs) {
       const known = before.get(kv.key);
+      if (this.unreadable.note(kv)) {
+        if (known !== undefined) this.#entries.set(kv.key, known);
+        continue;
+      }
       const entry =
         known?.revision === kv.modRevision && isSameForm
           ? known
@@ -113,6 +132,7 @@ export class ResourceCache {
     const { kv } = event;
     const previous = this.#entries.get(kv.key);
     if (previous !== undefined && previous.revision >= kv.modRevision) return;
+    if (this.unreadable.note(kv)) return this.breakWatchers();
     let change: CacheEvent;
     if (event.type === "put") {
       const entry = Entry.fromKeyValue(this.#codec, this.keyPrefix, kv);

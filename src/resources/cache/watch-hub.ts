@@ -5,7 +5,7 @@
  */
 import type { Backend, KeyValue, Watch, WatchEvent } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
-import type { Clock, Logger } from "#base/ports.ts";
+import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { tooLargeResourceVersion } from "#base/status.ts";
 import { ResourceCache } from "./resource-cache.ts";
 import { SharedQuestion } from "./shared-question.ts";
@@ -15,6 +15,7 @@ const root = "/registry/";
 const rootEnd = "/registry0";
 const pageSize = 5000;
 const retryDelayMs = 200;
+const unreadableRetryMs = 2000;
 
 interface Waiter {
   revision: number;
@@ -39,6 +40,8 @@ export class WatchHub {
   #feeding = false;
   #closed = false;
   #generation = 0;
+  readonly #toldFailures = new Set<string>();
+  #unreadableRetry: Timer | undefined;
 
   constructor(options: { backend: Backend; clock: Clock; logger: Logger }) {
     this.#backend = options.backend;
@@ -78,6 +81,7 @@ export class WatchHub {
     if (this.#loading.get(cache.keyPrefix) !== arrived) return;
     this.#loading.delete(cache.keyPrefix);
     cache.replace(kvs, revision);
+    this.#retryUnreadable();
     for (const event of arrived) if (event.kv.modRevision > revision) cache.apply(event);
   }
 
@@ -85,16 +89,22 @@ export class WatchHub {
    * Reads what the cache has once more, with another codec. Until that is complete the cache serves as
    * before; then it has the new form at once, its watchers are ended, and `swap` is called in the same turn.
    */
-  async recode(cache: ResourceCache, codec: ObjectCodec, swap: () => void): Promise<void> {
+  async recode(cache: ResourceCache, codec: ObjectCodec | undefined, swap: () => void): Promise<void> {
     const { keyPrefix } = cache;
     const arrived: WatchEvent[] = [];
     this.#recoding.set(keyPrefix, arrived);
-    const { kvs, revision } = await this.#readAll(keyPrefix, `${keyPrefix.slice(0, -1)}0`);
+    const { kvs, revision } = await this.#readAll(keyPrefix, `${keyPrefix.slice(0, -1)}0`).catch(
+      (error: unknown) => {
+        if (this.#recoding.get(keyPrefix) === arrived) this.#recoding.delete(keyPrefix);
+        throw error;
+      },
+    );
     if (this.#recoding.get(keyPrefix) !== arrived || this.#caches.get(keyPrefix) !== cache) return;
     this.#recoding.delete(keyPrefix);
     cache.replace(kvs, revision, codec);
     for (const event of arrived) if (event.kv.modRevision > revision) cache.apply(event);
     swap();
+    this.#retryUnreadable();
   }
 
   /** Loads all caches and follows from there. Resolves when they are complete. */
@@ -145,6 +155,7 @@ export class WatchHub {
     this.#closed = true;
     this.#generation++;
     this.#watch?.cancel();
+    this.#unreadableRetry?.cancel();
     for (const cache of this.#caches.values()) cache.breakWatchers();
     for (const waiter of this.#waiters) {
       waiter.reject(new StatusError("ServiceUnavailable", "the API server is shutting down"));
@@ -166,6 +177,7 @@ export class WatchHub {
     }
     this.#loading.clear();
     for (const [prefix, cache] of this.#caches) cache.replace(byPrefix.get(prefix) ?? [], revision);
+    this.#retryUnreadable();
     this.#feeding = true;
     this.#advance(revision);
     this.#watch = this.#backend.watch(
@@ -208,8 +220,31 @@ export class WatchHub {
       const arrived = this.#loading.get(prefix);
       if (arrived !== undefined) arrived.push(event);
       else this.#caches.get(prefix)?.apply(event);
+      if (event.kv.failure !== undefined) this.#retryUnreadable(true);
     }
     this.#advance(revision);
+  }
+
+  /** A key or a KMS plugin may come back: a cache is read anew when an object of it that was unreadable no longer is. */
+  #retryUnreadable(isNeeded = this.#caches.values().some(({ unreadable }) => unreadable.size > 0)): void {
+    if (!isNeeded || this.#closed) return;
+    const retry = async (cache: ResourceCache): Promise<void> => {
+      const next = cache.unreadable.next();
+      if (next === undefined) return;
+      const { key, failure } = next;
+      if (!this.#toldFailures.has(failure.message))
+        this.#logger.error("a stored object can't be decrypted", { key, error: failure.message });
+      this.#toldFailures.add(failure.message);
+      const [found] = (await this.#backend.range({ key, serializable: true })).kvs;
+      if (found?.failure === undefined && !this.#recoding.has(cache.keyPrefix))
+        await this.recode(cache, undefined, () => undefined);
+    };
+    this.#unreadableRetry ??= this.#clock.setTimer(unreadableRetryMs, () => {
+      void Promise.allSettled(this.#caches.values().map(retry)).then(() => {
+        this.#unreadableRetry = undefined;
+        this.#retryUnreadable();
+      });
+    });
   }
 
   #advance(revision: number): void {

@@ -4,7 +4,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import type { Change, ChangeType, Point } from "../plan/timeline.ts";
 import { readLastSetting } from "./last-setting.ts";
 import type { JournalRecord } from "./record.ts";
-import { decodeRecords, identityOf } from "./record.ts";
+import { decodeRecords, encryptedIn, identityOf } from "./record.ts";
 import { listSegments, unlessMissing } from "./segments.ts";
 import { parseObject } from "./sieve.ts";
 
@@ -14,15 +14,22 @@ export interface Journal {
   end: Point;
   /** In the order of revisions. */
   changes: Change[];
-  /** Where changes may be missing: the node was away, or lines are damaged. */
+  /** Where changes may be missing: the node was away, or lines are damaged or under a key that is gone. */
   gaps: { from: Point; to: Point }[];
   sizeBytes: number;
   /** As it was typed. Undefined: the cluster has no such setting. */
   retention: string | undefined;
 }
 
-/** Undefined where there is none. Changes up to `afterRevision` are left out. */
-export async function readJournal(directory: string, afterRevision = 0): Promise<Journal | undefined> {
+/** Throws or rejects where it can't. */
+type Decrypt = (key: string, stored: Uint8Array) => Uint8Array | Promise<Uint8Array>;
+
+/** Undefined where there is none. Changes up to `afterRevision` are left out; one that can't be decrypted is a gap. */
+export async function readJournal(
+  directory: string,
+  afterRevision = 0,
+  decrypt?: Decrypt,
+): Promise<Journal | undefined> {
   const retention = await readLastSetting(directory);
   let journal: Journal | undefined;
   for (const { path } of await listSegments(directory)) {
@@ -32,7 +39,8 @@ export async function readJournal(directory: string, afterRevision = 0): Promise
     let isHead = true;
     for (const { record } of decodeRecords(bytes)) {
       if (record?.type !== "seen") {
-        batch.push(record);
+        const encrypted = record && record.revision > afterRevision && encryptedIn(record.json);
+        batch.push(encrypted ? await decrypted(record, encrypted, decrypt) : record);
         continue;
       }
       const end = { revision: record.revision, timeMs: record.timeMs };
@@ -47,6 +55,18 @@ export async function readJournal(directory: string, afterRevision = 0): Promise
     if (journal !== undefined) journal.sizeBytes += bytes.length;
   }
   return journal;
+}
+
+async function decrypted(
+  record: JournalRecord,
+  { key, stored }: { key: string; stored: Uint8Array },
+  decrypt: Decrypt | undefined,
+): Promise<JournalRecord | undefined> {
+  try {
+    return decrypt && { ...record, json: Buffer.from(await decrypt(key, stored)) };
+  } catch {
+    return undefined;
+  }
 }
 
 function add(journal: Journal, { type, revision, timeMs, json }: JournalRecord): void {

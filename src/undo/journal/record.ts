@@ -36,6 +36,18 @@ export function* decodeRecords(bytes: Buffer): Generator<{ record: JournalRecord
     yield { record: decodeLine(bytes.subarray(start, end)), end };
 }
 
+/** In place of an object that is stored encrypted: its key, and those bytes. */
+export function encryptedJson(key: string, stored: Uint8Array): Buffer {
+  return Buffer.from(JSON.stringify([key, Buffer.from(stored).toString("base64")]));
+}
+
+/** Undefined for a plain object. */
+export function encryptedIn(json: Buffer): { key: string; stored: Buffer } | undefined {
+  if (json[0] !== "[".charCodeAt(0)) return undefined;
+  const [key, stored] = JSON.parse(json.toString()) as [string, string];
+  return { key, stored: Buffer.from(stored, "base64") };
+}
+
 /** Kind, names and uid of a stored object, as JSON: the API server stores them first. Undefined for other values. */
 export function identityOf(value: Buffer): Buffer | undefined {
   const member = '"uid":"';

@@ -4,9 +4,10 @@
  */
 import type { WatchEvent } from "#base/backend.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import type { ChangeType } from "../plan/timeline.ts";
+import type { Point } from "../plan/timeline.ts";
 import { isDerived, isKeptKind } from "../plan/kept.ts";
-import { identityOf } from "./record.ts";
+import type { JournalRecord } from "./record.ts";
+import { encryptedJson, identityOf } from "./record.ts";
 
 const headPattern = /^\{"kind":"([^"]+)","apiVersion":"(?:([^"/]+)\/)?[^"/]+","metadata":\{"name":/;
 /** With the longest kind, group and version. */
@@ -16,8 +17,9 @@ const managersMember = Buffer.from('"managedFields":[');
 const deletionMember = Buffer.from("deletionTimestamp");
 const endOfList = 0x5d;
 
-export function sift({ type, kv, previous }: WatchEvent): { type: ChangeType; json: Buffer } | undefined {
+export function sift({ type, kv, previous }: WatchEvent): Omit<JournalRecord, keyof Point> | undefined {
   if (!kv.key.startsWith("/registry/")) return undefined;
+  if ((kv.failure ?? previous?.failure) !== undefined) return { type: "gap", json: Buffer.alloc(0) };
   const json = asBuffer((previous ?? kv).value);
   if (!isKeptValue(json)) return undefined;
   if (previous === undefined) {
@@ -27,8 +29,11 @@ export function sift({ type, kv, previous }: WatchEvent): { type: ChangeType; js
   // An object counts as deleted from the request on: what finalizers do to it afterwards is not its owner's wish.
   if (isTerminating(json)) return undefined;
   const after = asBuffer(kv.value);
-  if (type === "delete" || isTerminating(after)) return { type: "deleted", json };
-  return !isKeptValue(after) || isStatusUpdate(json, after) ? undefined : { type: "changed", json };
+  const kept = (): Buffer => (previous.encrypted ? encryptedJson(kv.key, previous.encrypted) : json);
+  if (type === "delete" || isTerminating(after)) return { type: "deleted", json: kept() };
+  // A rotation of keys writes the same again.
+  if (!isKeptValue(after) || after.equals(json) || isStatusUpdate(json, after)) return undefined;
+  return { type: "changed", json: kept() };
 }
 
 /** Undefined for what is no object: through the etcd API anything can be stored. */

@@ -1,0 +1,16 @@
+/** What somebody finds who has a node's disk. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** The files of the datastore and of the undo history that have this value, plain or as a Secret's data. */
+export function filesWith(dataDir: string, value: string): string[] {
+  return readdirSync(dataDir)
+    .filter((name) => ["replica", "undo"].includes(name))
+    .flatMap((name) => readdirSync(join(dataDir, name), { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .filter((path) => {
+      const bytes = readFileSync(path);
+      return bytes.includes(value) || bytes.includes(btoa(value));
+    });
+}

@@ -1,0 +1,121 @@
+/** What the words of `trivet encryption` do. After an interruption the same command finishes the work. */
+import { StatusError } from "#base/errors.ts";
+import { readIdentity } from "#cluster/identity.ts";
+import type { EncryptionStatus } from "#encryption/management.ts";
+import { allowGivingUp } from "#encryption/own/key-files.ts";
+import type { PageDone } from "#encryption/rewrite.ts";
+import type { CommandContext } from "../context.ts";
+import { callManagement, NotRunningError } from "../management-client.ts";
+import { requireNode } from "../node-commands.ts";
+import { patiently } from "../setup/apply.ts";
+
+const callMs = 300_000;
+/** For an election, for the other nodes to take their keys, and for the format to rise after an upgrade. */
+const patienceMs = 15_000;
+
+const afterwards = {
+  enable:
+    "Earlier plain copies remain for a time in the datastore's log and free space, in the undo history and in backups.\n" +
+    "Change the Secrets that matter: see docs/encryption.md.",
+  rotate: "Take a backup now: earlier ones still restore, but can't replace a lost key.",
+  disable: "",
+};
+
+export async function statusCommand(
+  context: CommandContext,
+  flags: { dataDir: string; format: "pretty" | "json" },
+): Promise<void> {
+  const status = await ask<EncryptionStatus>(flags.dataDir, "GET", "");
+  context.print(
+    flags.format === "json" ? JSON.stringify(status, undefined, 2) : statusLines(status).join("\n"),
+  );
+}
+
+export async function changeCommand(
+  context: CommandContext,
+  change: keyof typeof afterwards,
+  { dataDir }: { dataDir: string },
+): Promise<void> {
+  await ask(dataDir, "POST", `/${change}`);
+  await context.progress.step("writing objects anew", (report) => allPages(dataDir, "/rewrite", report));
+  const status = await ask<EncryptionStatus>(dataDir, "GET", "");
+  context.print(statusLines(status).join("\n"));
+  if (status.outdated > 0)
+    throw new Error(
+      "objects were written in another way meanwhile: do all nodes have the same encryption-provider-config?",
+    );
+  if (status.unreadable.count > 0) throw new Error("what can't be read was left as it is");
+  if (afterwards[change] !== "") context.print(afterwards[change]);
+}
+
+export async function discardCommand(
+  context: CommandContext,
+  flags: { dataDir: string; yes?: boolean },
+): Promise<void> {
+  const { dataDir, yes = false } = flags;
+  requireNode(dataDir);
+  const status = await ask<EncryptionStatus>(dataDir, "GET", "").catch((error: unknown) => {
+    if (error instanceof NotRunningError || (error instanceof StatusError && error.code === 503))
+      return undefined;
+    throw error;
+  });
+  if (status?.unreadable.count === 0)
+    return context.print("everything can be decrypted: there is nothing to discard");
+  const effect =
+    status === undefined
+      ? "the node does not serve; if that is for want of its key, this lets it go on with a new one, and all Secrets are lost"
+      : `this deletes ${status.unreadable.count} objects for good, such as ${status.unreadable.example}`;
+  if (!yes) throw new Error(`${effect}: say so with "--yes"`);
+  if (status !== undefined)
+    return context.progress.step("deleting objects", (report) => allPages(dataDir, "/discard", report));
+  allowGivingUp(dataDir);
+  context.print('run "trivet start", and then this command again to delete what can\'t be decrypted');
+}
+
+async function allPages(dataDir: string, action: string, report: (detail: string) => void): Promise<string> {
+  let changed = 0;
+  for (let query: string | undefined = "", pages = 1; query !== undefined; pages++) {
+    const page: PageDone = await ask(dataDir, "POST", action + query);
+    changed += page.changed;
+    if (pages % 50 === 0) report(`${changed} so far`);
+    query = page.next && `?from=${encodeURIComponent(page.next)}`;
+  }
+  return `${changed} in all`;
+}
+
+function statusLines(status: EncryptionStatus): string[] {
+  const { secrets, key, keyFile, holders, providerConfig, objects, outdated, unreadable, problems } = status;
+  const since = key !== undefined && secrets === `trivet:${key.id}` ? `, made ${key.created}` : "";
+  const stored = Object.entries(objects).map(
+    ([name, count]) => `${count} ${name === "identity" ? "plain" : `with ${name}`}`,
+  );
+  return [
+    `Secrets:    ${secrets === "identity" ? "not encrypted" : `encrypted with ${secrets}${since}`}`,
+    `stored:     ${stored.join(", ") || "nothing yet"}`,
+    ...(keyFile === undefined ? [] : [`node's key: ${keyFile}`, `held by:    ${holders.join(", ")}`]),
+    ...(providerConfig === undefined ? [] : [`providers:  ${providerConfig}`]),
+    ...(outdated === 0
+      ? []
+      : [
+          `warning: ${outdated} are stored in an earlier way: repeat the last "trivet encryption" command, or rotate`,
+        ]),
+    ...(unreadable.count === 0
+      ? []
+      : [`warning: ${unreadable.count} can't be read, such as ${unreadable.example}`]),
+    ...problems.map((each) => `warning: ${each}`),
+  ];
+}
+
+async function ask<T>(dataDir: string, method: "GET" | "POST", action: string): Promise<T> {
+  const role = readIdentity(dataDir)?.role ?? "control-plane";
+  if (role !== "control-plane")
+    throw new Error(`this machine is a ${role}, which has no key: run this on a control-plane node`);
+  try {
+    return await patiently(patienceMs, () =>
+      callManagement<T>(dataDir, method, `encryption${action}`, undefined, callMs),
+    );
+  } catch (cause) {
+    if (!(cause instanceof StatusError && cause.code === 404)) throw cause;
+    throw new Error('the node runs a release without encryption at rest: see "trivet status"', { cause });
+  }
+}

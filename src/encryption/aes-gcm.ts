@@ -1,0 +1,45 @@
+/** AES-GCM with a random nonce, laid out as upstream's: nonce, ciphertext, tag. */
+import type { CipherGCMTypes } from "node:crypto";
+import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
+import type { Provider } from "./provider.ts";
+
+const nonceBytes = 12;
+const authTagLength = 16;
+
+/** A value is bound to its key in the datastore: moved to another, it does not decrypt. */
+export function gcmProvider(prefix: string, secret: Uint8Array): Provider {
+  return {
+    prefix: Buffer.from(prefix),
+    encrypt: (plain, key) => encryptGcm(secret, plain, key),
+    decrypt: (body, key) => decryptGcm(secret, body, key),
+  };
+}
+
+/** `context` is a byte string that is authenticated and not stored. */
+export function encryptGcm(secret: Uint8Array, plain: Uint8Array, context: string): Buffer {
+  const nonce = randomBytes(nonceBytes);
+  const cipher = createCipheriv(algorithmFor(secret), secret, nonce, { authTagLength });
+  cipher.setAAD(Buffer.from(context, "latin1"));
+  return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+}
+
+/** Throws Go's words for what was not made with this secret and context. */
+export function decryptGcm(secret: Uint8Array, body: Uint8Array, context: string): Buffer {
+  if (body.length < nonceBytes + authTagLength)
+    throw new Error("the stored data was shorter than the required size");
+  const nonce = body.subarray(0, nonceBytes);
+  const cipher = createDecipheriv(algorithmFor(secret), secret, nonce, { authTagLength });
+  cipher.setAAD(Buffer.from(context, "latin1"));
+  cipher.setAuthTag(body.subarray(-authTagLength));
+  const plain = cipher.update(body.subarray(nonceBytes, -authTagLength));
+  try {
+    cipher.final();
+  } catch (cause) {
+    throw new Error("cipher: message authentication failed", { cause });
+  }
+  return plain;
+}
+
+function algorithmFor(secret: Uint8Array): CipherGCMTypes {
+  return `aes-${secret.length * 8}-gcm` as CipherGCMTypes;
+}

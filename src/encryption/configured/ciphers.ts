@@ -1,0 +1,38 @@
+/** The providers whose keys stand in the configuration, with upstream's stored formats. */
+import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
+import { gcmProvider } from "../aes-gcm.ts";
+import type { Provider } from "../provider.ts";
+import type { CipherName } from "./encryption-config.ts";
+
+const blockBytes = 16;
+
+const makers = { aesgcm: gcmProvider, aescbc: cbcProvider };
+
+export function cipherProvider(type: CipherName, name: string, secret: Buffer): Provider {
+  return makers[type](`k8s:enc:${type}:v1:${name}:`, secret);
+}
+
+/** The IV, then the blocks. */
+function cbcProvider(prefix: string, secret: Buffer): Provider {
+  const algorithm = `aes-${secret.length * 8}-cbc`;
+  return {
+    prefix: Buffer.from(prefix),
+    encrypt(plain) {
+      const iv = randomBytes(blockBytes);
+      const cipher = createCipheriv(algorithm, secret, iv);
+      return Buffer.concat([iv, cipher.update(plain), cipher.final()]);
+    },
+    decrypt(body) {
+      try {
+        const cipher = createDecipheriv(algorithm, secret, body.subarray(0, blockBytes));
+        const plain = Buffer.concat([cipher.update(body.subarray(blockBytes)), cipher.final()]);
+        // CBC proves nothing, and one wrong key in 256 yields valid padding.
+        JSON.parse(plain.toString());
+        return plain;
+      } catch {
+        // Without its cause, which quotes what was decrypted.
+        throw new Error("invalid padding on input");
+      }
+    },
+  };
+}

@@ -1,0 +1,73 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { until } from "#base/until.test-suite.ts";
+import { configText, TestCluster, withKeys } from "../encryption.test-suite.ts";
+
+const identity = "{identity: {}}";
+
+test("from the cluster's own key through each cipher and back, while the node runs", async (t) => {
+  const cluster = new TestCluster(t);
+  const write = (resources: string, ...providers: string[]) =>
+    cluster.write("config.yaml", configText([resources, providers.join()]));
+  const configPath = write("configmaps", identity);
+  const n1 = await cluster.start("n1", { configPath });
+  await n1.create("a");
+  const own = await cluster.providerOf("a");
+  let before = identity;
+  for (const type of ["aesgcm", "aescbc"]) {
+    write("secrets", withKeys(type, "new", "unused"), before);
+    await n1.reloader.look();
+    await n1.call("POST", "/rewrite");
+    assert.equal(await cluster.providerOf("a"), `${type}:new`);
+    before = withKeys(type, "new");
+  }
+  write("secrets", identity, before);
+  await n1.reloader.look();
+  await n1.call("POST", "/rewrite");
+  write("configmaps", identity);
+  await n1.reloader.look();
+  await n1.call("POST", "/rewrite");
+  assert.deepEqual([await cluster.providerOf("a"), await n1.read("a")], [own, "of a"]);
+});
+
+test("a broken file, and one that lacks a key which is still needed, change nothing", async (t) => {
+  const cluster = new TestCluster(t);
+  const configPath = cluster.write("config.yaml", configText(["secrets", withKeys("aesgcm", "old")]));
+  const n1 = await cluster.start("n1", { configPath });
+  await n1.create("a");
+  for (const text of ["kind: [", configText(["secrets", withKeys("aesgcm", "new")])]) {
+    cluster.write("config.yaml", text);
+    await n1.reloader.look();
+  }
+  assert.match(
+    n1.events[0]!,
+    /^ConfigReloadFailed: the previous encryption configuration stays .*config\.yaml:1/,
+  );
+  assert.match(n1.events[1]!, /^ConfigReloadFailed: .*secrets\/default\/a could no longer be read/);
+  await n1.create("b");
+  assert.equal(await cluster.providerOf("b"), "aesgcm:old");
+});
+
+test("a node that starts without a key answers errors until its file has it", async (t) => {
+  const cluster = new TestCluster(t);
+  const write = (...keys: string[]) =>
+    cluster.write("config.yaml", configText(["secrets", withKeys("aescbc", ...keys)]));
+  const first = await cluster.start("n1", { configPath: write("old") });
+  await first.create("a");
+  await first.stop();
+  const n1 = await cluster.start("n1", { configPath: write("new") });
+  assert.match(
+    await n1.read("a"),
+    /^500 Internal error occurred: no matching prefix found: .* has no aescbc:old/,
+  );
+  write("new", "old");
+  await n1.reloader.look();
+  await until(async () => (await n1.read("a")) === "of a", "the Secret");
+});
+
+test("nothing is encrypted by a file while a member could not read it", async (t) => {
+  const cluster = new TestCluster(t);
+  const configPath = cluster.write("config.yaml", configText(["secrets", withKeys("aesgcm", "k")]));
+  const n1 = await cluster.start("n1", { configPath, obstacle: async () => "a member runs 0.1.0" });
+  assert.match((await n1.create("a")).body.message, /can't be used yet: a member runs 0\.1\.0/);
+});

@@ -1,0 +1,128 @@
+/** Calls a KMS v2 plugin on its Unix socket. Each call has a deadline, and no answer is taken unchecked. */
+import { randomUUID } from "node:crypto";
+import * as grpc from "@grpc/grpc-js";
+import type { MessageTypeDefinition, ServiceDefinition } from "@grpc/proto-loader";
+import { loadSync } from "@grpc/proto-loader";
+import { dnsSubdomainErrors } from "#kinds/names.ts";
+
+/** A data key as the plugin has encrypted it. */
+export interface WrappedKey {
+  ciphertext: Buffer;
+  keyId: string;
+  annotations: Record<string, Buffer>;
+}
+
+export interface EncryptedObject extends WrappedKey {
+  data: Buffer;
+  sourceType: number;
+}
+
+const definitions = loadSync(`${import.meta.dirname}/kms.proto`, { defaults: true });
+export const kmsService = definitions["v2.KeyManagementService"] as ServiceDefinition;
+export const encryptedObject = definitions["v2.EncryptedObject"] as MessageTypeDefinition<
+  EncryptedObject,
+  EncryptedObject
+>;
+
+const fieldBytesMax = 1024;
+const annotationsBytesMax = 32 * 1024;
+
+export class KmsPlugin {
+  readonly #client: grpc.Client;
+  readonly #timeoutMs: number;
+
+  /** `endpoint`: unix:///PATH, or unix:///@NAME for an abstract socket. */
+  constructor(endpoint: string, timeoutMs: number) {
+    const path = decodeURIComponent(new URL(endpoint).pathname);
+    const target = path.startsWith("/@") ? `unix:\0${path.slice(2)}` : `unix:${path}`;
+    this.#client = new grpc.Client(target, grpc.credentials.createInsecure(), {
+      "grpc.default_authority": "localhost",
+      "grpc.enable_http_proxy": 0,
+      "grpc.use_local_subchannel_pool": 1,
+      "grpc.initial_reconnect_backoff_ms": 100,
+      "grpc.max_reconnect_backoff_ms": 1000,
+    });
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** The id of the key that the plugin encrypts with. Rejects unless it is healthy. */
+  async keyId(): Promise<string> {
+    const { version, healthz, keyId } = await this.#call<Record<"version" | "healthz" | "keyId", string>>(
+      "Status",
+      {},
+    );
+    if (healthz !== "ok") throw new Error(`got unexpected healthz status: ${healthz.slice(0, 200)}`);
+    if (version !== "v2" && version !== "v2beta1")
+      throw new Error(`expected KMSv2 API version v2, got ${version.slice(0, 200)}`);
+    checkSize("keyID", Buffer.byteLength(keyId));
+    return keyId;
+  }
+
+  async encrypt(plaintext: Buffer): Promise<WrappedKey> {
+    const { ciphertext, keyId, annotations } = await this.#call<WrappedKey>("Encrypt", {
+      plaintext,
+      uid: randomUUID(),
+    });
+    return checkWrappedKey({ ciphertext, keyId, annotations });
+  }
+
+  async decrypt({ ciphertext, keyId, annotations }: WrappedKey): Promise<Buffer> {
+    const request = { ciphertext, keyId, annotations, uid: randomUUID() };
+    return Buffer.from((await this.#call<{ plaintext: Buffer }>("Decrypt", request)).plaintext);
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  #call<Answer>(method: string, request: object): Promise<Answer> {
+    const { path, requestSerialize, responseDeserialize } = kmsService[method]!;
+    const metadata = new grpc.Metadata({ waitForReady: true });
+    const options = { deadline: Date.now() + this.#timeoutMs };
+    return new Promise((resolve, reject) => {
+      this.#client.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        metadata,
+        options,
+        (error, answer) =>
+          error === null ? resolve(answer as Answer) : reject(new Error(inGoWords(error), { cause: error })),
+      );
+    });
+  }
+}
+
+/** Throws for what upstream would neither store nor read. */
+export function checkWrappedKey<Key extends WrappedKey>(key: Key): Key {
+  checkSize("encrypted DEK source", key.ciphertext.length);
+  checkSize("keyID", Buffer.byteLength(key.keyId));
+  const annotations = Object.entries(key.annotations);
+  const bad = annotations.find(
+    ([name]) => !name.includes(".") || dnsSubdomainErrors(name.replace(/\.$/, "")).length > 0,
+  );
+  if (bad !== undefined)
+    throw new Error(`the annotation "${bad[0].slice(0, 200)}" is no fully qualified domain name`);
+  const sizeBytes = annotations.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  if (sizeBytes > annotationsBytesMax)
+    throw new Error(
+      `total size of annotations is ${sizeBytes}, which exceeds the max size of ${annotationsBytesMax}`,
+    );
+  return key;
+}
+
+function checkSize(what: string, sizeBytes: number): void {
+  if (sizeBytes === 0) throw new Error(`${what} is empty`);
+  if (sizeBytes > fieldBytesMax)
+    throw new Error(`${what} is ${sizeBytes} bytes, which exceeds the max size of ${fieldBytesMax}`);
+}
+
+function inGoWords({ code, details }: grpc.ServiceError): string {
+  const name = (grpc.status[code] ?? "UNKNOWN")
+    .toLowerCase()
+    .replaceAll(/(?:^|_)(.)/g, (_, first: string) => first.toUpperCase());
+  const description =
+    code === grpc.status.DEADLINE_EXCEEDED ? "context deadline exceeded" : details.slice(0, 500);
+  return `rpc error: code = ${name} desc = ${description}`;
+}

@@ -1,0 +1,83 @@
+/** An EncryptionConfiguration at work: its providers, and which of them a key of the datastore has. */
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+import type { GroupResource } from "#base/status.ts";
+import { allKinds } from "#kinds/all.ts";
+import { ResourceRegistry } from "#resources/registry.ts";
+import type { Provider } from "../provider.ts";
+import { identity } from "../provider.ts";
+import type { Rules } from "../transformer.ts";
+import { objectsPrefix } from "../transformer.ts";
+import { cipherProvider } from "./ciphers.ts";
+import type { ProviderConfig } from "./encryption-config.ts";
+import { cipherNames, parseEncryptionConfig } from "./encryption-config.ts";
+import type { KmsProvider } from "./kms-provider.ts";
+import { isWildcard, matches } from "./resource-patterns.ts";
+
+export interface Providers {
+  rules: Rules;
+  /** They can write once they have been probed. Whoever opens them closes them. */
+  plugins: KmsProvider[];
+}
+
+const kmsTimeoutMs = 3000;
+
+/** Where two kinds share their storage, it goes by the core group's name. */
+const builtIn = new Map(
+  allKinds
+    .toSorted((a, b) => b.group.length - a.group.length)
+    .map(({ group, plural }) => [
+      ResourceRegistry.keyPrefixOf(group, plural, false),
+      { group, resource: plural },
+    ]),
+);
+
+/** Throws ConfigFileError. */
+export async function openProviders(file: ConfigFile, clock: Clock, logger?: Logger): Promise<Providers> {
+  const plugins: KmsProvider[] = [];
+  async function open(config: ProviderConfig): Promise<Provider[]> {
+    const type = cipherNames.find((each) => each in config);
+    if (type !== undefined)
+      return config[type]!.keys!.map(({ name, secret }) =>
+        cipherProvider(type, name!, Buffer.from(secret!, "base64")),
+      );
+    if (config.kms === undefined) return [identity];
+    const { KmsProvider } = await import("./kms-provider.ts");
+    const { name = "", endpoint = "", timeout: timeoutMs = kmsTimeoutMs } = config.kms;
+    plugins.push(new KmsProvider({ name, endpoint, timeoutMs }, clock, logger));
+    return plugins.slice(-1);
+  }
+  const patterns: { pattern: string; providers: Provider[] }[] = [];
+  for (const entry of parseEncryptionConfig(file).resources!) {
+    const providers = (await Promise.all(entry.providers!.map(open))).flat();
+    patterns.push(...entry.resources!.map((pattern) => ({ pattern, providers })));
+  }
+  function providersOf(resource: GroupResource): Provider[] | undefined {
+    const fitting = patterns.filter(({ pattern }) => matches(pattern, resource));
+    // A resource that several entries name has the providers of all; a wildcard counts only for what none names.
+    const named = fitting.filter(({ pattern }) => !isWildcard(pattern));
+    return named.length > 0 ? named.flatMap(({ providers }) => providers) : fitting[0]?.providers;
+  }
+  const byPrefix = new Map<string, Provider[] | undefined>();
+  const rules: Rules = (key) => {
+    const prefix = prefixOf(key);
+    if (prefix === undefined) return undefined;
+    if (!byPrefix.has(prefix)) byPrefix.set(prefix, providersOf(resourceAt(prefix)));
+    return byPrefix.get(prefix);
+  };
+  return { rules, plugins };
+}
+
+/** Of the resource that a key belongs to. A custom resource's begins with its group, which has a dot. */
+function prefixOf(key: string): string | undefined {
+  if (!key.startsWith(objectsPrefix)) return undefined;
+  const short = key.slice(0, key.indexOf("/", objectsPrefix.length) + 1);
+  if (builtIn.has(short)) return short;
+  const long = key.slice(0, key.indexOf("/", short.length) + 1);
+  return builtIn.has(long) || (short.includes(".") && long !== "") ? long : undefined;
+}
+
+function resourceAt(prefix: string): GroupResource {
+  const [group = "", resource = ""] = prefix.slice(objectsPrefix.length).split("/");
+  return builtIn.get(prefix) ?? { group, resource };
+}

@@ -1,0 +1,51 @@
+/** Stored keys and events as plain ones: at once where their keys are at hand. Never throws or rejects. */
+import type { KeyValue, WatchEvent } from "#base/backend.ts";
+import type { Transformer } from "./transformer.ts";
+import { MissingKeyError } from "./transformer.ts";
+
+type Soon<T> = T | Promise<T>;
+
+export class Decrypter {
+  readonly #transformer: Transformer;
+  readonly #fetchKeys: (() => Promise<void>) | undefined;
+
+  constructor(transformer: Transformer, fetchKeys?: () => Promise<void>) {
+    this.#transformer = transformer;
+    this.#fetchKeys = fetchKeys;
+  }
+
+  one(kv: KeyValue, fetchKeys = this.#fetchKeys ?? null): Soon<KeyValue> {
+    if (!this.#transformer.mustDecrypt(kv.key, kv.value)) return kv;
+    const plain = (value: Uint8Array): KeyValue => ({ ...kv, value, encrypted: kv.value });
+    const failed = (failure: unknown): KeyValue => ({ ...kv, failure: failure as Error });
+    try {
+      const value = this.#transformer.decrypt(kv.key, kv.value);
+      return value instanceof Promise ? value.then(plain, failed) : plain(value);
+    } catch (error) {
+      if (!(error instanceof MissingKeyError) || fetchKeys === null) return failed(error);
+      return fetchKeys().then(() => this.one(kv, null), failed);
+    }
+  }
+
+  all(kvs: readonly KeyValue[]): Soon<KeyValue[]> {
+    return together(kvs.map((each) => this.one(each)));
+  }
+
+  events(events: readonly WatchEvent[]): Soon<WatchEvent[]> {
+    return together(
+      events.map(({ type, kv, previous }) => {
+        const event = ([now, before]: KeyValue[]): WatchEvent => ({
+          type,
+          kv: now!,
+          ...(before && { previous: before }),
+        });
+        const both = this.all(previous === undefined ? [kv] : [kv, previous]);
+        return both instanceof Promise ? both.then(event) : event(both);
+      }),
+    );
+  }
+}
+
+function together<T>(items: Soon<T>[]): Soon<T[]> {
+  return items.some((each) => each instanceof Promise) ? Promise.all(items) : (items as T[]);
+}

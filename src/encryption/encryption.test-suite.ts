@@ -1,0 +1,136 @@
+/** Control-plane nodes in the process: API servers with their encryption and data directories, over one datastore in memory. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { ConfigReloader } from "#apiconfig/reloader.ts";
+import type { Backend } from "#base/backend.ts";
+import type { HttpRequest } from "#base/http.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import type { Clock } from "#base/ports.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { EncryptionOptions } from "./encryption.ts";
+import { startEncryption } from "./encryption.ts";
+import type { EncryptionStatus } from "./management.ts";
+import { manage } from "./management.ts";
+import { KeyFiles } from "./own/key-files.ts";
+import { providerNameIn } from "./provider.ts";
+import type { PageDone } from "./rewrite.ts";
+
+export const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+export const secrets = "/api/v1/namespaces/default/secrets";
+
+/** Retries come soon; deadlines are of ten seconds and more, and stay. */
+const hurried: Clock = {
+  ...systemClock,
+  setTimer: (delayMs, callback) => systemClock.setTimer(delayMs <= 2000 ? delayMs / 20 : delayMs, callback),
+};
+
+export type TestNode = Awaited<ReturnType<TestCluster["start"]>>;
+
+export class TestCluster {
+  readonly stored: Backend = new MemoryBackend();
+  readonly directory = mkdtempSync(join(tmpdir(), "trivet-encryption-"));
+  members = ["n1"];
+  readonly #t: TestContext;
+
+  constructor(t: TestContext) {
+    this.#t = t;
+    t.after(() => rmSync(this.directory, { recursive: true }));
+  }
+
+  /** Returns its path. */
+  write(name: string, text: string): string {
+    const path = join(this.directory, name);
+    writeFileSync(path, text, { mode: 0o600 });
+    return path;
+  }
+
+  /** What a Secret of the namespace "default" is stored with. */
+  async providerOf(name: string, prefix = "/registry/secrets/default/"): Promise<string> {
+    return providerNameIn((await this.stored.range({ key: prefix + name })).kvs[0]!.value);
+  }
+
+  /** Await `api.ready()`, or a first request. */
+  async start(node: string, { keyFile, ...more }: Partial<EncryptionOptions> & { keyFile?: string } = {}) {
+    const dataDir = join(this.directory, node);
+    const events: string[] = [];
+    const onEvent = (_type: string, reason: string, message: string) =>
+      void events.push(`${reason}: ${message}`);
+    const reloader = new ConfigReloader({ clock: systemClock, logger: quiet, node, onEvent });
+    const encryption = await startEncryption({
+      backend: this.stored,
+      files: new KeyFiles(dataDir, keyFile, {}),
+      configPath: undefined,
+      reloader,
+      node,
+      clusterKey: "what control-plane nodes have",
+      isFounder: node === "n1",
+      mayGoBack: () => false,
+      controlPlane: async () => this.members,
+      obstacle: async () => undefined,
+      clock: systemClock,
+      logger: quiet,
+      ...more,
+    });
+    const { backend, config } = encryption;
+    const api = testServer({
+      backend,
+      clock: hurried,
+      bootstrap: false,
+      ...(config && { kmsProblems: config.problems }),
+    });
+    async function stop(): Promise<void> {
+      reloader.close();
+      await encryption.close();
+      await api.close();
+    }
+    this.#t.after(stop);
+    const send = jsonClient(api);
+    const call = (method: string, action: string, query = "") =>
+      manage(encryption, { method, path: `/trivet/v1/encryption${action}`, query } as HttpRequest);
+    return {
+      dataDir,
+      encryption,
+      api,
+      reloader,
+      events,
+      send,
+      call,
+      stop,
+      status: () => call("GET", "") as Promise<EncryptionStatus>,
+      async create(name: string) {
+        await send("POST", "/api/v1/namespaces", { metadata: { name: "default" } });
+        return send("POST", secrets, { metadata: { name }, stringData: { password: `of ${name}` } });
+      },
+      /** The Secret's password, or why not. */
+      async read(name: string): Promise<string> {
+        const { status, body } = await send("GET", `${secrets}/${name}`);
+        return status === 200 ? atob(body.data.password) : `${status} ${body.message}`;
+      },
+      /** As the command does it. */
+      async change(action: string): Promise<void> {
+        await call("POST", `/${action}`);
+        for (let query: string | undefined = ""; query !== undefined;) {
+          const { next } = (await call("POST", "/rewrite", query)) as PageDone;
+          query = next && `from=${encodeURIComponent(next)}`;
+        }
+      },
+    };
+  }
+}
+
+/** Entries as [resources, providers in YAML's flow style]. */
+export function configText(...entries: [string, string][]): string {
+  const lines = entries.map(
+    ([resources, providers]) => `- resources: [${resources}]\n  providers: [${providers}]\n`,
+  );
+  return `apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n${lines.join("")}`;
+}
+
+/** A provider with a key for each name, whose secret follows from the name. */
+export function withKeys(type: string, ...names: string[]): string {
+  const keys = names.map((name) => `{name: ${name}, secret: "${btoa(name.padEnd(32, "."))}"}`);
+  return `{${type}: {keys: [${keys.join(", ")}]}}`;
+}

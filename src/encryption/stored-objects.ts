@@ -1,0 +1,21 @@
+/** Goes through the objects as they are stored, a page at a time. */
+import type { Backend, KeyValue } from "#base/backend.ts";
+import { prefixEnd } from "#base/key-range.ts";
+import { objectsPrefix } from "./transformer.ts";
+
+/** Few, since each may have more than a megabyte. */
+const pageKeys = 100;
+
+/** `next`: where the following page begins. */
+export async function storedPage(stored: Backend, from: string): Promise<{ kvs: KeyValue[]; next?: string }> {
+  const { kvs, more } = await stored.range({ key: from, end: prefixEnd(objectsPrefix), limit: pageKeys });
+  return more ? { kvs, next: `${kvs.at(-1)!.key}\0` } : { kvs };
+}
+
+export async function* storedObjects(stored: Backend): AsyncGenerator<KeyValue> {
+  for (let from: string | undefined = objectsPrefix; from !== undefined;) {
+    const { kvs, next } = await storedPage(stored, from);
+    yield* kvs;
+    from = next;
+  }
+}
