@@ -69,12 +69,12 @@ describe("Helm", { skip: commandLines.areThere && hasKubectl ? false : needs.con
       "upgrade",
       "a",
       chart,
-      "--atomic",
+      "--rollback-on-failure",
       "--set",
       "migrationExitCode=1,image=nginx:3",
     );
     assert.equal(failed.code, 1);
-    assert.match(failed.stderr, /rolled back due to atomic being set(.*\n)*.*BackoffLimitExceeded/);
+    assert.match(failed.stderr, /has been rolled back .*a-migration .*Job Failed. failed: 1\/1/);
     assert.equal((await web()).spec.template.spec.containers[0]?.image, "nginx:2");
 
     await ok("rollback", "a", "1", ...wait);
