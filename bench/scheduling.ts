@@ -21,7 +21,10 @@ import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient, ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { HollowAgents } from "#lab/hollow/agents.ts";
+import { keepToLoopback } from "../scripts/loopback.ts";
+import { hasUpstream } from "../scripts/upstream.ts";
 import { processorMsOf } from "./datastore/process-time.ts";
+import { claimsRate, upstreamClaimsRate } from "./scheduling/claims.ts";
 import { median, printTable } from "./table.ts";
 
 const pods: ResourceName = { group: "", version: "v1", plural: "pods" };
@@ -164,6 +167,15 @@ async function schedulingRate(count: number, make: (index: number) => KubeObject
   }
 }
 
+async function claims(count: number): Promise<string> {
+  const on = await stage(0, never);
+  try {
+    return (await claimsRate(on.client, count, () => on.lead(true))).toFixed(0);
+  } finally {
+    await on.close();
+  }
+}
+
 /** Seconds until all replicas of one Deployment are available; each pod takes about a second to start. */
 async function deployment(replicas: number): Promise<string> {
   const on = await stage(1000, 1000);
@@ -283,6 +295,7 @@ function demanding(index: number): KubeObject {
   });
 }
 
+if (hasUpstream) keepToLoopback();
 const { values } = parseArgs({ options: { quick: { type: "boolean", default: false } }, strict: false });
 const isQuick = values["quick"] === true;
 const share = isQuick ? 0.2 : 1;
@@ -301,6 +314,11 @@ report(
   `${amount(3000)} pods with anti-affinity and zone spread on 1,000 nodes, bound per second`,
   await schedulingRate(3000 * share, demanding),
   "300",
+);
+report(
+  `${amount(1000)} pods with a claim for a device on ${amount(100)} nodes, bound per second`,
+  await claims(1000 * share),
+  hasUpstream ? `${(await upstreamClaimsRate(1000 * share)).toFixed(0)} (upstream)` : "",
 );
 report(
   `a Deployment of ${amount(1000)} replicas until all are available, s`,

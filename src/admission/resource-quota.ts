@@ -14,7 +14,7 @@ import type { QuotaEvaluator } from "#kinds/core/quota-usage.ts";
 import type { ResourceCache } from "#resources/cache/resource-cache.ts";
 import type { WatchHub } from "#resources/cache/watch-hub.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
-import { storedOf } from "#resources/stored.ts";
+import { cachedObject, storedOf } from "#resources/stored.ts";
 import { forbiddenError } from "#base/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { QuotaLedger } from "./quota-ledger.ts";
@@ -42,7 +42,10 @@ export function resourceQuota(options: {
       if (operation !== "CREATE" && operation !== "UPDATE") return;
       const { cache } = storedOf(registry.builtIn("", "resourcequotas"));
       if (cache.list(namespace).length === 0) return;
-      const evaluator = quotaEvaluatorOf(resource.kind.group, resource.kind.plural);
+      const evaluator = quotaEvaluatorOf(resource.kind.group, resource.kind.plural, {
+        deviceClass: (name) => cachedObject(registry, "resource.k8s.io", "deviceclasses", "", name),
+        pod: (...key) => cachedObject(registry, "", "pods", ...key),
+      });
       if (!changesUsage(evaluator, request, object)) return;
       if (!request.dryRun) await firstCounts(cache, namespace, evaluator, clock);
       const charge = (): Charge[] => chargesOf(cache, evaluator, request, object);

@@ -9,7 +9,7 @@ import type { HttpUser } from "#base/http.ts";
 import type { Clock, Random } from "#base/ports.ts";
 import { cachedObject } from "#resources/stored.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
-import { newUid } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
 import type { TokenVerdict } from "./authenticate.ts";
 import { goList } from "./authorizer.ts";
 

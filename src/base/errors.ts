@@ -79,6 +79,10 @@ export class StatusError extends Error {
   }
 }
 
+export function hasReason(error: unknown, ...reasons: StatusReason[]): error is StatusError {
+  return error instanceof StatusError && reasons.includes(error.reason);
+}
+
 /** Exit codes of FatalError. 1 is left to ordinary failures of a command. */
 export const exitCodes = {
   corrupt: 70,

@@ -1,5 +1,8 @@
 /** The indexes that every view has: what a plan finds without looking at everything. */
 import type { KubeObject } from "#kinds/object.ts";
+import { claimKeysOf, poolKey } from "#kinds/resource/claim-users.ts";
+import type { ResourceClaim, ResourceSlice } from "#kinds/resource/types.ts";
+import type { Pod } from "./kubernetes.ts";
 import { controllerOf, orphansOf } from "./owner.ts";
 
 /** "controller": by the uid of the controlling owner, or `orphansOf` their namespace. "owner": by the uid of any owner. "node": pods and volume attachments by node name. "podBlock": nodes by their blocks of pod addresses. */
@@ -10,13 +13,23 @@ export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readon
   },
   owner: (object) => (object.metadata.ownerReferences ?? []).map((each) => each.uid),
   podBlock(object) {
-    if (object.kind !== "Node") return [];
+    if (object.kind !== "Node" || object["spec"] === undefined) return [];
     const { podCIDR, podCIDRs } = object["spec"] as { podCIDR?: string; podCIDRs?: string[] };
     return podCIDRs ?? (podCIDR === undefined ? [] : [podCIDR]);
   },
+  /** Pods by the keys of their ResourceClaims; these and slices by their pools. */
+  devices(object) {
+    if (object["spec"] === undefined) return [];
+    if (object.kind === "Pod") return claimKeysOf(object as Pod);
+    if (object.apiVersion !== "resource.k8s.io/v1") return [];
+    const { driver, pool } = (object as ResourceSlice).spec;
+    if (object.kind === "ResourceSlice") return [poolKey(driver, pool.name)];
+    const results = (object as Partial<ResourceClaim>).status?.allocation?.devices.results ?? [];
+    return results.map((each) => poolKey(each.driver, each.pool));
+  },
   node(object) {
     if (object.kind !== "Pod" && object.kind !== "VolumeAttachment") return [];
-    const { nodeName } = object["spec"] as { nodeName?: string };
+    const { nodeName } = (object["spec"] ?? {}) as { nodeName?: string };
     return nodeName === undefined || nodeName === "" ? [] : [nodeName];
   },
 };

@@ -18,6 +18,12 @@ import type * as storage from "kubernetes-types/storage/v1.d.ts";
 import type { ServiceCidr } from "#kinds/networking/service-cidr.ts";
 import type { IpAddress } from "#kinds/networking/ip-address.ts";
 import type { KubeObject, ObjectMeta } from "#kinds/object.ts";
+import type {
+  DeviceClass,
+  ResourceClaim,
+  ResourceClaimTemplate,
+  ResourceSlice,
+} from "#kinds/resource/types.ts";
 
 /** An object as the server stores it: metadata is there, and so are spec and status where the kind has them. */
 export type Stored<T> = Omit<T, "metadata" | "spec" | "status"> & { metadata: ObjectMeta } & (T extends {
@@ -191,6 +197,32 @@ export const horizontalPodAutoscalers = resource<HorizontalPodAutoscaler>(
   "v2",
   "horizontalpodautoscalers",
   "HorizontalPodAutoscaler",
+);
+export const deviceClasses = resource<DeviceClass>(
+  "resource.k8s.io",
+  "v1",
+  "deviceclasses",
+  "DeviceClass",
+  false,
+);
+export const resourceClaims = resource<ResourceClaim>(
+  "resource.k8s.io",
+  "v1",
+  "resourceclaims",
+  "ResourceClaim",
+);
+export const resourceClaimTemplates = resource<ResourceClaimTemplate>(
+  "resource.k8s.io",
+  "v1",
+  "resourceclaimtemplates",
+  "ResourceClaimTemplate",
+);
+export const resourceSlices = resource<ResourceSlice>(
+  "resource.k8s.io",
+  "v1",
+  "resourceslices",
+  "ResourceSlice",
+  false,
 );
 export const flowSchemas = resource<FlowSchema>(
   "flowcontrol.apiserver.k8s.io",

@@ -10,10 +10,19 @@ import type { KubeObject } from "#kinds/object.ts";
 import { get, keyOf, list, lookAgain, on, requeueAfter, self, splitKey, updateStatus } from "./controller.ts";
 import type { Controller, Plan, View } from "./controller.ts";
 import { equal } from "./equality.ts";
-import { persistentVolumeClaims, pods, resourceQuotas, services } from "./kubernetes.ts";
+import {
+  deviceClasses,
+  persistentVolumeClaims,
+  pods,
+  resourceClaims,
+  resourceQuotas,
+  services,
+} from "./kubernetes.ts";
 import type { Resource, ResourceQuota } from "./kubernetes.ts";
 
 const changing = new Set(["Pod", "Service", "PersistentVolumeClaim"]);
+/** Extended resources are used by both. */
+const sharingNames: readonly Resource[] = [pods, resourceClaims];
 /** While the view is behind: an object that comes and goes meanwhile may never show in it. */
 const recountMs = 5000;
 
@@ -21,8 +30,11 @@ type Amounts = Record<string, string>;
 
 export const resourceQuotaController: Controller = {
   name: "resourcequota-controller",
-  triggers: [on(resourceQuotas, self)],
-  reads: [pods, services, persistentVolumeClaims],
+  triggers: [
+    on(resourceQuotas, self),
+    on(deviceClasses, (_deviceClass, view) => view.list(resourceQuotas).map(keyOf)),
+  ],
+  reads: [pods, services, persistentVolumeClaims, resourceClaims],
   writes: [resourceQuotas],
   everything: { keys: quotasOf },
   restMs: 200,
@@ -38,9 +50,10 @@ export function* planQuota(view: View, key: string, nowMs: number): Plan {
     Object.entries(quota.status?.used ?? {}).filter(([each]) => each in hard),
   );
   let failure: Error | undefined;
-  for (const resource of view.resources()) {
+  const others = view.resources().filter((each) => !sharingNames.some((one) => isSame(one, each)));
+  for (const resources of [sharingNames, ...others.map((each) => [each])]) {
     try {
-      Object.assign(used, yield* recount(view, quota, resource, nowMs));
+      Object.assign(used, yield* recount(view, quota, resources, nowMs));
     } catch (error) {
       // A resource whose server is away keeps its usage, and does not hold up the others.
       failure = error as Error;
@@ -60,27 +73,44 @@ export function* planQuota(view: View, key: string, nowMs: number): Plan {
   if (nextMs < Infinity) yield* requeueAfter(nextMs - nowMs + 1);
 }
 
-/** What the objects of one resource use, by the quota's names. Empty where the status seems right. */
-function* recount(view: View, quota: ResourceQuota, resource: Resource, nowMs: number): Plan<Amounts> {
-  const evaluator = quotaEvaluatorOf(resource.group, resource.plural);
-  const names = Object.keys(quota.spec.hard ?? {}).filter((each) => evaluator.matches(each));
-  if (names.length === 0) return {};
-  const scopes = quotaScopes(quota);
-  const usageOf = (objects: KubeObject[]): Amounts => {
-    const counted = objects.filter((object) =>
-      scopes.every((scope) => evaluator.inScope?.(object, scope) ?? false),
-    );
-    return totals(
-      names,
-      counted.map((object) => evaluator.usage(object, nowMs)),
-    );
-  };
+/** What the objects of these resources use together, by the quota's names. Empty where the status seems right. */
+function* recount(
+  view: View,
+  quota: ResourceQuota,
+  resources: readonly Resource[],
+  nowMs: number,
+): Plan<Amounts> {
   const { namespace } = quota.metadata;
-  const seen = usageOf(view.list(resource, namespace));
+  const limited = Object.keys(quota.spec.hard ?? {});
+  const scopes = quotaScopes(quota);
+  const counters = resources.flatMap((resource) => {
+    const evaluator = quotaEvaluatorOf(resource.group, resource.plural, {
+      deviceClass: (name) => view.get(deviceClasses, undefined, name),
+      pod: (...key) => view.get(pods, ...key),
+    });
+    const names = limited.filter((each) => evaluator.matches(each));
+    const usagesOf = (objects: KubeObject[]): Quantities[] =>
+      objects
+        .filter((object) => scopes.every((scope) => evaluator.inScope?.(object, scope) ?? false))
+        .map((object) => evaluator.usage(object, nowMs));
+    return names.length === 0 ? [] : [{ resource, names, usagesOf }];
+  });
+  const names = counters.flatMap((each) => each.names);
+  const seen = totals(
+    names,
+    counters.flatMap(({ resource, usagesOf }) => usagesOf(view.list(resource, namespace))),
+  );
   if (isAsIn(seen, quota.status?.used ?? {})) return {};
-  const listed = usageOf(yield* list(resource, namespace));
+  let usages: Quantities[] = [];
+  for (const { resource, usagesOf } of counters)
+    usages = usages.concat(usagesOf(yield* list(resource, namespace)));
+  const listed = totals(names, usages);
   if (!isAsIn(seen, listed)) yield* requeueAfter(recountMs);
   return listed;
+}
+
+function isSame(one: Resource, other: Resource): boolean {
+  return one.group === other.group && one.plural === other.plural;
 }
 
 function totals(names: readonly string[], usages: readonly Quantities[]): Amounts {

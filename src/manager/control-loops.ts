@@ -6,9 +6,12 @@ import { bootstrapTokenCleanerController } from "#controllers/access/bootstrap-t
 import { certificateApprovingController } from "#controllers/access/certificate-approving.ts";
 import { certificateCleanerController } from "#controllers/access/certificate-cleaner.ts";
 import { certificateSigningController } from "#controllers/access/certificate-signing.ts";
+import { claimReservationController } from "#controllers/devices/claim-reservations.ts";
+import { claimTemplateController } from "#controllers/devices/claim-templates.ts";
 import { cronJobController } from "#controllers/workloads/cron-job.ts";
 import { daemonSetController } from "#controllers/workloads/daemon-set.ts";
 import { deploymentController } from "#controllers/workloads/deployment.ts";
+import { deviceTaintEvictionController } from "#controllers/devices/device-taint-eviction.ts";
 import { disruptionController } from "#controllers/scaling/disruption-budget.ts";
 import { endpointSliceMirroringController } from "#controllers/services/endpoint-slice-mirroring.ts";
 import { endpointSliceController } from "#controllers/services/endpoint-slice.ts";
@@ -83,6 +86,9 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
     ephemeralVolumeController,
     attachDetachController(),
     volumeExpanderController,
+    claimTemplateController,
+    claimReservationController,
+    deviceTaintEvictionController(),
     nodeLifecycleController(signs),
     nodeIpamController(options.clusterCidr),
     nodeTtlController(),

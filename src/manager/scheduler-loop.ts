@@ -1,6 +1,6 @@
 /**
  * Runs the scheduler: takes waiting pods one at a time, asks `#scheduler/schedule.ts` for a decision, and
- * carries it out: binds (volumes first), or says why not and sends victims away.
+ * carries it out: binds (volumes and devices first), or says why not and sends victims away.
  */
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
@@ -17,7 +17,10 @@ import {
 import type { Node, PersistentVolumeClaim, Pod, Resource } from "#controllers/kubernetes.ts";
 import { equal } from "#controllers/equality.ts";
 import { disruptionTarget, isPodFinished, podCondition, timestamp } from "#controllers/pod.ts";
+import type { Demand, Grant } from "#devices/demand.ts";
+import { AllocationError } from "#devices/search.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import type { ResourceClaim } from "#kinds/resource/types.ts";
 import { asNote } from "#scheduler/failure-message.ts";
 import { nodeChanges, nodeCouldHelp } from "#scheduler/queueing-hints.ts";
 import { hasShrunk, makeNodeInfo } from "#scheduler/node-info.ts";
@@ -25,6 +28,7 @@ import { schedule } from "#scheduler/schedule.ts";
 import type { Decision } from "#scheduler/schedule.ts";
 import { priorityOf } from "#scheduler/types.ts";
 import type { VolumeBindings } from "#scheduler/volumes.ts";
+import { DeviceBinder } from "./device-binder.ts";
 import { nextTurn } from "./next-turn.ts";
 import { SchedulerCache, schedulerReads, zoneOf } from "./scheduler-cache.ts";
 import { SchedulingQueue } from "./scheduling-queue.ts";
@@ -33,7 +37,7 @@ import type { SharedView } from "./shared-view.ts";
 export const schedulerName = "default-scheduler";
 const fieldManager = "kube-scheduler";
 const selectedNodeAnnotation = "volume.kubernetes.io/selected-node";
-const volumeBindLimitMs = 600_000;
+const bindLimitMs = 600_000;
 
 export interface SchedulerLoopOptions {
   client: ApiClient;
@@ -50,6 +54,7 @@ export class SchedulerLoop {
   readonly #options: SchedulerLoopOptions;
   readonly #queue: SchedulingQueue;
   readonly #cache: SchedulerCache;
+  readonly #devices: DeviceBinder;
   readonly #recorder: SeriesRecorder;
   /** Pods that wait, by uid. */
   readonly #waiting = new Map<string, Pod>();
@@ -62,6 +67,12 @@ export class SchedulerLoop {
     const { client, view, clock, logger, nodeName } = options;
     this.#queue = new SchedulingQueue(clock);
     this.#cache = new SchedulerCache(view);
+    this.#devices = new DeviceBinder({
+      ...options,
+      write: { fenceTerm: options.fenceTerm, fieldManager },
+      changed: (change) => this.#queue.changed(change),
+      claimChanged: (users) => this.#onClaim(users),
+    });
     this.#recorder = new SeriesRecorder({
       client,
       clock,
@@ -80,6 +91,7 @@ export class SchedulerLoop {
 
   stop(): void {
     this.#queue.close();
+    this.#devices.stop();
     this.#recorder.close();
     this.#wakeClaimWaiters();
   }
@@ -127,9 +139,20 @@ export class SchedulerLoop {
       else
         this.#queue.changed(change, (uid, refusedBy) => {
           const pod = this.#waiting.get(uid);
-          return pod === undefined || nodeCouldHelp(change, pod, refusedBy, info, before);
+          return (
+            pod === undefined ||
+            nodeCouldHelp(change, pod, refusedBy, info, before, this.#devices.resourcesFromClasses(pod))
+          );
         });
     }
+  }
+
+  #onClaim(users: readonly Pod[]): void {
+    for (const pod of users) {
+      const { uid = "" } = pod.metadata;
+      if (this.#waiting.has(uid) && !this.#cache.isAssumed(uid)) this.#queue.add(uid, priorityOf(pod));
+    }
+    this.#wakeClaimWaiters();
   }
 
   #onPod(pod: Pod | undefined, old: Pod | undefined): void {
@@ -143,6 +166,7 @@ export class SchedulerLoop {
       const changed =
         known === undefined ||
         !equal(known.spec, pod.spec) ||
+        !equal(known.status.resourceClaimStatuses, pod.status.resourceClaimStatuses) ||
         !equal(known.metadata.labels, pod.metadata.labels);
       if (changed && !this.#cache.isAssumed(uid)) this.#queue.add(uid, priorityOf(pod));
       return;
@@ -172,11 +196,15 @@ export class SchedulerLoop {
       try {
         this.#decide(pod);
       } catch (error) {
-        this.#options.logger.error("the scheduler failed by a bug", {
-          pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
-          error: (error as Error).stack,
-        });
-        this.#queue.failed(uid, "error");
+        if (error instanceof AllocationError)
+          void this.#fail(pod, `running "DynamicResources" filter plugin: ${error.message}`);
+        else {
+          this.#options.logger.error("the scheduler failed by a bug", {
+            pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
+            error: (error as Error).stack,
+          });
+          this.#queue.failed(uid, "error");
+        }
       }
       // One pod at a time, and everybody else in between.
       await nextTurn();
@@ -184,24 +212,48 @@ export class SchedulerLoop {
   }
 
   #decide(pod: Pod): void {
+    const devices = this.#devices.demandOf(pod);
+    // As upstream, without a word. It comes back when something happens to its claims.
+    if (devices === "waits") return this.#queue.remove(pod.metadata.uid ?? "");
     const snapshot = this.#cache.snapshot(pod);
+    if (devices !== undefined) snapshot.devices = devices;
     const choose = (count: number): number => this.#options.random.integer(count);
     const decision = schedule(pod, snapshot, choose, this.#begin);
     this.#begin = (this.#begin + decision.examined) % Math.max(1, snapshot.nodes.length);
     if (decision.type === "bind") {
-      this.#cache.assume(pod, decision.nodeName);
-      void this.#bind(pod, decision.nodeName, decision.volumes);
+      const { nodeName, volumes } = decision;
+      const grants =
+        devices &&
+        this.#devices.promise(
+          devices,
+          snapshot.nodes.find(({ name }) => name === nodeName)!,
+        );
+      this.#cache.assume(pod, nodeName);
+      void this.#bind(pod, nodeName, volumes, grants);
     } else {
-      void this.#refuse(pod, decision);
+      void this.#refuse(pod, decision, devices?.obstacle);
     }
   }
 
-  async #bind(pod: Pod, nodeName: string, volumes: VolumeBindings): Promise<void> {
+  async #bind(
+    pod: Pod,
+    nodeName: string,
+    volumes: VolumeBindings,
+    grants: readonly Grant[] = [],
+  ): Promise<void> {
     const { client, fenceTerm, logger } = this.#options;
     const { namespace, name = "", uid = "" } = pod.metadata;
-    let step = 'running PreBind plugin "VolumeBinding": binding volumes';
+    let step = 'running PreBind plugin "DynamicResources"';
+    let reserved: readonly ResourceClaim[] = [];
     try {
+      if (grants.length > 0 || pod.status.extendedResourceClaimStatus !== undefined) {
+        reserved = await this.#devices.reserve(pod, grants);
+        await this.#bindDevices(pod, nodeName, reserved, grants.at(-1)?.mappings);
+      }
+      step = 'running PreBind plugin "VolumeBinding": binding volumes';
       await this.#bindVolumes(pod, nodeName, volumes);
+      // From here on the pod may be bound, whatever the answer is.
+      reserved = [];
       step = 'running Bind plugin "DefaultBinder"';
       await client.post(
         pods,
@@ -219,13 +271,10 @@ export class SchedulerLoop {
     } catch (error) {
       const message = `${step}: ${(error as Error).message}`;
       logger.debug("a pod could not be bound", { namespace, name, nodeName, error: message });
+      await this.#devices.unreserve(pod, reserved);
       this.#cache.unassume(pod);
       this.#queue.changed("podRemoved");
-      this.#tellFailure(pod, message);
-      if (!this.#waiting.has(uid)) return;
-      await this.#tellCondition(pod, "SchedulerError", message, "");
-      this.#queue.failed(uid, "error");
-      return;
+      return await this.#fail(pod, message);
     }
     this.#recorder.record({
       regarding: targetOf(pod),
@@ -234,6 +283,38 @@ export class SchedulerLoop {
       reason: "Scheduled",
       note: `Successfully assigned ${namespace}/${name} to ${nodeName}`,
     });
+  }
+
+  async #fail(pod: Pod, message: string): Promise<void> {
+    const { uid = "" } = pod.metadata;
+    this.#tellFailure(pod, message);
+    if (!this.#waiting.has(uid)) return;
+    await this.#tellCondition(pod, "SchedulerError", message, "");
+    this.#queue.failed(uid, "error");
+  }
+
+  /** `requestMappings`: of the last of the claims, where that stands for extended resources. */
+  async #bindDevices(
+    pod: Pod,
+    nodeName: string,
+    claims: readonly ResourceClaim[],
+    requestMappings: Grant["mappings"],
+  ): Promise<void> {
+    const resourceClaimName = claims.at(-1)?.metadata.name;
+    const extendedResourceClaimStatus = requestMappings ? { resourceClaimName, requestMappings } : null;
+    // An attempt that has failed may have left one.
+    if (extendedResourceClaimStatus ?? pod.status.extendedResourceClaimStatus)
+      await this.#patchStatus(pod, { extendedResourceClaimStatus });
+    if (this.#devices.areReady(claims)) return;
+    await this.#patchStatus(pod, { nominatedNodeName: nodeName });
+    this.#recorder.record({
+      regarding: targetOf(pod),
+      type: "Normal",
+      action: "Scheduling",
+      reason: "BindingConditionsPending",
+      note: `waiting for binding conditions for device on node ${nodeName}`,
+    });
+    await this.#until(pod, () => this.#devices.areReady(claims));
   }
 
   async #bindVolumes(pod: Pod, nodeName: string, volumes: VolumeBindings): Promise<void> {
@@ -283,26 +364,36 @@ export class SchedulerLoop {
     await this.#untilBound(pod, waitFor, volumes.provision, nodeName);
   }
 
-  /** Resolves when all claims are bound; rejects when the pod is gone, a provisioner gives up, or after ten minutes. */
+  /** Rejects where a provisioner gives up. */
   async #untilBound(
     pod: Pod,
     claims: readonly PersistentVolumeClaim[],
     provisioned: readonly PersistentVolumeClaim[],
     nodeName: string,
   ): Promise<void> {
-    const { view, clock } = this.#options;
-    const endMs = clock.monotonicMs() + volumeBindLimitMs;
+    const { view } = this.#options;
     const annotationsOf = ({ metadata }: PersistentVolumeClaim): Record<string, string> =>
       view.get(persistentVolumeClaims, metadata.namespace, metadata.name ?? "")?.metadata.annotations ?? {};
-    while (!claims.every((each) => annotationsOf(each)["pv.kubernetes.io/bind-completed"] !== undefined)) {
+    await this.#until(pod, () => {
+      if (claims.every((each) => annotationsOf(each)["pv.kubernetes.io/bind-completed"] !== undefined))
+        return true;
+      // A provisioner that can't make the volume for this node takes the node's name away again.
+      const failed = provisioned.find((each) => annotationsOf(each)[selectedNodeAnnotation] !== nodeName);
+      if (failed === undefined) return false;
+      throw new StatusError("Conflict", `provisioning failed for PVC "${failed.metadata.name}"`);
+    });
+  }
+
+  /** Asks again when a claim has changed. Rejects when the pod is gone, or after ten minutes. */
+  async #until(pod: Pod, isDone: () => boolean): Promise<void> {
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + bindLimitMs;
+    for (;;) {
       if (!this.#waiting.has(pod.metadata.uid ?? "")) {
         const gone = `pod does not exist any more: pod "${pod.metadata.name}" not found`;
         throw new StatusError("NotFound", gone);
       }
-      // A provisioner that can't make the volume for this node takes the node's name away again.
-      const failed = provisioned.find((each) => annotationsOf(each)[selectedNodeAnnotation] !== nodeName);
-      if (failed !== undefined)
-        throw new StatusError("Conflict", `provisioning failed for PVC "${failed.metadata.name}"`);
+      if (isDone()) return;
       const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0) throw new StatusError("Timeout", "context deadline exceeded");
       await new Promise<void>((resolve) => {
@@ -320,12 +411,14 @@ export class SchedulerLoop {
   async #refuse(
     pod: Pod,
     { message, preemption, keepsPlace, refusedBy }: Decision & { type: "unschedulable" },
+    obstacle: Demand["obstacle"],
   ): Promise<void> {
     const { uid = "" } = pod.metadata;
     this.#tellFailure(pod, message);
     const held = pod.status.nominatedNodeName ?? "";
     const nominated = keepsPlace ? held : (preemption?.nodeName ?? "");
     try {
+      if (obstacle !== undefined) await this.#devices.remove(pod, obstacle);
       if (preemption !== undefined) {
         for (const victim of preemption.victims) await this.#evict(victim, pod, preemption.nodeName);
         await this.#displace(pod, preemption.nodeName);
@@ -334,7 +427,7 @@ export class SchedulerLoop {
       this.#cannotTell(pod, error);
     }
     await this.#tellCondition(pod, "Unschedulable", message, nominated === held ? undefined : nominated);
-    this.#queue.failed(uid, refusedBy);
+    this.#queue.failed(uid, obstacle === undefined ? refusedBy : "error");
   }
 
   #tellFailure(pod: Pod, message: string): void {

@@ -5,6 +5,7 @@ import type { Deployment, Pod, StatefulSet } from "#controllers/kubernetes.ts";
 import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
 import { isPodActive, isPodFinished, isPodReady } from "#controllers/pod.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { claimKeysOf } from "#kinds/resource/claim-users.ts";
 import { withPods } from "#scheduler/node-info.ts";
 import { forecast } from "#scheduler/schedule.ts";
 import type { NodeInfo, Snapshot } from "#scheduler/types.ts";
@@ -88,7 +89,7 @@ export function wouldSpread(pod: Pod, { owner, byNode }: Replicas, cluster: Snap
 function mayMove(view: View, pod: Pod): boolean {
   const { schedulerName = "default-scheduler" } = pod.spec;
   if (optsOut(pod) || schedulerName !== "default-scheduler" || namesItsNode(view, pod)) return false;
-  return !hasLocalData(view, pod) && !sharesExclusiveVolume(view, pod);
+  return claimKeysOf(pod).length === 0 && !hasLocalData(view, pod) && !sharesExclusiveVolume(view, pod);
 }
 
 /** The scheduler does not know that a ReadWriteOnce volume stays with the pods that are left behind. */

@@ -9,6 +9,7 @@ import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
 import { controllerOf } from "#controllers/owner.ts";
 import { isPodActive, isPodFinished } from "#controllers/pod.ts";
 import { fencingCondition, isFencingTaint } from "#kinds/coordination/fencing.ts";
+import { claimKeysOf } from "#kinds/resource/claim-users.ts";
 import type { Snapshot } from "#scheduler/types.ts";
 import { examine, nodesOf, storageAdvice } from "./findings.ts";
 import type { Cluster, Finding } from "./findings.ts";
@@ -39,7 +40,8 @@ export function findRisks(
   let played = 0;
   for (const info of snapshot.nodes) {
     if (!mayGoOn()) break;
-    const leaving = info.pods.filter((pod) => workloadOf.has(pod));
+    // The snapshot knows nothing of devices.
+    const leaving = info.pods.filter((pod) => workloadOf.has(pod) && claimKeysOf(pod).length === 0);
     if (leaving.length > 0) shortages.push(...shortagesWithout(snapshot, info, leaving));
     played++;
   }

@@ -1,4 +1,4 @@
-/** What the server makes up for an object: times, uids, and the ends of generated names. */
+/** What the server makes up for an object: times and the ends of generated names. */
 import type { Random } from "#base/ports.ts";
 
 /** RFC 3339 in UTC with whole seconds. */
@@ -11,14 +11,6 @@ export function timestamp(nowMs: number): string {
 
 /** Requests come by the hundred in a second. */
 let last = { second: NaN, text: "" };
-
-export function newUid(random: Random): string {
-  const bytes = Buffer.from(random.bytes(16));
-  bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40;
-  bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80;
-  const hex = bytes.toString("hex");
-  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20)}`;
-}
 
 const suffixAlphabet = "bcdfghjklmnpqrstvwxz2456789";
 

@@ -1,7 +1,7 @@
 /** The rules that look at the node itself: cordon, name, taints, node affinity, declared features. */
 import { featuresToRun } from "#kinds/core/declared-features.ts";
 import { podWantsNode, tolerates, untoleratedTaint } from "#kinds/core/node-selector.ts";
-import type { NodeRule, Pod, Rejection } from "./types.ts";
+import type { FilterPlugin, NodeRule, Pod, Rejection } from "./types.ts";
 
 const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
 
@@ -51,7 +51,7 @@ export const nodeAffinity: NodeRule = {
   },
 };
 
-export const nodeDeclaredFeatures: NodeRule = {
+export const nodeDeclaredFeatures: FilterPlugin = {
   name: "NodeDeclaredFeatures",
   prepare(pod) {
     const needed = featuresToRun(pod.spec);

@@ -41,6 +41,8 @@ export const ownFilters: readonly NodeRule[] = [
 interface Known {
   infos: NodeInfo[];
   merits: Merits[];
+  /** The one part of the shape that can change while the pod stays as it is. */
+  fromClasses: string;
 }
 
 const knownByShape = new Map<string, Known>();
@@ -52,14 +54,14 @@ const noTaints: readonly Taint[] = [];
 export type Judge = (info: NodeInfo, place: number | undefined) => Merits;
 
 /** The pod's judge of single nodes, unless it fits nowhere at all. */
-export function meritsFor(pod: Pod): Judge | Refusal {
+export function meritsFor(pod: Pod, fromClasses: readonly string[]): Judge | Refusal {
   const filters: Rule[] = [];
   for (const plugin of ownFilters) {
-    const prepared = plugin.prepare(pod);
+    const prepared = plugin.prepare(pod, fromClasses);
     if (typeof prepared === "string") return { reason: prepared, rule: plugin.name };
     if (prepared !== undefined) filters.push({ name: plugin.name, filter: prepared.filter });
   }
-  const { infos, merits } = knownFor(pod);
+  const { infos, merits } = knownFor(pod, fromClasses);
   return (info, place) => {
     if (place === undefined) return judge(pod, info, filters);
     if (infos[place] !== info) {
@@ -81,9 +83,9 @@ export function ownScores(candidates: readonly Merits[]): number[] {
 }
 
 /** What was answered to pods of this shape. */
-function knownFor(pod: Pod): Known {
+function knownFor(pod: Pod, fromClasses: readonly string[]): Known {
   let known = knownByPod.get(pod);
-  if (known !== undefined) return known;
+  if (known?.fromClasses === fromClasses.join()) return known;
   const { tolerations, nodeSelector, affinity, nodeName: wanted } = pod.spec;
   const asked = askedBy(pod);
   const shape = JSON.stringify([
@@ -93,8 +95,9 @@ function knownFor(pod: Pod): Known {
     affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution,
     wanted,
     hostPorts(pod),
+    fromClasses,
   ]);
-  known = knownByShape.get(shape) ?? { infos: [], merits: [] };
+  known = knownByShape.get(shape) ?? { infos: [], merits: [], fromClasses: fromClasses.join() };
   knownByShape.delete(shape);
   knownByShape.set(shape, known);
   if (knownByShape.size > maxShapes) knownByShape.delete(knownByShape.keys().next().value!);

@@ -22,7 +22,10 @@ export type Change =
   | "podLabels"
   | "namespaceLabels"
   /** Volumes, claims, classes, what nodes can attach. */
-  | "storage";
+  | "storage"
+  /** Devices have come, changed or become free. */
+  | "devices"
+  | "deviceClasses";
 
 const helpful: Readonly<Record<string, readonly Change[]>> = {
   NodeUnschedulable: ["nodeAdded", "nodeTaints"],
@@ -30,7 +33,7 @@ const helpful: Readonly<Record<string, readonly Change[]>> = {
   TaintToleration: ["nodeAdded", "nodeTaints"],
   NodeAffinity: ["nodeAdded", "nodeLabels"],
   NodePorts: ["nodeAdded", "podRemoved"],
-  NodeResourcesFit: ["nodeAdded", "nodeAllocatable", "podRemoved"],
+  NodeResourcesFit: ["nodeAdded", "nodeAllocatable", "podRemoved", "deviceClasses"],
   NodeDeclaredFeatures: ["nodeAdded", "nodeFeatures"],
   VolumeRestrictions: ["nodeAdded", "podRemoved", "storage"],
   NodeVolumeLimits: ["nodeAdded", "podRemoved", "storage"],
@@ -45,6 +48,7 @@ const helpful: Readonly<Record<string, readonly Change[]>> = {
     "podRemoved",
     "podLabels",
   ],
+  DynamicResources: ["nodeAdded", "nodeLabels", "nodeAllocatable", "devices", "deviceClasses"],
   InterPodAffinity: ["nodeAdded", "nodeLabels", "podAdded", "podRemoved", "podLabels", "namespaceLabels"],
 };
 
@@ -62,11 +66,12 @@ export function nodeCouldHelp(
   refusedBy: ReadonlySet<string>,
   node: NodeInfo,
   before: NodeInfo | undefined,
+  fromClasses: readonly string[] = [],
 ): boolean {
   if (refusedBy.size === 0) return true;
   for (const rule of refusedBy) {
     if (!couldHelp(change, new Set([rule]))) continue;
-    const prepared = ownFilters.find((each) => each.name === rule)?.prepare(pod);
+    const prepared = ownFilters.find((each) => each.name === rule)?.prepare(pod, fromClasses);
     if (typeof prepared !== "object") return true;
     const { filter } = prepared;
     const isNews = before === undefined || change === "nodeAllocatable" || filter(before) !== undefined;

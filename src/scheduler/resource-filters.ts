@@ -21,7 +21,7 @@ export const nodePorts: NodeRule = {
 
 export const nodeResourcesFit: NodeRule = {
   name: "NodeResourcesFit",
-  prepare(pod) {
+  prepare(pod, fromClasses) {
     const wanted = Object.entries(requestsOfPod(pod)).filter(([, amount]) => amount > 0);
     return {
       filter({ allocatable, requested }) {
@@ -30,6 +30,7 @@ export const nodeResourcesFit: NodeRule = {
         let resolvable = true;
         for (const [name, amount] of wanted) {
           const whole = allocatable[name] ?? 0;
+          if (whole === 0 && fromClasses.includes(name)) continue;
           if (amount > whole - (requested[name] ?? 0)) (reasons ??= []).push(`Insufficient ${name}`);
           if (amount > whole) resolvable = false;
         }

@@ -1,4 +1,5 @@
 /** The decision for one pod: which node, or why none, and whom to send away for it. */
+import { dynamicResources, dynamicResourcesScore, remedyOf } from "./devices.ts";
 import { failureMessage } from "./failure-message.ts";
 import { interPodAffinity, interPodAffinityScore } from "./pod-affinity.ts";
 import { namedNodes, nodeDeclaredFeatures } from "./node-filters.ts";
@@ -29,6 +30,7 @@ const filters: readonly FilterPlugin[] = [
   volumeZone,
   podTopologySpread,
   interPodAffinity,
+  dynamicResources,
   nodeDeclaredFeatures,
 ];
 
@@ -37,6 +39,7 @@ const scores: readonly ScorePlugin[] = [
   nodeAffinityScore,
   podTopologySpreadScore,
   interPodAffinityScore,
+  dynamicResourcesScore,
   imageLocality,
 ];
 
@@ -128,12 +131,14 @@ function makeRoom(
   snapshot: Snapshot,
   { everywhere, rejections }: Feasibility,
 ): { preemption: Preemption | undefined; remedies: string[]; keepsPlace: boolean } {
+  const { devices } = snapshot;
   // Upstream's plugin for devices misses its state where an earlier rule has refused the pod outright, and ends the search.
-  if (everywhere !== undefined) return { preemption: undefined, remedies: ["not found"], keepsPlace: true };
+  if (everywhere !== undefined && everywhere !== devices?.refusal)
+    return { preemption: undefined, remedies: ["not found"], keepsPlace: true };
   const { preemption, message, keepsPlace } = preempt(pod, snapshot, rejections, (changed, node) =>
     checkNode(pod, changed, node),
   );
-  const remedies = preemption === undefined ? ["no new claims to deallocate", `preemption: ${message}`] : [];
+  const remedies = preemption === undefined ? [remedyOf(devices), `preemption: ${message}`] : [];
   return { preemption, remedies, keepsPlace };
 }
 
@@ -211,7 +216,7 @@ interface Rules {
 
 /** Or why the pod fits nowhere. */
 function prepare(pod: Pod, snapshot: Snapshot): Rules | Refusal {
-  const judge = meritsFor(pod);
+  const judge = meritsFor(pod, snapshot.devices?.fromClasses ?? []);
   if (typeof judge !== "function") return judge;
   const others: Rule[] = [];
   for (const plugin of filters) {

@@ -13,7 +13,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { asStored, kindOf, playBlock, readObjects } from "#controllers/story.test-suite.ts";
 import { World } from "#controllers/transcript.test-suite.ts";
-import { pods } from "#controllers/kubernetes.ts";
+import { deviceClasses, pods, resourceClaims, resourceSlices } from "#controllers/kubernetes.ts";
+import { demandOf } from "#devices/demand.ts";
+import type { Demand, Grant } from "#devices/demand.ts";
+import { Inventory } from "#devices/inventory.ts";
+import { AllocationError } from "#devices/search.ts";
+import { withReservation } from "#kinds/resource/claim-users.ts";
 import { SchedulerCache } from "#manager/scheduler-cache.ts";
 import type { SharedView } from "#manager/shared-view.ts";
 import { schedule } from "./schedule.ts";
@@ -55,7 +60,14 @@ function run(world: World, command: string, yaml: string): string[] {
       world.remove(kindOf(words[0] ?? "").resource, words[1] ?? "");
       return [];
     case "schedule":
-      return words.flatMap((key) => decide(world, key));
+      return words.flatMap((key) => {
+        try {
+          return decide(world, key);
+        } catch (error) {
+          if (error instanceof AllocationError) return [`${key}: error: ${error.message}`];
+          throw error;
+        }
+      });
     default:
       throw new Error(`no such command: ${command}`);
   }
@@ -67,7 +79,10 @@ function decide(world: World, key: string): string[] {
   if (pod === undefined) throw new Error(`there is no pod ${key}`);
   const cache = new SchedulerCache(world as unknown as SharedView);
   for (const each of world.list(pods)) cache.onPod(each as Pod, undefined);
-  const decision = schedule(pod, cache.snapshot(pod), () => 0);
+  const devices = demandIn(world, pod);
+  if (devices === "waits") return [`${key} waits for its claims`];
+  const snapshot = { ...cache.snapshot(pod), ...(devices && { devices }) };
+  const decision = schedule(pod, snapshot, () => 0);
   if (decision.type === "unschedulable") {
     const { preemption, message } = decision;
     if (preemption === undefined) return [`${key}: ${message}`];
@@ -82,5 +97,44 @@ function decide(world: World, key: string): string[] {
   const provisioned = volumes.provision.map(
     (claim) => `${key}: claim ${claim.metadata.name} is provisioned for ${nodeName}`,
   );
-  return [`${key} -> ${nodeName}`, ...bound, ...provisioned];
+  const occasion = { nodeName, now: new Date(world.nowMs).toISOString(), newUid: () => "(share)" };
+  const grants =
+    devices?.grants(
+      snapshot.nodes.find((each) => each.name === nodeName)!,
+      occasion,
+    ) ?? [];
+  return [
+    `${key} -> ${nodeName}`,
+    ...bound,
+    ...provisioned,
+    ...grants.flatMap((each) => grant(world, pod, each)),
+  ];
+}
+
+function demandIn(world: World, pod: Pod): Demand | "waits" | undefined {
+  const inventory = new Inventory();
+  for (const each of world.list(deviceClasses)) inventory.onClass(each, undefined);
+  for (const each of world.list(resourceSlices)) inventory.onSlice(each, undefined);
+  for (const each of world.list(resourceClaims)) inventory.onClaim(each, undefined);
+  const claims = {
+    named: (name: string) => world.get(resourceClaims, pod.metadata.namespace, name),
+    ownedByPod: () => world.byIndex(resourceClaims, "controller", pod.metadata.uid!),
+  };
+  return demandOf(pod, claims, inventory, world.nowMs);
+}
+
+function grant(world: World, pod: Pod, { claim, allocation, mappings = [] }: Grant): string[] {
+  const metadata = { name: claim.metadata.generateName!, ...claim.metadata };
+  const status = { ...claim.status, ...(allocation && { allocation }) };
+  world.put(resourceClaims, withReservation({ ...claim, metadata, status }, pod));
+  const { results = [], config = [] } = allocation?.devices ?? {};
+  const [term] = allocation?.nodeSelector?.nodeSelectorTerms ?? [];
+  const lines = [
+    ...results.map(({ request, pool, device, ...more }) =>
+      `${request}: ${pool}/${device} ${JSON.stringify({ ...more, driver: undefined })}`.replace(" {}", ""),
+    ),
+    ...[...config, ...mappings, ...(term?.matchExpressions ?? [])].map((each) => JSON.stringify(each)),
+    ...(allocation !== undefined && term === undefined ? ["on every node"] : []),
+  ];
+  return lines.map((line) => `  ${metadata.name} ${line}`);
 }

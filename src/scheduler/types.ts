@@ -50,6 +50,19 @@ export interface Snapshot {
    * has none. Equal keys are equal tests.
    */
   siblings(pod: Pod): { key: string; includes(other: Pod): boolean } | undefined;
+  /** Of the pod that the snapshot is for, if it needs any. */
+  devices?: DeviceDemand;
+}
+
+export interface DeviceDemand {
+  /** Extended resources that a node need not have itself: classes of devices stand for them. */
+  fromClasses: readonly string[];
+  /** Why the pod fits nowhere. */
+  refusal: string | undefined;
+  /** Why the node can't give the devices; else the more, the better they are. */
+  judge(info: NodeInfo): string | number;
+  /** After no node was found: what has to happen to a claim that is in the pod's way. */
+  obstacle: { remedy: "deallocation" | "deletion" } | undefined;
 }
 
 /** A node and what is on it. Immutable, but for newer states of its pods that rules can't tell from the ones before. */
@@ -95,8 +108,10 @@ export interface FilterPlugin {
 }
 
 /** A rule that asks nothing but the pod and the node. */
-export interface NodeRule extends FilterPlugin {
-  prepare(pod: Pod): undefined | string | { filter: Filter };
+export interface NodeRule {
+  name: string;
+  /** `fromClasses`: as in DeviceDemand. */
+  prepare(pod: Pod, fromClasses: readonly string[]): undefined | string | { filter: Filter };
 }
 
 export interface ScorePlugin {

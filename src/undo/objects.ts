@@ -1,5 +1,6 @@
 /** The cluster's objects through the API, each addressed by an object of the same name and version. */
-import { StatusError } from "#base/errors.ts";
+import { hasReason } from "#base/errors.ts";
+import type { StatusError } from "#base/errors.ts";
 import type { Client, DeleteOptions, PatchType, ResourceName, WriteOptions } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Catalog } from "./plan/catalog.ts";
@@ -77,10 +78,6 @@ export async function listKept(
     next = page.continue;
   } while (next !== undefined);
   return objects;
-}
-
-export function hasReason(error: unknown, ...reasons: StatusError["reason"][]): error is StatusError {
-  return error instanceof StatusError && reasons.includes(error.reason);
 }
 
 /** For `catch`: these answers are no failure. */

@@ -1,6 +1,6 @@
 /** Asks the API server, by dry runs, which updates of a plan it would refuse: it alone knows what is immutable. */
-import { StatusError } from "#base/errors.ts";
-import { forEachAtOnce, hasReason } from "./objects.ts";
+import { StatusError, hasReason } from "#base/errors.ts";
+import { forEachAtOnce } from "./objects.ts";
 import { typeOf } from "./plan/identity.ts";
 import { asReplacement } from "./plan/rollback.ts";
 import type { Step } from "./plan/step.ts";

@@ -1,9 +1,9 @@
 /** The writes of one step. Each may be repeated, by this run or by another, without doing anything twice. */
-import { StatusError } from "#base/errors.ts";
+import { StatusError, hasReason } from "#base/errors.ts";
 import type { WriteOptions } from "#client/types.ts";
 import type { KubeObject, ManagedFieldsEntry, OwnerReference } from "#kinds/object.ts";
 import type { Objects } from "./objects.ts";
-import { hasReason, unless } from "./objects.ts";
+import { unless } from "./objects.ts";
 import { differs, withContentOf } from "./plan/content.ts";
 import { ownersOf, typeOf } from "./plan/identity.ts";
 import { releaseRefused } from "./plan/services.ts";

@@ -18,7 +18,7 @@ import { auditAnswer } from "./audit-annotations.ts";
 import type { ConcernedHook } from "./hook-index.ts";
 import { WebhookError } from "#apiconfig/webhook-answer.ts";
 import type { WebhookClient } from "./webhook-client.ts";
-import { newUid } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
 
 const defaultTimeoutSeconds = 10;
 /** A patch that replaces the largest object, in base64, has room in it. */

@@ -52,6 +52,9 @@ export function isCritical({ spec }: Pod): boolean {
 export function claimOf(pod: Pod): Claim {
   const amounts = new Map([["pods", 1]]);
   for (const [name, quantity] of podRequests(pod.spec)) amounts.set(name, amountOf(name, quantity));
+  // These come from devices of a claim, not from what the node has by their names.
+  for (const { resourceName } of pod.status?.extendedResourceClaimStatus?.requestMappings ?? [])
+    amounts.delete(resourceName);
   const { priority = 0 } = pod.spec;
   return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod.spec) };
 }

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { newUid } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
 import { serverUser } from "#auth/authenticate.ts";
 
 const durationSeconds = 3600;

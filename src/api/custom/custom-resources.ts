@@ -20,7 +20,8 @@ import type { CustomResourceDefinition } from "#crd/definition.ts";
 import { planCrdStatus, planDeletionStatus } from "#crd/plan-status.ts";
 import { servedVersions } from "./served-versions.ts";
 import { WebhookConversion } from "./webhook-conversion.ts";
-import { newUid, timestamp } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
+import { timestamp } from "#resources/generated.ts";
 import { serverUser } from "#auth/authenticate.ts";
 
 const servicesPath = "/apis/apiregistration.k8s.io/v1/apiservices";

@@ -40,7 +40,8 @@ import { placeOf } from "#resources/stored.ts";
 import { liveObject, storedObject, versionsOf } from "#resources/versions.ts";
 import { managerOf, readWriteOptions, sentOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
-import { newUid, randomSuffix } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
+import { randomSuffix } from "#resources/generated.ts";
 
 const generateAttempts = 8;
 /** How often others may create or delete an object under one request. */

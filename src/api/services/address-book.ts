@@ -22,7 +22,8 @@ import { zeroOf } from "#kinds/go/zero-values.ts";
 import { updateManagedFields } from "#patch/apply/managed-fields.ts";
 import { CacheIndex } from "#resources/cache/cache-index.ts";
 import type { Entry } from "#resources/cache/entry.ts";
-import { newUid, timestamp } from "#resources/generated.ts";
+import { newUid } from "#base/uid.ts";
+import { timestamp } from "#resources/generated.ts";
 import type { Companions, ResourceRegistry, StoredResource } from "#resources/registry.ts";
 import { storedOf } from "#resources/stored.ts";
 

@@ -10,6 +10,7 @@ import { equal } from "../equality.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Pod, Taint, Toleration } from "../kubernetes.ts";
 import { disruptionTarget } from "../pod.ts";
+import type { Condition } from "../pod.ts";
 
 /** A pod that tolerates its node's taints for a while. Times are monotonic. */
 interface Wait {
@@ -100,9 +101,13 @@ function tolerates({ key, operator, value, effect }: Toleration, taint: Taint): 
 function* evict(pod: Pod, nowMs: number): Plan {
   const { namespace, name } = pod.metadata;
   yield* record(pod, "Normal", "TaintManagerEviction", `Marking for deletion Pod ${namespace}/${name}`);
+  const message = "Taint manager: deleting due to NoExecute taint";
+  yield* disrupt(pod, disruptionTarget(pod, "DeletionByTaintManager", message, nowMs));
+}
+
+/** Deletes the pod after saying why in its status. One that is gone already is no failure. */
+export function* disrupt(pod: Pod, condition: Condition): Plan {
   try {
-    const message = "Taint manager: deleting due to NoExecute taint";
-    const condition = disruptionTarget(pod, "DeletionByTaintManager", message, nowMs);
     yield* patch(
       pods,
       pod,

@@ -14,6 +14,9 @@ import type { KubeObject } from "../object.ts";
 import { hasPodLevelResources, heldSpec, podLimits, podRequests, qosClassOf } from "./pod-requests.ts";
 import type { Quantities } from "./pod-requests.ts";
 import { compareQuantities, parseQuantity } from "../quantity.ts";
+import { claimUsage, isClaimUsage, isDeviceResource } from "../resource/device-usage.ts";
+import type { Neighbours } from "../resource/device-usage.ts";
+import type { ResourceClaim } from "../resource/types.ts";
 import { attributesClassesOf } from "./persistent-volume-claim-spec.ts";
 
 export interface QuotaEvaluator {
@@ -49,10 +52,16 @@ export function quotaScopes(quota: Pick<ResourceQuota, "spec">): ScopeRequiremen
   ];
 }
 
-export function quotaEvaluatorOf(group: string, plural: string): QuotaEvaluator {
+export function quotaEvaluatorOf(group: string, plural: string, neighbours: Neighbours): QuotaEvaluator {
   if (group === "" && plural === "pods") return podEvaluator;
   if (group === "" && plural === "services") return serviceEvaluator;
   if (group === "" && plural === "persistentvolumeclaims") return claimEvaluator;
+  if (group === "resource.k8s.io" && plural === "resourceclaims")
+    return {
+      countsUpdates: true,
+      matches: isClaimUsage,
+      usage: (claim) => claimUsage(claim as ResourceClaim, neighbours),
+    };
   return countEvaluator(group, plural);
 }
 
@@ -96,7 +105,7 @@ const podEvaluator: QuotaEvaluator = {
     podNames.has(name) ||
     name.startsWith("hugepages-") ||
     name.startsWith("requests.hugepages-") ||
-    (name.startsWith("requests.") && isExtended(name.slice("requests.".length))),
+    (name.startsWith("requests.") && isDeviceResource(name.slice("requests.".length))),
   usage(object, nowMs = -Infinity) {
     const { spec, status } = object as Pod;
     const used: Quantities = new Map([["count/pods", one]]);
@@ -126,14 +135,9 @@ function addComputeUsage(used: Quantities, requests: Quantities, limits: Quantit
     if (nativeRequests.has(name) || name.startsWith("hugepages-")) {
       used.set(name, quantity);
       used.set(`requests.${name}`, quantity);
-    } else if (isExtended(name)) used.set(`requests.${name}`, quantity);
+    } else if (isDeviceResource(name)) used.set(`requests.${name}`, quantity);
   }
   for (const [name, quantity] of limits) if (nativeRequests.has(name)) used.set(`limits.${name}`, quantity);
-}
-
-/** A resource that a device plug-in offers: with a domain that is not Kubernetes's own. */
-function isExtended(name: string): boolean {
-  return name.includes("/") && !name.includes("kubernetes.io/") && !name.startsWith("requests.");
 }
 
 function missingInContainers(names: readonly string[], object: KubeObject): string | undefined {

@@ -39,7 +39,8 @@ export function resourceClaim(check: ExpressionCheck): AnyKind {
     },
     applyDefaults(claim) {
       defaultClaimSpec(claim.spec);
-      for (const each of claim.status.allocation?.devices.results ?? []) defaultTolerations(each.tolerations);
+      for (const each of claim.status?.allocation?.devices.results ?? [])
+        defaultTolerations(each.tolerations);
     },
     validate: ({ spec }) => claimSpecErrors(spec, "spec", check),
     validateUpdate: ({ spec }, old): FieldError[] =>

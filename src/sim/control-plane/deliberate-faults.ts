@@ -8,6 +8,7 @@ import { garbageCollector } from "#controllers/garbage-collector.ts";
 import { resourceQuotaController } from "#controllers/resource-quota.ts";
 import { JobState } from "#controllers/workloads/job-state.ts";
 import { statefulSetController } from "#controllers/workloads/stateful-set.ts";
+import { Inventory } from "#devices/inventory.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { SharedView } from "#manager/shared-view.ts";
 import type { FaultKind } from "./adversary.ts";
@@ -65,6 +66,10 @@ export const controlPlaneFaults: Record<string, ControlPlaneFault> = {
   "an address is given from a range that may have gone": {
     only: [],
     install: () => compareWithout("/servicecidrs/"),
+  },
+  "devices count as taken only when their claim says so": {
+    only: [],
+    install: () => replaceMethod(Inventory, "promise", () => () => undefined),
   },
   "nobody collects what has no owner": { only: [], install: collectNothing },
 };

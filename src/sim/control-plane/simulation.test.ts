@@ -29,6 +29,7 @@ test("deliberate faults are found", async (t) => {
     "a Job counts a finished pod twice",
     "a budget allows one disruption too many",
     "quotas are counted from the view",
+    "devices count as taken only when their claim says so",
   ]) {
     await t.test(name, async () => {
       assert.notEqual(await findControlPlaneFault(controlPlaneFaults[name]!, 10), undefined);

@@ -9,6 +9,7 @@ import { AddressSeekers, checkAddresses } from "./addresses.ts";
 import { Adversary } from "./adversary.ts";
 import type { FaultKind } from "./adversary.ts";
 import { unfinished } from "./convergence.ts";
+import { checkDevices, DeviceUsers } from "./devices.ts";
 import { Kubelets } from "./kubelets.ts";
 import { Leaders } from "./leaders.ts";
 import { OnceInvariants } from "./once-invariants.ts";
@@ -51,6 +52,7 @@ export class ControlPlaneSimulation {
   readonly #kubelets: Kubelets;
   readonly #workload: Workload;
   readonly #tenant: Tenant;
+  readonly #deviceUsers: DeviceUsers;
 
   constructor(seed: number, options: ControlPlaneOptions = {}) {
     this.#seed = seed;
@@ -61,6 +63,7 @@ export class ControlPlaneSimulation {
     this.#sizes = new SizeInvariants(clock, truth);
     new OnceInvariants(clock, truth, this.#sizes.lostCreations);
     checkQuotas(truth);
+    checkDevices(truth);
     checkAddresses(truth);
     this.#leaders = new Leaders({
       api,
@@ -82,6 +85,7 @@ export class ControlPlaneSimulation {
       trace,
     });
     this.#tenant = new Tenant(admin, this.#world.stream("tenant"), truth);
+    this.#deviceUsers = new DeviceUsers(admin, this.#world.stream("devices"), truth);
     this.#workload = new Workload({
       client: admin,
       random: this.#world.stream("people"),
@@ -119,6 +123,7 @@ export class ControlPlaneSimulation {
     await this.#world.pass(2000);
     await this.#world.until(this.#workload.start());
     await this.#world.until(this.#tenant.start());
+    await this.#world.until(this.#deviceUsers.start());
   }
 
   async #disturb(): Promise<void> {
@@ -143,12 +148,14 @@ export class ControlPlaneSimulation {
       await this.#world.pass(random.between(0, 2 * hurryMs));
       await this.#world.until(this.#workload.act());
       await this.#world.until(this.#tenant.act());
+      await this.#world.until(this.#deviceUsers.act());
     }
     this.#world.trace("the faults end");
     adversary.stop();
     seekers.stop();
     await this.#world.until(this.#workload.finish());
     await this.#world.until(this.#tenant.finish());
+    await this.#world.until(this.#deviceUsers.finish());
     await this.#world.until(seeking, 60_000);
   }
 

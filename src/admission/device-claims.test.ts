@@ -1,0 +1,61 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+
+const claims = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims";
+const device = { driver: "gpu.io", pool: "p", device: "d" };
+const onNode = {
+  nodeSelectorTerms: [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["a"] }] }],
+};
+
+test("a claim's status: administrators' access, drivers on the node, and reports that go with their devices", async (context) => {
+  const api = testServer();
+  context.after(() => api.close());
+  await api.ready();
+  const send = jsonClient(api);
+  const spec = { devices: { requests: [{ name: "r", exactly: { deviceClassName: "gpu" } }] } };
+  await send("POST", claims, { metadata: { name: "c" }, spec });
+  const allocate = (more: object) => {
+    const allocation = { devices: { results: [{ request: "r", ...device, ...more }] }, nodeSelector: onNode };
+    return send("PATCH", `${claims}/c/status`, { status: { allocation } });
+  };
+  assert.match(
+    (await allocate({ adminAccess: true })).body.message,
+    /results\[0\]\.adminAccess: Forbidden: admin access/,
+  );
+  assert.equal((await allocate({})).status, 200);
+  assert.match((await allocate({ device: "e" })).body.message, /status\.allocation: .* field is immutable/);
+
+  const rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
+  const apiGroups = ["resource.k8s.io"];
+  const rules = [
+    { apiGroups, resources: ["resourceclaims/status"], verbs: ["patch"] },
+    {
+      apiGroups,
+      resources: ["resourceclaims/driver"],
+      resourceNames: ["gpu.io"],
+      verbs: ["associated-node:patch"],
+    },
+  ];
+  await send("POST", `${rbac}/roles`, { metadata: { name: "driver" }, rules });
+  await send("POST", `${rbac}/rolebindings`, {
+    metadata: { name: "driver" },
+    roleRef: { kind: "Role", name: "driver" },
+    subjects: [{ kind: "ServiceAccount", name: "driver" }],
+  });
+  const from = (node: string, status: object) => {
+    const extra = { "authentication.kubernetes.io/node-name": [node] };
+    const user = { name: "system:serviceaccount:default:driver", groups: [], extra };
+    return send("PATCH", `${claims}/c/status`, { status }, { user });
+  };
+  assert.match(
+    (await from("b", { devices: [device] })).body.message,
+    /verb="\[arbitrary-node:patch\]" permission/,
+  );
+  assert.equal((await from("a", { devices: [device] })).status, 200);
+  assert.match((await from("a", { allocation: null })).body.message, /resourceclaims\/binding/);
+  assert.deepEqual(
+    (await send("PATCH", `${claims}/c/status`, { status: { allocation: null } })).body.status,
+    {},
+  );
+});

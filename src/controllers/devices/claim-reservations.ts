@@ -1,0 +1,92 @@
+/**
+ * Who a claim is reserved for: pods that were bound without the scheduler are added, those that will never run again are
+ * taken out. With the last one the claim gives back its devices, and one that was made for that pod goes.
+ */
+import { hasReason } from "#base/errors.ts";
+import { consumersMax } from "#kinds/resource/claim-status.ts";
+import {
+  claimKeysOf,
+  isPodConsumer,
+  isProtected,
+  isReservedFor,
+  owningPod,
+  withProtection,
+  withReservation,
+} from "#kinds/resource/claim-users.ts";
+import type { Consumer, ResourceClaim } from "#kinds/resource/types.ts";
+import { get, keyOf, on, remove, self, splitKey, update, updateStatus } from "../controller.ts";
+import type { Controller, Plan, View } from "../controller.ts";
+import { pods, resourceClaims } from "../kubernetes.ts";
+import type { Pod } from "../kubernetes.ts";
+import { isPodActive, isPodFinished } from "../pod.ts";
+
+export const claimReservationController: Controller = {
+  name: "resource-claim-controller",
+  triggers: [on(resourceClaims, self, (claim) => claim !== undefined), on(pods, claimsOfPod, concernsClaims)],
+  writes: [resourceClaims],
+  concurrency: 8,
+  plan: planClaim,
+};
+
+function* planClaim(view: View, key: string): Plan {
+  const { namespace, name } = splitKey(key);
+  let claim = view.get(resourceClaims, namespace, name);
+  if (claim === undefined) return;
+  for (const pod of view.byIndex(pods, "devices", key))
+    if (needsReservation(claim, pod))
+      claim = yield* updateStatus(resourceClaims, withReservation(claim, pod));
+  const { reservedFor: before = [], ...status } = claim.status;
+  const reservedFor: Consumer[] = [];
+  for (const each of before) if (yield* mayStillRun(view, namespace, each)) reservedFor.push(each);
+  const isDeleted = claim.metadata.deletionTimestamp !== undefined;
+  if (reservedFor.length === 0 && isProtected(claim) && (before.length > 0 || isDeleted)) {
+    if (status.allocation !== undefined)
+      claim = yield* updateStatus(resourceClaims, { ...claim, status: {} });
+    yield* update(resourceClaims, withProtection(claim, false));
+  } else if (reservedFor.length < before.length)
+    yield* updateStatus(resourceClaims, { ...claim, status: { ...status, reservedFor } });
+  if (reservedFor.length === 0 && !isDeleted && isOwnerDone(view, claim))
+    yield* remove(resourceClaims, claim);
+}
+
+function concernsClaims(pod: Pod | undefined, old: Pod | undefined): boolean {
+  if (pod === undefined || old === undefined || pod.metadata.uid !== old.metadata.uid) return true;
+  return isDone(pod) !== isDone(old) || pod.spec.nodeName !== old.spec.nodeName;
+}
+
+/** A pod's own claims also before its status names them. */
+function claimsOfPod(pod: Pod, view: View): string[] {
+  const owned = view.byIndex(resourceClaims, "controller", pod.metadata.uid ?? "");
+  return [...claimKeysOf(pod), ...owned.map(keyOf)];
+}
+
+/** It has ended, or is deleted and no node will ever start it. */
+function isDone(pod: Pod): boolean {
+  return isPodFinished(pod) || (pod.metadata.deletionTimestamp !== undefined && !pod.spec.nodeName);
+}
+
+function needsReservation(claim: ResourceClaim, pod: Pod): boolean {
+  const { allocation, reservedFor = [] } = claim.status;
+  if (!pod.spec.nodeName || !isPodActive(pod) || isReservedFor(claim, pod)) return false;
+  return allocation !== undefined && reservedFor.length < consumersMax && !claim.metadata.deletionTimestamp;
+}
+
+/** Consumers other than pods are left to whoever has entered them. The view may not have a new pod yet. */
+function* mayStillRun(view: View, namespace: string, consumer: Consumer): Plan<boolean> {
+  if (!isPodConsumer(consumer)) return true;
+  const known = view.get(pods, namespace, consumer.name);
+  try {
+    const pod = known?.metadata.uid === consumer.uid ? known : yield* get(pods, namespace, consumer.name);
+    return pod.metadata.uid === consumer.uid && !isDone(pod);
+  } catch (error) {
+    if (hasReason(error, "NotFound")) return false;
+    throw error;
+  }
+}
+
+/** The claims of a pod that is gone are the garbage collector's. */
+function isOwnerDone(view: View, claim: ResourceClaim): boolean {
+  const owner = owningPod(claim);
+  const pod = owner && view.get(pods, claim.metadata.namespace, owner.name);
+  return pod !== undefined && pod.metadata.uid === owner?.uid && isDone(pod);
+}

@@ -1,0 +1,83 @@
+/** Pods go whose claims have devices with a NoExecute taint: at once, or when the claim's toleration has run out. */
+import { tolerates } from "#kinds/core/node-selector.ts";
+import { claimKeysOf, isReservedFor, poolKey } from "#kinds/resource/claim-users.ts";
+import type { AllocatedDevice, DeviceTaint, ResourceSlice } from "#kinds/resource/types.ts";
+import { keyOf, on, record, requeueAfter, self, splitKey } from "../controller.ts";
+import type { Controller, Plan, View } from "../controller.ts";
+import { pods, resourceClaims, resourceSlices } from "../kubernetes.ts";
+import { disrupt } from "../nodes/taint-eviction.ts";
+import { disruptionTarget, isPodActive } from "../pod.ts";
+
+const reason = "DeviceTaintManagerEviction";
+
+export function deviceTaintEvictionController(): Controller {
+  /** Claims whose pods were to go later. */
+  const waiting = new Set<string>();
+  return {
+    name: "device-taint-eviction-controller",
+    triggers: [
+      on(
+        resourceClaims,
+        self,
+        (claim, old) => (claim?.status.reservedFor ?? old?.status.reservedFor) !== undefined,
+      ),
+      on(resourceSlices, claimsOfPool),
+      on(
+        pods,
+        claimKeysOf,
+        (pod, old) => pod?.spec.nodeName !== undefined && old?.spec.nodeName === undefined,
+      ),
+    ],
+    writes: [pods],
+    plan: (view, key, nowMs) => planClaim(view, key, nowMs, waiting),
+  };
+}
+
+function* planClaim(view: View, key: string, nowMs: number, waiting: Set<string>): Plan {
+  const { namespace, name } = splitKey(key);
+  const claim = view.get(resourceClaims, namespace, name);
+  const hasWaited = waiting.delete(key);
+  const dueMs = Math.min(
+    ...(claim?.status.allocation?.devices.results ?? []).map((each) => dueMsOf(view, each)),
+  );
+  if (claim === undefined || (dueMs === Infinity && !hasWaited)) return;
+  if (dueMs > nowMs && dueMs < Infinity) {
+    waiting.add(key);
+    // Wall clocks jump, and a timer can't be set for years.
+    return yield* requeueAfter(Math.min(dueMs - nowMs, 3_600_000));
+  }
+  for (const pod of view.byIndex(pods, "devices", key)) {
+    if (!pod.spec.nodeName || !isPodActive(pod) || !isReservedFor(claim, pod)) continue;
+    yield* record(pod, "Normal", reason, dueMs === Infinity ? "Cancelling deletion" : "Marking for deletion");
+    if (dueMs === Infinity) continue;
+    const message = "Device Taint manager: deleting due to NoExecute taint";
+    yield* disrupt(pod, disruptionTarget(pod, "DeletionByDeviceTaintManager", message, nowMs));
+  }
+}
+
+/** Wall time; Infinity: never. Of several tolerations of one taint the shortest counts, unless one is for ever. */
+function dueMsOf(view: View, result: AllocatedDevice): number {
+  const dues = taintsOf(view, result).map((taint) => {
+    const seconds = (result.tolerations ?? [])
+      .filter((each) => tolerates([each], taint))
+      .map(({ tolerationSeconds = Infinity }) => Math.max(0, tolerationSeconds));
+    if (seconds.includes(Infinity)) return Infinity;
+    return (
+      (Date.parse(taint.timeAdded ?? "") || 0) + (seconds.length === 0 ? 0 : Math.min(...seconds) * 1000)
+    );
+  });
+  return Math.min(...dues);
+}
+
+function taintsOf(view: View, { driver, pool, device }: AllocatedDevice): DeviceTaint[] {
+  const slices = view.byIndex(resourceSlices, "devices", poolKey(driver, pool));
+  const generation = Math.max(...slices.map(({ spec }) => spec.pool.generation));
+  return slices
+    .filter(({ spec }) => spec.pool.generation === generation)
+    .flatMap(({ spec }) => spec.devices?.find(({ name }) => name === device)?.taints ?? [])
+    .filter(({ effect }) => effect === "NoExecute");
+}
+
+function claimsOfPool({ spec }: ResourceSlice, view: View): string[] {
+  return view.byIndex(resourceClaims, "devices", poolKey(spec.driver, spec.pool.name)).map(keyOf);
+}

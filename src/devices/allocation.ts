@@ -1,0 +1,82 @@
+/** What is written into a claim's status for the devices that a search has picked. */
+import type { NodeSelector, NodeSelectorRequirement } from "kubernetes-types/core/v1.d.ts";
+import { deepEqual } from "#kinds/equality.ts";
+import type { AllocatedDevice, Allocation, ResourceClaim } from "#kinds/resource/types.ts";
+import type { Pick } from "./search.ts";
+import { concerns } from "./tasks.ts";
+
+export interface Occasion {
+  nodeName: string;
+  /** RFC 3339. */
+  now: string;
+  newUid(): string;
+}
+
+/** `picks`: those of this claim. */
+export function allocationOf(claim: ResourceClaim, picks: readonly Pick[], occasion: Occasion): Allocation {
+  const config = configOf(claim, picks);
+  const nodeSelector = selectorOf(picks, occasion.nodeName);
+  return {
+    devices: {
+      ...(picks.length > 0 && { results: picks.map((each) => resultOf(each, occasion)) }),
+      ...(config.length > 0 && { config }),
+    },
+    ...(nodeSelector && { nodeSelector }),
+    allocationTimestamp: occasion.now,
+  };
+}
+
+function resultOf({ option, offer, portions }: Pick, occasion: Occasion): AllocatedDevice {
+  const { adminAccess, tolerations } = option.wish;
+  const { bindingConditions, bindingFailureConditions } = offer.device;
+  return {
+    request: option.name,
+    ...offer.reference,
+    ...(adminAccess === true && { adminAccess }),
+    ...(tolerations && { tolerations }),
+    ...(bindingConditions && { bindingConditions }),
+    ...(bindingFailureConditions && { bindingFailureConditions }),
+    ...(portions && { shareID: occasion.newUid() }),
+    ...(portions && Object.keys(portions).length > 0 && { consumedCapacity: portions }),
+  };
+}
+
+/** The classes' first, since drivers let later ones win. What is for alternatives that were not chosen is left out. */
+function configOf(
+  { spec: { devices } }: ResourceClaim,
+  picks: readonly Pick[],
+): NonNullable<Allocation["devices"]["config"]> {
+  const chosen = [...new Set(picks.map(({ option }) => option))];
+  const ofClasses = [...Map.groupBy(chosen, ({ deviceClass }) => deviceClass)].flatMap(
+    ([{ spec }, options]) =>
+      (spec.config ?? []).map((each) => ({
+        source: "FromClass",
+        requests: options.map(({ name }) => name),
+        ...each,
+      })),
+  );
+  const ofClaim = (devices.config ?? [])
+    .filter((each) => each.requests === undefined || chosen.some((option) => concerns(each, option)))
+    .map((each) => ({ source: "FromClaim", ...each }));
+  return [...ofClasses, ...ofClaim];
+}
+
+/** The nodes from which all of the devices can be reached; undefined: all. */
+function selectorOf(picks: readonly Pick[], nodeName: string): NodeSelector | undefined {
+  if (picks.some(({ offer }) => offer.reach.nodeName !== undefined || offer.device.bindsToNode))
+    return {
+      nodeSelectorTerms: [{ matchFields: [{ key: "metadata.name", operator: "In", values: [nodeName] }] }],
+    };
+  const terms = picks.flatMap(({ offer }) => offer.reach.nodeSelector?.nodeSelectorTerms ?? []);
+  const matchExpressions = distinct(terms.flatMap((each) => each.matchExpressions ?? []));
+  const matchFields = distinct(terms.flatMap((each) => each.matchFields ?? []));
+  const term = {
+    ...(matchExpressions.length > 0 && { matchExpressions }),
+    ...(matchFields.length > 0 && { matchFields }),
+  };
+  return terms.length === 0 ? undefined : { nodeSelectorTerms: [term] };
+}
+
+function distinct(all: readonly NodeSelectorRequirement[]): NodeSelectorRequirement[] {
+  return all.filter((each, index) => all.findIndex((other) => deepEqual(other, each)) === index);
+}

@@ -1,0 +1,76 @@
+/** A pool: the slices in which a driver publishes one set of devices, put together. */
+import { selectsNode } from "#kinds/core/node-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { poolKey } from "#kinds/resource/claim-users.ts";
+import type {
+  Counters,
+  Device,
+  DeviceReference,
+  NodeSelection,
+  ResourceSlice,
+} from "#kinds/resource/types.ts";
+
+export interface Pool {
+  key: string;
+  /** In the order in which they are given out. */
+  offers: Offer[];
+  counterSets: ReadonlyMap<string, Counters>;
+  /** Where the slices of its nodes are not all there or contradict each other, nothing is given out. */
+  flaw: "being updated" | "invalid" | undefined;
+  /** From where any of its slices with devices can be reached. */
+  reaches: NodeSelection[];
+  needsBinding: boolean;
+}
+
+/** A device in its pool. */
+export interface Offer {
+  id: string;
+  reference: DeviceReference;
+  device: Device;
+  pool: Pool;
+  reach: NodeSelection;
+}
+
+export function deviceId({ driver, pool, device }: DeviceReference): string {
+  return `${poolKey(driver, pool)}/${device}`;
+}
+
+/** Only the slices of the newest generation count. */
+export function makePool(key: string, all: readonly ResourceSlice[]): Pool {
+  const generation = Math.max(...all.map(({ spec }) => spec.pool.generation));
+  const specs = all
+    .filter(({ spec }) => spec.pool.generation === generation)
+    .sort((a, b) => (a.metadata.name! < b.metadata.name! ? -1 : 1))
+    .map(({ spec }) => spec);
+  const sets = specs.flatMap(({ sharedCounters = [] }) => sharedCounters);
+  const counterSets = new Map(sets.map(({ name, counters = {} }) => [name, counters]));
+  const pool: Pool = { key, offers: [], counterSets, flaw: undefined, reaches: [], needsBinding: false };
+  for (const spec of specs)
+    for (const device of spec.devices ?? []) {
+      const reference = { driver: spec.driver, pool: spec.pool.name, device: device.name };
+      const reach = spec.perDeviceNodeSelection === true ? device : spec;
+      pool.offers.push({ id: deviceId(reference), reference, device, pool, reach });
+    }
+  pool.reaches = [...new Set(pool.offers.map(({ reach }) => reach))];
+  pool.needsBinding = pool.offers.some(({ device }) => device.bindingConditions !== undefined);
+  if (specs.length !== specs[0]?.pool.resourceSliceCount) pool.flaw = "being updated";
+  else if (counterSets.size < sets.length || !isConsistent(pool)) pool.flaw = "invalid";
+  return pool;
+}
+
+export function reachesNode({ nodeName, nodeSelector, allNodes }: NodeSelection, node: KubeObject): boolean {
+  if (nodeName !== undefined) return nodeName === node.metadata.name;
+  return nodeSelector === undefined ? allNodes === true : selectsNode(nodeSelector, node);
+}
+
+/** Each device is there once, and consumes only counters that exist. */
+function isConsistent({ offers, counterSets }: Pool): boolean {
+  return (
+    new Set(offers.map(({ id }) => id)).size === offers.length &&
+    offers
+      .flatMap(({ device }) => device.consumesCounters ?? [])
+      .every(({ counterSet, counters = {} }) =>
+        Object.keys(counters).every((name) => Object.hasOwn(counterSets.get(counterSet) ?? {}, name)),
+      )
+  );
+}

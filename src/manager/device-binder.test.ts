@@ -1,0 +1,129 @@
+/** The scheduler's writes to claims, against a real API server whose answers can be lost or come late. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { testServer } from "#api/server.test-suite.ts";
+import { StatusError } from "#base/errors.ts";
+import type { HttpHandler, HttpRequest } from "#base/http.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { systemClock, systemRandom } from "#client/system-clock.ts";
+import {
+  deviceClasses,
+  nodes,
+  pods,
+  resourceClaims,
+  resourceSlices,
+  serviceAccounts,
+} from "#controllers/kubernetes.ts";
+import type { Resource } from "#controllers/kubernetes.ts";
+import { podCondition } from "#controllers/pod.ts";
+import { SchedulerLoop } from "./scheduler-loop.ts";
+import { SharedView } from "./shared-view.ts";
+
+const logger = { debug() {}, info() {}, warn() {}, error: assert.fail };
+const namespace = "default";
+
+/** One node with one device. A request for which `holdsBack` says so does not arrive, and its sender is left in doubt. */
+async function cluster(context: TestContext, device: object, holdsBack = (_request: HttpRequest) => false) {
+  const api = testServer();
+  await api.ready();
+  const send: HttpHandler = (request) => {
+    const { "trivet-fence-term": _, ...headers } = request.headers;
+    return api.handler({ ...request, headers, user: { name: "admin", groups: ["system:masters"] } });
+  };
+  const client = createClient({
+    userAgent: "test",
+    transport: (request) =>
+      holdsBack(request) ? Promise.reject(new StatusError("Timeout", "no answer")) : send(request),
+  });
+  const create = (resource: Resource, name: string, rest: object) =>
+    client.create(resource, { metadata: { name, ...(resource.namespaced && { namespace }) }, ...rest });
+  await create(serviceAccounts, "default", {});
+  await create(nodes, "a", { status: { capacity: { pods: "10" } } });
+  await create(deviceClasses, "gpu", { spec: {} });
+  const pool = { name: "a", generation: 1, resourceSliceCount: 1 };
+  await create(resourceSlices, "a", {
+    spec: { driver: "gpu.io", nodeName: "a", pool, devices: [{ name: "d", ...device }] },
+  });
+  const shared = { client, clock: systemClock, random: systemRandom, logger };
+  const view = new SharedView(shared);
+  const scheduler = new SchedulerLoop({ ...shared, view, nodeName: "a", fenceTerm: 1 });
+  await view.whenSynced(view.resources());
+  scheduler.start();
+  context.after(async () => {
+    scheduler.stop();
+    view.stop();
+    await api.close();
+  });
+  return {
+    client,
+    send,
+    pod: (name: string) => view.get(pods, namespace, name),
+    claim: (name: string) => view.get(resourceClaims, namespace, name),
+    addClaim: (name: string) =>
+      create(resourceClaims, name, {
+        spec: { devices: { requests: [{ name: "r", exactly: { deviceClassName: "gpu" } }] } },
+      }),
+    addPod: (name: string, resourceClaimName: string) =>
+      create(pods, name, {
+        spec: {
+          tolerations: [{ operator: "Exists" }],
+          resourceClaims: [{ name: "d", resourceClaimName }],
+          containers: [{ name: "c", image: "i" }],
+        },
+      }),
+  };
+}
+
+test("an allocation that arrives after its device went to another claim is refused", async (context) => {
+  let late: HttpRequest | undefined;
+  const holdsBack = (request: HttpRequest) =>
+    request.path.endsWith("/resourceclaims/first/status") && Boolean((late ??= request));
+  const { client, send, pod, addClaim, addPod } = await cluster(context, {}, holdsBack);
+  for (const name of ["first", "second"]) await addClaim(name);
+  await addPod("first", "first");
+  const request = await until(() => late, "the first allocation");
+  await client.delete(pods, namespace, "first");
+  await addPod("second", "second");
+  await until(() => pod("second")?.spec.nodeName, "the second pod's node");
+  assert.equal((await send({ ...request, signal: new AbortController().signal })).status, 409);
+});
+
+test("pods that wait for one claim all get it when it comes", async (context) => {
+  const { pod, claim, addClaim, addPod } = await cluster(context, {});
+  const names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+  for (const name of names) await addPod(name, "shared");
+  await addClaim("shared");
+  await until(() => names.every((name) => pod(name)?.spec.nodeName), "all pods' nodes");
+  assert.deepEqual(
+    claim("shared")
+      ?.status.reservedFor?.map(({ name }) => name)
+      .sort(),
+    names,
+  );
+});
+
+test("a pod is bound when its device is attached, and a device that fails to is taken back", async (context) => {
+  const device = { bindingConditions: ["Attached"], bindingFailureConditions: ["Failed"] };
+  const { client, pod, claim, addClaim, addPod } = await cluster(context, device);
+  const report = (type: string) => {
+    const conditions = [
+      { type, status: "True", reason: "Tried", lastTransitionTime: "2020-01-01T00:00:00Z" },
+    ];
+    const status = { devices: [{ driver: "gpu.io", pool: "a", device: "d", conditions }] };
+    return client.patch(resourceClaims, namespace, "c", "merge", { status }, { subresource: "status" });
+  };
+  await addClaim("c");
+  await addPod("p", "c");
+  await until(() => pod("p")?.status.nominatedNodeName, "the nomination");
+  await report("Failed");
+  assert.equal(
+    await until(() => podCondition(pod("p")!, "PodScheduled")?.message, "the failure"),
+    'running PreBind plugin "DynamicResources": claim c binding failed: reason=Tried, message=""',
+  );
+  await until(() => claim("c")?.status.allocation && !claim("c")?.status.devices, "a new allocation");
+  assert.equal(pod("p")?.spec.nodeName, undefined);
+  await report("Attached");
+  await until(() => pod("p")?.spec.nodeName, "the pod's node");
+});
