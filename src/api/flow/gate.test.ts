@@ -185,10 +185,11 @@ test("a crowd's lists arrive whole, in small pieces, and its refusals come late"
   const calls = Array.from({ length: 400 }, () => ask("ann", list, { work: () => never }));
   await pass(0);
   const sizes = Array.fromAsync(long.response.body as LongList, ({ length }) => length / 1024);
-  await pass(400);
-  assert.equal(calls.at(-1)?.outcome, "waits");
-  await pass(1100);
-  assert.equal(calls.at(-1)?.outcome, refused);
+  const refusals = () => calls.filter(({ outcome }) => outcome === refused).length;
+  await pass(100);
+  assert.ok(refusals() < 10, `${refusals()} refusals`);
+  await pass(3200);
+  assert.equal(refusals(), 401 - 39 - 300);
   assert.deepEqual([await sizes, isClosed], [[128, 72, 128, 72], true]);
 });
 

@@ -31,8 +31,8 @@ const usualTimeoutMs = 60_000;
 const lendingPeriodMs = 1000;
 /** A client that does not read its list must not keep the seats. */
 const sendingMostMs = 5000;
-/** A crowd that asks again at once would keep the thread busy with refusals: it gets them after about this long. */
-const refusalDelayMs = 1000;
+/** A crowd that asks again at once would keep the thread busy with refusals: each waits up to this long for every list in flight. */
+const refusalDelayMs = 8;
 const dumpsPrefix = "/debug/api_priority_and_fairness/";
 
 export class Gate {
@@ -168,13 +168,15 @@ export class Gate {
     if (outcome === "queued" && (await this.#queue(visit, request))) return;
     if (outcome !== "queued" && visit.isBulk && this.#pacer.isCrowd(visit.user.name))
       await new Promise<void>((resolve) => {
-        clock.setTimer(refusalDelayMs / 2 + random.integer(refusalDelayMs), resolve);
+        const mostMs = Math.min(this.#pacer.listsOf(visit.user.name) * refusalDelayMs, patienceOf(request));
+        clock.setTimer(random.integer(Math.ceil(mostMs)), resolve);
       });
     throw refusal();
   }
 
   /** Whether it is seated in time. */
-  #queue(visit: Visit, { http: { signal }, info, query }: ApiRequest): Promise<boolean> {
+  #queue(visit: Visit, request: ApiRequest): Promise<boolean> {
+    const { signal } = request.http;
     const { clock } = this.#core;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const settle = (reason?: Refusal): void => {
@@ -184,9 +186,7 @@ export class Gate {
       resolve(reason === undefined);
     };
     const cancel = (): void => settle("cancelled");
-    const timer = clock.setTimer((requestedTimeoutMs(info, query) ?? usualTimeoutMs) * waitedPart, () =>
-      settle("time-out"),
-    );
+    const timer = clock.setTimer(patienceOf(request), () => settle("time-out"));
     visit.onSeated = settle;
     if (signal.aborted) cancel();
     else signal.addEventListener("abort", cancel);
@@ -217,6 +217,11 @@ export class Gate {
     const limit = isPage ? Number(query.get("limit")) : 0;
     return stored !== undefined && limit > 0 ? Math.min(stored, limit) : stored;
   }
+}
+
+/** Milliseconds. */
+function patienceOf({ info, query }: ApiRequest): number {
+  return (requestedTimeoutMs(info, query) ?? usualTimeoutMs) * waitedPart;
 }
 
 function refusal(): Error {

@@ -14,6 +14,8 @@ const companyMs = { remote: 1000, local: 50 };
 const restPerWork = 3;
 /** Timers know no less. */
 const restLeastMs = 1;
+/** On a thread that is busy anyway a step seems long, since others' work counts too. */
+const restMostMs = 50;
 /** A step that takes longer waits for something, and the next one need not. */
 const stepMostMs = 100;
 /** About a tenth of a millisecond of TLS. */
@@ -37,7 +39,7 @@ export class Pacer {
 
   /** A list has arrived (1) or ended (-1). */
   countList(user: string, change: 1 | -1): void {
-    const count = this.#countOf(user) + change;
+    const count = this.listsOf(user) + change;
     if (count > 0) this.#lists.set(user, count);
     else this.#lists.delete(user);
   }
@@ -45,15 +47,19 @@ export class Pacer {
   /** `lister`: whose list it is, if it is one. A user's lists are no company for each other, nor are those of crowds. */
   noteRequest(lister: string | undefined, isRemote: boolean, nowMs: number): void {
     const others = this.#lists.size - (lister !== undefined && this.#lists.has(lister) ? 1 : 0);
-    if (lister === undefined || (others > 0 && this.#countOf(lister) <= crowdInCompany))
+    if (lister === undefined || (others > 0 && this.listsOf(lister) <= crowdInCompany))
       this.#companyUntilMs = Math.max(
         this.#companyUntilMs,
         nowMs + (isRemote ? companyMs.remote : companyMs.local),
       );
   }
 
+  listsOf(user: string): number {
+    return this.#lists.get(user) ?? 0;
+  }
+
   isCrowd(user: string): boolean {
-    const count = this.#countOf(user);
+    const count = this.listsOf(user);
     return count > crowdInCompany && (count > crowdAlone || this.#hasCompany());
   }
 
@@ -82,10 +88,6 @@ export class Pacer {
     } finally {
       await iterator.return?.();
     }
-  }
-
-  #countOf(user: string): number {
-    return this.#lists.get(user) ?? 0;
   }
 
   #hasCompany(): boolean {
@@ -132,7 +134,7 @@ export class Pacer {
     this.#owedRestMs = this.#hasCompany() ? this.#owedRestMs + workedMs * restPerWork : 0;
     if (this.#owedRestMs < restLeastMs) return;
     await new Promise<void>((resolve) => {
-      this.#clock.setTimer(this.#owedRestMs, resolve);
+      this.#clock.setTimer(Math.min(this.#owedRestMs, restMostMs), resolve);
     });
     this.#owedRestMs = 0;
   }
