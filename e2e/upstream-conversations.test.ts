@@ -8,21 +8,14 @@ import type { SurfaceDifference } from "./upstream/surface.ts";
 import { compareMetrics, compareSurface } from "./upstream/surface.ts";
 import { converse, describeDifference } from "./upstream/conversations.ts";
 
-/** Conversations that come upon what is known to differ. */
-const known = {
-  10: "a list where bytes are expected, of which upstream looks at the elements",
-};
-const knownOfWidgets = {
-  3: "a wrong status where there was none, whose place upstream names within the status",
-};
 const talks = [
   // Two of each kind.
-  { only: /^(?!Widget)/, seeds: seedsUpTo(90, known) },
-  { only: /^Widget/, seeds: seedsUpTo(20, knownOfWidgets) },
+  { only: /^(?!Widget)/, seeds: seedsUpTo(90) },
+  { only: /^Widget/, seeds: seedsUpTo(20) },
 ];
 
-function seedsUpTo(last: number, but: Readonly<Record<number, string>>): number[] {
-  return Array.from({ length: last }, (_, index) => index + 1).filter((seed) => !(seed in but));
+function seedsUpTo(last: number): number[] {
+  return Array.from({ length: last }, (_, index) => index + 1);
 }
 
 test("conversations as with upstream", { skip: !hasUpstream && needs.condaForge }, async () => {

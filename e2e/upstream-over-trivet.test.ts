@@ -19,7 +19,7 @@ if (hasUpstream) keepToLoopback();
 const skip = hasUpstream ? missingConversations : needs.condaForge;
 
 /** Conversations that the peer, 1.34, answers otherwise than 1.36 over any datastore. */
-const ofLaterLevels = ["MutatingAdmissionPolicy", "list/resource-version/future"];
+const ofLaterLevels = ["MutatingAdmissionPolicy", "ResourceSlice", "list/resource-version/future"];
 
 test("upstream's API server keeps its objects in Trivet's datastore", { skip }, async () => {
   const directory = mkdtempSync("/tmp/trivet-e2e-upstream-");

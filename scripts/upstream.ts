@@ -25,6 +25,7 @@ export const hasUpstream = upstreamPrograms.areThere;
 
 /** Off in the peer, and on by default at Trivet's level: with them the two differ in little but wording. */
 const gatesOfTheLevel = [
+  "ClearingNominatedNodeNameAfterBinding",
   "ComponentFlagz",
   "ComponentStatusz",
   "ContainerRestartRules",

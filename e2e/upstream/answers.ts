@@ -68,8 +68,10 @@ export class Speaker {
     const type = String(answer.headers["content-type"] ?? "");
     const warnings = commonWarnings([answer.headers["warning"] ?? []].flat()).join("\n");
     const head = `${answer.status} ${type}\n${warnings}\n`;
-    if (type.startsWith("application/vnd.kubernetes.protobuf"))
-      return head + inAnyOrder(this.#masked(describeMessage(answer.body)));
+    if (type.startsWith("application/vnd.kubernetes.protobuf")) {
+      const lines = this.#masked(describeMessage(answer.body)).split("\n");
+      return head + (answer.status < 400 ? lines.sort() : distinctCauses(lines)).join("\n");
+    }
     const text = answer.body.toString();
     const isJson = type.startsWith("application/json");
     // Where the words of the levels differ, so does the folding of lines.
@@ -222,6 +224,8 @@ export class Speaker {
         // The first one that a map of Go's comes upon.
         .replace(/\S+: field not declared in schema/g, "PLACE: field not declared in schema")
         .replace(/(precondition|record) \(\d+\)/g, "$1 (N)")
+        // Where a refusal quotes them, their order depends on the second too.
+        .replace(/managedFields\\+":\[\{.*?\}\]/g, "MANAGERS")
         .replace(/eyJ2[\w-]+/g, "CONTINUE")
         .replace(/(resourceVersion\\*":\\*")\d+/g, "$1N")
         .replaceAll("\u00a0", " ")

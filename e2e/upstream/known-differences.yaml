@@ -7,8 +7,6 @@
   reason: Upstream answers a client's mistake with 500.
 - asked: ^DaemonSet/full update metadata.annotations.deprecated.daemonset.template.generation =
   reason: The annotation is for clients of versions long gone. What they write there is ignored, also where it is no number.
-- asked: ^HorizontalPodAutoscaler/first create
-  reason: Upstream notes who owns an annotation that it has made for itself and does not keep.
 - asked: ^Pod/full update spec.volumes\[8\].ephemeral
   reason: Upstream quotes claim templates in differences by their metadata alone, and tells an empty list from none in them.
 - asked: '^Pod/\w+ update spec.volumes\[\d+\].ephemeral = \{"volumeClaimTemplate"'
@@ -37,6 +35,12 @@
   reason: Upstream prefers a named type to a wildcard, even one of a higher quality.
 - told: ^PATCH \S+/scale\b.*trivet:.*patch. Invalid value
   reason: A patched Scale that is refused is quoted with the field managers of its whole object.
+- told: ^Service (PATCH|PUT) \S+ \S+/status.*trivet:.*not found
+  reason: Upstream makes a Service without an address where the status of a missing one is written.
+- told: ^Widget [^\n]*protobuf.*trivet:\s+406
+  reason: Protobuf is refused for custom resources before their parameters are read, and not after.
+- told: upstream:.*fractional byte value \W+\d+[PE]i
+  reason: Upstream takes the largest quantities for fractions, since they overflow in thousandths.
 
 # Between 1.34, the peer, and 1.36. The recordings of 1.36 hold Trivet to its own answer.
 - words: (must be no more than (63|253)) characters
@@ -62,7 +66,7 @@
   reason: Declarative validation tells of an empty field only that it is required.
 - told: ^Job\b.*trivet:.*spec\.template\.spec\b.*"Volumes
   reason: More of a suspended Job's template may change, and what may not has another path.
-- told: ^(ServiceAccount|Node|ResourceQuota)\b[^\n]*(as=Table|table)
+- told: ^(\S+\] )?(ServiceAccount|Node|ResourceQuota)\b[^\n]*(as=Table|table)
   reason: Their columns have changed.
 - told: trivet:.*without impersonating a user name
   reason: Impersonating no user is a client's mistake, and was the server's.
@@ -70,3 +74,22 @@
   reason: The reason of the node authorizer is passed on.
 - told: 'selfsubjectrulesreviews \| impersonate-user: system:kube-scheduler'
   reason: The scheduler has other rights to devices.
+- words: (?<="Exists\\*"), \\*"Lt\\*", \\*"Gt\\*"
+  reason: Tolerations have more operators.
+- told: ^StorageClass\b.*upstream:.*updates to \w+ are forbidden
+  reason: What may not change of a StorageClass is called immutable.
+- told: ^Pod/\S+ resize [^\n]*spec\.(containers\[\d\] |containers\[\d\]\.resources|initContainers\[\d\]\.resources|resources)
+  reason: Init containers and whole pods can be resized, and claims are no part of a resize.
+- told: '^Pod\b.*trivet:.*(@@\\n\W+(OS|SchedulingGates|ResourceClaims)\W|\\n +\\"SchedulingGroup)'
+  reason: Differences at the end of a pod's spec have another field around them.
+- told: 'upstream: warnings[^\n]*nothing.*trivet:.*unrecognized format'
+  reason: Formats of other types than strings are warned of too.
+- told: trivet:.*(Checked value must be of type|must be of type (int32|int64|float|double))
+  reason: Numbers of custom resources must fit their type and format.
+- told: 'upstream:.*Invalid value: \W+(object|array|string|integer|number|boolean)\W+: (?!\S* ?in body)'
+  reason: A rule that fails quotes the value, and not its type.
+- told: ^Widget PATCH \S+ /\w/status.*upstream:.*f:metadata
+  reason: Metadata is not owned through the status of a custom resource.
+- words: the provided IP \(\S+\) is not in the valid range\. The range of valid IPs is [\d./]+
+  as: the provided network does not match the current range
+  reason: The first and last address of a range are refused like those outside of it.

@@ -104,8 +104,10 @@ export function nextStep(
   const below = isKnown && random.chance(0.25) ? random.pick(subresources) : undefined;
   const isCustom = whole.kind === "Widget";
   // What an endpoint doesn't change, upstream takes from the first manager that wrote in another version.
+  // The peer also lets the writer of a status own the metadata that it ignores.
+  const unchanged = below === "status" ? ["spec", "metadata"] : ["status"];
   const spoken = <T extends JsonObject>(object: T): T =>
-    isCustom ? (without(object, below === "status" ? "spec" : "status") as T) : object;
+    isCustom ? (without(object, ...unchanged) as T) : object;
   const subject = spoken(whole);
   const current = isKnown ? spoken(known.get(name) as JsonObject) : undefined;
   // Where no namespace tells conversations apart, names do.
@@ -508,7 +510,9 @@ function operationOf(
   const end = typeof path.at(-1) === "number" && random.chance(0.5) ? `${pointer(path.slice(0, -1))}/-` : to;
   if (random.chance(0.1))
     return { op: random.pick(["move", "copy"])!, from: pointer(placeIn(current, random)), path: end };
-  if (random.chance(0.1)) return { op: "test", path: to, value: valueAt(current, path) ?? null };
+  // Each server has its own identities and versions.
+  if (random.chance(0.1) && to !== "/metadata")
+    return { op: "test", path: to, value: valueAt(current, path) ?? null };
   if (value === undefined) return { op: "remove", path: to };
   return { op: random.pick(["add", "replace"])!, path: end, value };
 }

@@ -282,16 +282,18 @@ export class Dispatcher {
   #subresourceHandler(resource: Resource, info: RequestInfo, method: string): SpecialHandler {
     const { subresource: name, name: objectName } = info;
     const subresource = resource.kind.subresources?.[name];
-    if (subresource === undefined) {
-      if (resource.custom) throw notFoundError(resource.groupResource, objectName);
-      throw noSuchResource();
-    }
-    if (subresource.prepareUpdate !== undefined) {
+    if (subresource?.prepareUpdate !== undefined) {
       if (method === "GET" && subresource.verbs.includes("get")) return getObject;
       if (method === "PUT" && subresource.verbs.includes("update")) return updateObject;
       if (method === "PATCH" && subresource.verbs.includes("patch")) return patchObject;
     }
-    throw methodNotAllowedOnPath();
+    if (!resource.custom) throw subresource === undefined ? noSuchResource() : methodNotAllowedOnPath();
+    // Custom resources have no routes: one handler warns of their version, and then refuses.
+    const refusal =
+      subresource === undefined
+        ? notFoundError(resource.groupResource, objectName)
+        : methodNotSupported(resource.groupResource, info.verb);
+    return () => Promise.reject(refusal);
   }
 
   #errorResponse(http: HttpRequest, query: URLSearchParams, error: unknown): HttpResponse {

@@ -296,6 +296,24 @@ describe("API server over the memory backend", () => {
     assert.equal(seen, "ADDED");
   });
 
+  test("what is meant for another object or version changes nothing", async () => {
+    const pods = "/api/v1/namespaces/default/pods";
+    const account = { metadata: { name: "guarded" } };
+    await send(api, "POST", "/api/v1/namespaces/default/serviceaccounts", account);
+    const spec = { serviceAccountName: "guarded", containers: [{ name: "c", image: "i" }] };
+    const { body: pod } = await json(send(api, "POST", pods, { ...account, spec }));
+    for (const other of [{ uid: "x" }, { resourceVersion: "1" }] as Record<string, string>[]) {
+      const query = new URLSearchParams(other).toString();
+      assert.equal((await send(api, "DELETE", `${pods}/guarded?${query}`)).status, 409);
+      const binding = { metadata: { name: "guarded", ...other }, target: { name: "n" } };
+      assert.equal((await send(api, "POST", `${pods}/guarded/binding`, binding)).status, 409);
+    }
+    assert.deepEqual(
+      (await json(send(api, "DELETE", `${pods}/guarded?uid=${pod.metadata.uid}`))).body.spec,
+      pod.spec,
+    );
+  });
+
   test("a watch that begins with what there is does not continue a list", async () => {
     const watch = `${configMaps}?watch=1&continue=a`;
     assert.equal((await send(api, "GET", watch)).status, 422);

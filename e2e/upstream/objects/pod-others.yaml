@@ -41,7 +41,6 @@ status:
       lastTransitionTime: "2026-01-01T00:00:00Z"
   message: m
   reason: r
-  nominatedNodeName: n2
   hostIP: 192.0.2.1
   hostIPs: [{ ip: 192.0.2.1 }]
   podIP: 10.0.0.1

@@ -144,7 +144,11 @@ spec:
           - configMap: { name: c }
           - secret: { name: s, optional: false }
           - downwardAPI:
-              { items: [{ path: c, resourceFieldRef: { containerName: main, resource: requests.memory } }] }
+              items:
+                - {
+                    path: c,
+                    resourceFieldRef: { containerName: main, resource: requests.memory, divisor: 1Mi },
+                  }
     - { name: n, nfs: { server: s, path: /x, readOnly: true } }
     - name: q
       ephemeral:

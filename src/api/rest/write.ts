@@ -254,8 +254,8 @@ export async function applyUpdate(
   const warningsBefore = request.warnings.length;
   let exists = (core.store.cached(place) ?? (await core.store.readNewest(place))) !== undefined;
   for (let attempt = 1; ; attempt++) {
-    if (!exists) checkUid(request, source.uid, undefined, options.dryRun);
     const creates: boolean = !exists && source.mayCreate;
+    if (creates) checkUid(request, source.uid, undefined, options.dryRun);
     try {
       const entry = await (creates ? createByUpdate : updateStored)(core, request, options, source);
       return { type: "entry", status: creates ? 201 : 200, resource, entry };

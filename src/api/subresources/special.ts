@@ -25,7 +25,7 @@ export class SpecialHandlers {
     this.#withPath = new Set(withPath);
   }
 
-  /** Throws when the path exists but not with this method. Undefined: an ordinary one. */
+  /** Throws when a built-in path exists but not with this method. Undefined: an ordinary one. */
   find(resource: Resource, subresource: string, method: string): SpecialHandler | undefined {
     const exact = this.#handlers.get(keyOf(resource, subresource));
     const isDeclared = resource.kind.subresources?.[subresource] !== undefined;
@@ -33,7 +33,7 @@ export class SpecialHandlers {
       exact ?? (subresource !== "" && isDeclared ? this.#handlers.get(`*/${subresource}`) : undefined);
     if (methods === undefined) return undefined;
     const handler = methods[method];
-    if (handler === undefined && subresource !== "") throw methodNotAllowedOnPath();
+    if (handler === undefined && subresource !== "" && !resource.custom) throw methodNotAllowedOnPath();
     return handler;
   }
 
