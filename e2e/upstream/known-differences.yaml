@@ -7,10 +7,6 @@
   reason: Upstream answers a client's mistake with 500.
 - asked: ^DaemonSet/full update metadata.annotations.deprecated.daemonset.template.generation =
   reason: The annotation is for clients of versions long gone. What they write there is ignored, also where it is no number.
-- asked: ^Pod/full update spec.volumes\[8\].ephemeral
-  reason: Upstream quotes claim templates in differences by their metadata alone, and tells an empty list from none in them.
-- asked: '^Pod/\w+ update spec.volumes\[\d+\].ephemeral = \{"volumeClaimTemplate"'
-  reason: The same.
 - asked: ^(Mutating|Validating)WebhookConfiguration/full update
   reason: Upstream takes what it reads back for a change, since its storage tells empty from absent.
 - asked: ^SelfSubjectRulesReview/ create
@@ -21,8 +17,6 @@
   reason: Upstream tells an empty map from none in updates, too.
 - asked: '^Rich/full scale \S*(unknownField|selector = \{)'
   reason: Upstream has no words for a wrong Scale of a custom resource, and says that it has no such type.
-- asked: ^Ruled/full create metadata removed
-  reason: Rules about the name of an object that has none are evaluated.
 - told: ^DELETE [^\n]*includeObject=.*upstream:.*Unable to convert to Table
   reason: Upstream deletes, and then refuses the form of its answer.
 - told: upstream:.*Non-matching dry-run options
