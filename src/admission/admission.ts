@@ -68,10 +68,12 @@ export interface AdmissionPlugin {
 export class AdmissionChain {
   readonly #plugins: readonly AdmissionPlugin[];
   readonly #meter: AdmissionMeter;
+  readonly #checkReady: (() => void) | undefined;
 
-  constructor(plugins: readonly AdmissionPlugin[], meter: AdmissionMeter) {
+  constructor(plugins: readonly AdmissionPlugin[], meter: AdmissionMeter, checkReady?: () => void) {
     this.#plugins = plugins;
     this.#meter = meter;
+    this.#checkReady = checkReady;
   }
 
   async admit(request: AdmissionRequest): Promise<void> {
@@ -80,6 +82,7 @@ export class AdmissionChain {
 
   /** Resolves to whom the object's write must be given, if not to the backend. */
   async validate(request: AdmissionRequest): Promise<Writer | undefined> {
+    this.#checkReady?.();
     await this.#meter.timed("validate", request.operation, "", () => this.#validate(request));
     return request.writer;
   }

@@ -16,6 +16,7 @@ import { RemoteServices } from "./aggregation/remote-services.ts";
 import { Watchman } from "./aggregation/watchman.ts";
 import { AdmissionChain } from "#admission/admission.ts";
 import { admissionPlugins } from "#admission/chain.ts";
+import { unreadableRulesCheck } from "#admission/unreadable-rules.ts";
 import type { ApiCore } from "./api-core.ts";
 import { createAuthenticator, createAuthorizer } from "#auth/access.ts";
 import { Impersonator } from "#auth/impersonation.ts";
@@ -128,7 +129,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     hub,
     registry,
     store,
-    admission: new AdmissionChain(plugins, admissionMeter),
+    admission: new AdmissionChain(plugins, admissionMeter, unreadableRulesCheck(registry)),
     authorizer,
     balancer,
     meter: new RequestMeter(),

@@ -98,6 +98,8 @@ export class AddressRepair {
     holderOf: (address: string) => Entry | undefined,
   ): Companions | "later" | undefined {
     const { book, clock } = this.#options;
+    // What can't be decrypted would look as if it were gone.
+    if (book.services.cache.unreadable.size + book.ipAddresses.cache.unreadable.size > 0) return "later";
     const entry = book.recordOf(address);
     const record = entry?.decode() as IpAddress | undefined;
     const parent = record && this.#parentOf(record);

@@ -71,3 +71,16 @@ test("nothing is encrypted by a file while a member could not read it", async (t
   const n1 = await cluster.start("n1", { configPath, obstacle: async () => "a member runs 0.1.0" });
   assert.match((await n1.create("a")).body.message, /can't be used yet: a member runs 0\.1\.0/);
 });
+
+test("nothing is admitted while a policy can't be decrypted", async (t) => {
+  const cluster = new TestCluster(t);
+  const n1 = await cluster.start("n1");
+  await n1.api.ready();
+  const [key, value] = ["/registry/validatingadmissionpolicies/a", Buffer.from("k8s:enc:aesgcm:v1:gone:...")];
+  await cluster.stored.transact({ compare: [], success: [{ type: "put", key, value }], failure: [] });
+  await n1.send("GET", "/api/v1/namespaces");
+  const refused = await n1.send("POST", "/api/v1/namespaces", { metadata: { name: "a" } });
+  assert.match(refused.body.message, /not yet ready to handle request: validatingadmissionpolicies can't/);
+  await n1.call("POST", "/discard");
+  await until(async () => (await n1.create("a")).status === 201, "a write");
+});
