@@ -10,7 +10,17 @@ export function filesWith(dataDir: string, value: string): string[] {
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => join(parentPath, name))
     .filter((path) => {
-      const bytes = readFileSync(path);
+      const bytes = contentOf(path);
       return bytes.includes(value) || bytes.includes(btoa(value));
     });
+}
+
+/** A running node may just have removed it. */
+function contentOf(path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return Buffer.alloc(0);
+    throw error;
+  }
 }
