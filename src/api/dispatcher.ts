@@ -104,6 +104,8 @@ export class Dispatcher {
     if (warnings.length > 0) response.headers["warning"] = warningHeaders(warnings);
     response.headers["cache-control"] ??= "no-cache, private";
     this.#measure(http, query, info, response, startedMs);
+    if (peer?.certificateEndMs !== undefined)
+      this.#core.meter.certified((peer.certificateEndMs - this.#core.clock.nowMs()) / 1000);
     response = await compress(http, response);
     return asked.audit === undefined ? response : auditResponse(asked.audit, asked, response);
   }

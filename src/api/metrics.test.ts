@@ -67,6 +67,13 @@ test("a watch counts while it runs, and each of its events", async () => {
   assert.ok(!(await get({ name: "admin", groups: ["system:masters"] })).text.includes("longrunning"));
 });
 
+test("a request that is given up counts as terminated", async () => {
+  const late = await api.handler(request("/api/v1/namespaces", "resourceVersion=999999&timeout=1ms"));
+  assert.equal(late.status, 504);
+  const { text } = await get({ name: "admin", groups: ["system:masters"] });
+  assert.match(text, /^apiserver_request_terminations_total\{code="504",.*verb="LIST".*\} 1$/m);
+});
+
 test("paths that do not exist are not remembered", async () => {
   await api.handler(request("/apis/made.up/v1/things", ""));
   const { text } = await get({ name: "admin", groups: ["system:masters"] });

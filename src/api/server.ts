@@ -162,6 +162,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       const own = serverFamilies({ meter: core.meter, registry, inFlight, revision: hub.revision });
       return (
         exposition([...own, ...admissionMeter.families(), ...(options.signOn?.families() ?? [])]) +
+        exposition(watchman.metrics.families()) +
         exposition([...gate.families(), ...(options.auditor?.families() ?? [])]) +
         ((await options.moreMetrics?.()) ?? "")
       );

@@ -10,6 +10,8 @@ import { aggregate } from "./authorizer.ts";
 export interface Peer {
   /** From a client certificate that the client CA has signed; in the group system:authenticated. */
   certificateUser: HttpUser | undefined;
+  /** When that certificate ends. */
+  certificateEndMs?: number;
   address: string;
 }
 

@@ -14,6 +14,14 @@ export interface Sample {
   value: number;
 }
 
+export function gauge(name: string, help: string, value: number | Sample[]): Family {
+  return { name, help, type: "gauge", samples: typeof value === "number" ? [{ value }] : value };
+}
+
+export function counter(name: string, help: string, value: number | Sample[]): Family {
+  return { ...gauge(name, help, value), type: "counter" };
+}
+
 /** Families without samples are left out: a name without a value says nothing. */
 export function exposition(families: readonly Family[]): string {
   let text = "";

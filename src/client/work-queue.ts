@@ -16,16 +16,23 @@ export interface WorkQueueOptions {
    * on together. Default 0.
    */
   restMs?: number;
+  meter?: QueueMeter | undefined;
+}
+
+export interface QueueMeter {
+  added(): void;
+  taken(waitedSeconds: number): void;
 }
 
 export class WorkQueue {
   readonly #clock: Clock;
   readonly #backoffFirstMs: number;
   readonly #backoffLimitMs: number;
-  /** Keys that wait, in order. */
-  readonly #waiting = new Set<string>();
+  /** Keys that wait, in order, and since when. */
+  readonly #waiting = new Map<string, number>();
+  readonly #meter: QueueMeter | undefined;
   /** Stands behind the last key that was taken: a look from the beginning passes the places of all that are gone. */
-  #next = this.#waiting.values();
+  #next = this.#waiting.keys();
   readonly #working = new Set<string>();
   /** Keys added while they were worked on. */
   readonly #again = new Set<string>();
@@ -41,6 +48,7 @@ export class WorkQueue {
     this.#clock = options.clock;
     this.#backoffFirstMs = options.backoffFirstMs ?? 5;
     this.#backoffLimitMs = options.backoffLimitMs ?? 30_000;
+    this.#meter = options.meter;
     this.#restMs = options.restMs ?? 0;
   }
 
@@ -59,7 +67,10 @@ export class WorkQueue {
       resting.wanted = true;
       return;
     }
-    this.#waiting.add(key);
+    if (!this.#waiting.has(key)) {
+      this.#waiting.set(key, this.#clock.monotonicMs());
+      this.#meter?.added();
+    }
     this.#idle.shift()?.();
   }
 
@@ -103,6 +114,7 @@ export class WorkQueue {
       if (this.#closed) return undefined;
       const key = this.#first();
       if (key !== undefined) {
+        this.#meter?.taken((this.#clock.monotonicMs() - this.#waiting.get(key)!) / 1000);
         this.#waiting.delete(key);
         this.#working.add(key);
         return key;
@@ -115,7 +127,7 @@ export class WorkQueue {
     const next = this.#next.next();
     if (next.done !== true) return next.value;
     // It has been at the end once, and stays there.
-    this.#next = this.#waiting.values();
+    this.#next = this.#waiting.keys();
     return this.#next.next().value;
   }
 

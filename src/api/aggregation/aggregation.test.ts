@@ -87,15 +87,15 @@ test("what keeps an APIService from being available is told in upstream's words,
   };
   assert.equal((await call("POST", services, apiService())).status, 201);
   assert.equal(await reason("ServiceNotFound"), 'service/ext in "default" is not present');
-  const unavailable = await api.handler({
+  const asAdministrator = {
     method: "GET",
-    path: flavors,
     query: "",
     headers: {},
     body: Buffer.alloc(0),
     signal: new AbortController().signal,
     user: { name: "admin", groups: ["system:masters"] },
-  });
+  };
+  const unavailable = await api.handler({ ...asAdministrator, path: flavors });
   assert.equal(unavailable.status, 503);
   assert.equal(Buffer.from(unavailable.body as Uint8Array).toString(), "service unavailable\n");
 
@@ -126,6 +126,16 @@ test("what keeps an APIService from being available is told in upstream's words,
   assert.match((await reason("FailedDiscoveryCheck")) ?? "", /: bad status from https:.*\/v1: 500$/);
   extension.isBroken = false;
   assert.equal(await reason("Passed"), "all checks passed");
+  const { body } = await api.handler({ ...asAdministrator, path: "/metrics" });
+  assert.deepEqual(
+    Buffer.from(body as Uint8Array)
+      .toString()
+      .match(/^aggregator_.*/gm),
+    [
+      `aggregator_unavailable_apiservice_total{name="${name}",reason="ServiceNotFound"} 1`,
+      `aggregator_unavailable_apiservice{name="${name}"} 0`,
+    ],
+  );
 });
 
 test("requests reach it with the caller's identity and this server's certificate", async () => {

@@ -2,6 +2,7 @@
  * Asks each aggregated API server again and again whether it is there and what it serves. Every API server does
  * so, since each needs the answers for its own discovery; the condition Available is written by one of them.
  */
+import { Metrics } from "#base/metrics.ts";
 import type { Backend } from "#base/backend.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
@@ -46,9 +47,16 @@ interface Watched {
   failures: number;
   /** What the last answer listed; undefined while the server is not there. */
   resources: ListedResource[] | undefined;
+  /** Undefined until it has been judged. */
+  isAvailable?: boolean;
 }
 
 export class Watchman {
+  readonly metrics = new Metrics();
+  readonly #outages = this.metrics.counter(
+    "aggregator_unavailable_apiservice_total",
+    "Times that a server went away.",
+  );
   readonly #options: WatchmanOptions;
   readonly #watched = new Map<string, Watched>();
   #unsubscribe: (() => void)[] = [];
@@ -56,6 +64,12 @@ export class Watchman {
 
   constructor(options: WatchmanOptions) {
     this.#options = options;
+    this.metrics.gauge("aggregator_unavailable_apiservice", "Whether a server is away.", () =>
+      [...this.#watched].map(([name, each]) => ({
+        labels: { name },
+        value: Number(each.isAvailable === false),
+      })),
+    );
   }
 
   start(): void {
@@ -130,6 +144,10 @@ export class Watchman {
     const service = services.find(name);
     if (service !== undefined) {
       const now = await this.#judge(service, watched);
+      const isAvailable = now.status === "True";
+      if (!isAvailable && watched.isAvailable !== false)
+        this.#outages({ name, reason: now.reason ?? "" }).value++;
+      watched.isAvailable = isAvailable;
       watched.failures = now.reason === silent ? watched.failures + 1 : 0;
       try {
         await this.#write(service, now);

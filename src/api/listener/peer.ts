@@ -1,6 +1,6 @@
 /** Who is at the other end of a connection, as far as its certificate and its address tell. */
 import { trivetNodesGroup } from "#base/node-users.ts";
-import type { TLSSocket } from "node:tls";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
 import { withAuthenticated } from "#auth/authenticate.ts";
 import type { Peer } from "#auth/authenticate.ts";
@@ -11,17 +11,23 @@ const known = new WeakMap<TLSSocket, Peer>();
 /** The same for every request of a connection: reading a certificate is dear. */
 export function peerOf(socket: TLSSocket): Peer {
   let peer = known.get(socket);
-  if (peer === undefined) {
-    peer = { certificateUser: certificateUser(socket), address: socket.remoteAddress ?? "" };
-    known.set(socket, peer);
-  }
+  if (peer === undefined) known.set(socket, (peer = readPeer(socket)));
   return peer;
 }
 
+function readPeer(socket: TLSSocket): Peer {
+  const certificate = socket.authorized ? socket.getPeerCertificate() : undefined;
+  const user = certificate && certificateUser(certificate);
+  return {
+    certificateUser: user,
+    address: socket.remoteAddress ?? "",
+    ...(user && { certificateEndMs: Date.parse(certificate.valid_to) }),
+  };
+}
+
 /** CN is the name, every O a group. Only for certificates that the client authority has signed. */
-function certificateUser(socket: TLSSocket): HttpUser | undefined {
-  if (!socket.authorized) return undefined;
-  const { subject, fingerprint256, ext_key_usage: usages } = socket.getPeerCertificate();
+function certificateUser(certificate: PeerCertificate): HttpUser | undefined {
+  const { subject, fingerprint256, ext_key_usage: usages } = certificate;
   // oxlint-disable-next-line typescript/no-unnecessary-condition -- an empty object without a certificate
   const name = subject?.CN;
   if (typeof name !== "string" || name === "") return undefined;

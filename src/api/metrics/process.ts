@@ -1,5 +1,6 @@
 /** What Prometheus' clients tell of every process, under their names. Linux only: it is read from /proc. */
 import { readFileSync, readdirSync } from "node:fs";
+import { counter, gauge } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
 
 const startedAtSeconds = performance.timeOrigin / 1000;
@@ -24,12 +25,4 @@ function maxFiles(): number {
 function virtualBytes(): number {
   const line = /^VmSize:\s+(\d+) kB/m.exec(readFileSync("/proc/self/status", "utf8"));
   return Number(line?.[1] ?? 0) * 1024;
-}
-
-function counter(name: string, help: string, value: number): Family {
-  return { name, help, type: "counter", samples: [{ value }] };
-}
-
-function gauge(name: string, help: string, value: number): Family {
-  return { name, help, type: "gauge", samples: [{ value }] };
 }

@@ -15,6 +15,11 @@ const durationBounds = [
 /** Upper bounds in bytes. */
 const sizeBounds = [1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
 
+/** From half an hour to a year. */
+const certificateBounds = [0, 0.5, 1, 2, 6, 12, 24, 48, 96, 168, 720, 2160, 4320, 8640].map(
+  (hours) => hours * 3600,
+);
+
 export interface MeteredRequest {
   /** Of a resource that exists; its resource is empty otherwise. */
   info: RequestInfo;
@@ -34,6 +39,7 @@ interface Measured {
 
 export class RequestMeter {
   readonly #measured = new Map<string, Measured>();
+  readonly #certificates = new Histogram(certificateBounds);
   readonly #watchEvents = new Map<Resource, number>();
 
   /** One answer, `seconds` after the request came in; undefined for one that goes on as a stream. */
@@ -57,6 +63,11 @@ export class RequestMeter {
     };
   }
 
+  /** A request came with a certificate that is good for so much longer. */
+  certified(leftSeconds: number): void {
+    this.#certificates.observe(leftSeconds);
+  }
+
   watchEvent(resource: Resource): void {
     this.#watchEvents.set(resource, (this.#watchEvents.get(resource) ?? 0) + 1);
   }
@@ -77,6 +88,26 @@ export class RequestMeter {
         help: "Time from a request to its answer, without streams.",
         type: "histogram",
         samples: all.flatMap(({ labels, durations }) => durations.samples(labels)),
+      },
+      {
+        name: "apiserver_request_sli_duration_seconds",
+        help: "The same without dry runs.",
+        type: "histogram",
+        samples: all.flatMap(({ labels: { dry_run: dryRun, ...rest }, durations }) =>
+          dryRun !== "" || durations.isEmpty ? [] : durations.samples(rest),
+        ),
+      },
+      {
+        name: "apiserver_request_terminations_total",
+        help: "Requests that were turned away for the load, or given up for their time.",
+        type: "counter",
+        samples: all.flatMap(terminations),
+      },
+      {
+        name: "apiserver_client_certificate_expiration_seconds",
+        help: "How long the certificate of each request that came with one is still good.",
+        type: "histogram",
+        samples: this.#certificates.samples(),
       },
       {
         name: "apiserver_response_sizes",
@@ -142,6 +173,15 @@ export class RequestMeter {
     }
     return measured;
   }
+}
+
+/** The 429 of an eviction is a disruption budget's. */
+function terminations({ labels: { dry_run: dryRun, ...rest }, byCode }: Measured): Sample[] {
+  if (dryRun !== "") return [];
+  return (rest["subresource"] === "eviction" ? [504] : [429, 504]).flatMap((code) => {
+    const value = byCode.get(code);
+    return value === undefined ? [] : [{ labels: { code: String(code), ...rest }, value }];
+  });
 }
 
 /** Each resource once. No release is known that will be without one of them. */

@@ -3,6 +3,7 @@
  * dashboards and alerts made for etcd work; what etcd does not have begins with `trivet_`.
  */
 
+import { counter, gauge } from "#base/exposition.ts";
 import type { Family, Sample } from "#base/exposition.ts";
 import type { ReplicaMeter } from "./meter.ts";
 import type { ScrubProgress } from "../damage/scrubber.ts";
@@ -195,14 +196,6 @@ function scrubFamilies({ scrub }: ReplicaNow): Family[] {
       scrub.damaged,
     ),
   ];
-}
-
-function gauge(name: string, help: string, value: number | Sample[]): Family {
-  return { name, help, type: "gauge", samples: typeof value === "number" ? [{ value }] : value };
-}
-
-function counter(name: string, help: string, value: number | Sample[]): Family {
-  return { ...gauge(name, help, value), type: "counter" };
 }
 
 function histogram(name: string, help: string, samples: Sample[]): Family {

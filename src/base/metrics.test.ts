@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { exposition } from "./exposition.ts";
+import { Metrics } from "./metrics.ts";
+
+test("what is declared again goes on counting, and what was never used is left out", () => {
+  const metrics = new Metrics();
+  metrics.histogram("unused_seconds", "Unused.", [1]);
+  for (const code of ["200", "404", "200"]) metrics.counter("answers_total", "Answers.")({ code }).value++;
+  for (const value of [1, 2]) metrics.gauge("depth", "Depth.", () => value);
+  assert.deepEqual(exposition(metrics.families()).match(/^\w.*/gm), [
+    'answers_total{code="200"} 2',
+    'answers_total{code="404"} 1',
+    "depth 2",
+  ]);
+});
