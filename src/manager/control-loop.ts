@@ -3,6 +3,9 @@
  * plan that fails is tried again after a pause that grows per key, unless it wanted to make something in a
  * namespace that is being deleted. Nothing else in Trivet retries.
  */
+import type { Sample } from "#base/exposition.ts";
+import { stopwatch } from "#base/metrics.ts";
+import type { Metrics } from "#base/metrics.ts";
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { WorkQueue } from "#client/work-queue.ts";
@@ -10,6 +13,8 @@ import type { Controller } from "#controllers/controller.ts";
 import { isNamespaceTerminating } from "#controllers/workloads/pod-control.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Executor } from "./executor.ts";
+import { loopMeter } from "./meters.ts";
+import type { LoopMeter } from "./meters.ts";
 import { nextTurn } from "./next-turn.ts";
 import type { SharedView } from "./shared-view.ts";
 
@@ -19,6 +24,7 @@ export interface ControlLoopOptions {
   executor: Executor;
   clock: Clock;
   logger: Logger;
+  metrics?: Metrics | undefined;
 }
 
 const turnLimitMs = 5;
@@ -26,13 +32,15 @@ const turnLimitMs = 5;
 export class ControlLoop {
   readonly #options: ControlLoopOptions;
   readonly #queue: WorkQueue;
+  readonly #meter: LoopMeter | undefined;
   readonly #unsubscribe: (() => void) | undefined;
   #isStopped = false;
 
   constructor(options: ControlLoopOptions) {
     this.#options = options;
-    const { restMs = 0, backoff } = options.controller;
-    this.#queue = new WorkQueue({ clock: options.clock, restMs, ...backoff });
+    const { name, restMs = 0, backoff } = options.controller;
+    this.#meter = options.metrics && loopMeter(options.metrics, name);
+    this.#queue = new WorkQueue({ clock: options.clock, restMs, ...backoff, meter: this.#meter });
     this.#subscribe();
     this.#unsubscribe = options.controller.subscribe?.((key) => this.add(key));
   }
@@ -41,6 +49,10 @@ export class ControlLoop {
   start(): void {
     const { controller } = this.#options;
     for (let worker = 0; worker < (controller.concurrency ?? 1); worker++) void this.#work();
+  }
+
+  get depth(): Sample {
+    return { labels: { name: this.#options.controller.name }, value: this.#queue.size };
   }
 
   add(key: string): void {
@@ -81,6 +93,7 @@ export class ControlLoop {
     for (;;) {
       const key = await this.#queue.take();
       if (key === undefined) return;
+      const seconds = stopwatch(this.#options.clock);
       try {
         await this.#run(key);
         this.#queue.forget(key);
@@ -90,9 +103,11 @@ export class ControlLoop {
         } else {
           this.#log(key, error as Error);
           this.#queue.addRateLimited(key);
+          this.#meter?.retried();
         }
       } finally {
         this.#queue.done(key);
+        this.#meter?.worked(seconds());
       }
       // In-process answers come without a turn of the event loop: let everybody else have theirs.
       await nextTurn();

@@ -24,6 +24,20 @@ export function startManager(options: ManagerOptions): Manager {
     reign?.end();
     reign = leading ? new Reign(options, term, observer) : undefined;
   });
+  const { controllers, scheduler } = options.metrics ?? {};
+  controllers?.gauge("workqueue_depth", "Keys that wait.", () => reign?.queueDepths() ?? []);
+  scheduler?.gauge(
+    "scheduler_pending_pods",
+    "Pods that wait, by what for.",
+    () => reign?.pendingPods() ?? [],
+  );
+  for (const [name, metrics] of Object.entries({
+    "kube-controller-manager": controllers,
+    "kube-scheduler": scheduler,
+  }))
+    metrics?.gauge("leader_election_master_status", "Whether it runs on this node.", () => [
+      { labels: { name }, value: Number(reign !== undefined) },
+    ]);
   return {
     get leading() {
       return reign !== undefined;

@@ -1,4 +1,5 @@
 /** What the manager is told. */
+import type { Metrics } from "#base/metrics.ts";
 import type { Leadership } from "#base/backend.ts";
 import type { Machines } from "#base/machines.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
@@ -8,6 +9,10 @@ import type { ApiClient } from "#client/types.ts";
 
 export interface ManagerOptions {
   client: ApiClient;
+  /** For the scheduler's writes. Default: `client`. */
+  schedulerClient?: ApiClient;
+  /** Absent: nothing is counted. */
+  metrics?: { controllers: Metrics; scheduler: Metrics };
   /** `Backend.onLeadership`. */
   onLeadership: (callback: (leadership: Leadership) => void) => () => void;
   clock: Clock;

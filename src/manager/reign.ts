@@ -1,4 +1,5 @@
 /** One leadership: the shared view, the control loops and the scheduler of one term. */
+import type { Sample } from "#base/exposition.ts";
 import type { Timer } from "#base/ports.ts";
 import type { Discovery } from "#controllers/controller.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -47,7 +48,7 @@ export class Reign {
   constructor(options: ManagerOptions, term: number, signs: NodeSigns | undefined) {
     this.term = term;
     this.#options = options;
-    const { client, clock, random, logger } = options;
+    const { client, clock, random, logger, metrics } = options;
     this.#view = new SharedView({ client, clock, random, logger });
     const executor = new Executor({
       client,
@@ -61,10 +62,19 @@ export class Reign {
       discover: () => this.#discover(),
     });
     this.#loops = controllersFor(options, term, signs).map(
-      (controller) => new ControlLoop({ controller, view: this.#view, executor, clock, logger }),
+      (controller) =>
+        new ControlLoop({
+          controller,
+          view: this.#view,
+          executor,
+          clock,
+          logger,
+          metrics: metrics?.controllers,
+        }),
     );
     this.#scheduler = new SchedulerLoop({
-      client,
+      client: options.schedulerClient ?? client,
+      metrics: metrics?.scheduler,
       view: this.#view,
       nodeName: options.nodeName,
       clock,
@@ -74,6 +84,14 @@ export class Reign {
     });
     for (const resource of this.#view.resources()) this.#fixed.add(keyOf(resource));
     void this.#begin();
+  }
+
+  queueDepths(): Sample[] {
+    return this.#loops.map((loop) => loop.depth);
+  }
+
+  pendingPods(): Sample[] {
+    return Object.entries(this.#scheduler.pending).map(([queue, value]) => ({ labels: { queue }, value }));
   }
 
   end(): void {

@@ -2,6 +2,8 @@
  * Runs the scheduler: takes waiting pods one at a time, asks `#scheduler/schedule.ts` for a decision, and
  * carries it out: binds (volumes and devices first), or says why not and sends victims away.
  */
+import { stopwatch } from "#base/metrics.ts";
+import type { Metrics } from "#base/metrics.ts";
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import { targetOf } from "#client/event-recorder.ts";
@@ -29,6 +31,8 @@ import type { Decision } from "#scheduler/schedule.ts";
 import { priorityOf } from "#scheduler/types.ts";
 import type { VolumeBindings } from "#scheduler/volumes.ts";
 import { DeviceBinder } from "./device-binder.ts";
+import { schedulerMeter } from "./meters.ts";
+import type { SchedulerMeter } from "./meters.ts";
 import { nextTurn } from "./next-turn.ts";
 import { SchedulerCache, schedulerReads, zoneOf } from "./scheduler-cache.ts";
 import { SchedulingQueue } from "./scheduling-queue.ts";
@@ -48,6 +52,7 @@ export interface SchedulerLoopOptions {
   random: Random;
   logger: Logger;
   fenceTerm: number;
+  metrics?: Metrics | undefined;
 }
 
 export class SchedulerLoop {
@@ -56,6 +61,7 @@ export class SchedulerLoop {
   readonly #cache: SchedulerCache;
   readonly #devices: DeviceBinder;
   readonly #recorder: SeriesRecorder;
+  readonly #meter: SchedulerMeter | undefined;
   /** Pods that wait, by uid. */
   readonly #waiting = new Map<string, Pod>();
   readonly #claimWaiters = new Set<() => void>();
@@ -65,6 +71,7 @@ export class SchedulerLoop {
   constructor(options: SchedulerLoopOptions) {
     this.#options = options;
     const { client, view, clock, logger, nodeName } = options;
+    this.#meter = options.metrics && schedulerMeter(options.metrics, schedulerName);
     this.#queue = new SchedulingQueue(clock);
     this.#cache = new SchedulerCache(view);
     this.#devices = new DeviceBinder({
@@ -83,6 +90,10 @@ export class SchedulerLoop {
     });
     for (const resource of schedulerReads) view.ensure(resource);
     this.#subscribe();
+  }
+
+  get pending(): Record<string, number> {
+    return this.#queue.sizes;
   }
 
   start(): void {
@@ -212,6 +223,7 @@ export class SchedulerLoop {
   }
 
   #decide(pod: Pod): void {
+    const seconds = stopwatch(this.#options.clock);
     const devices = this.#devices.demandOf(pod);
     // As upstream, without a word. It comes back when something happens to its claims.
     if (devices === "waits") return this.#queue.remove(pod.metadata.uid ?? "");
@@ -220,6 +232,7 @@ export class SchedulerLoop {
     const choose = (count: number): number => this.#options.random.integer(count);
     const decision = schedule(pod, snapshot, choose, this.#begin);
     this.#begin = (this.#begin + decision.examined) % Math.max(1, snapshot.nodes.length);
+    this.#meter?.decided(seconds());
     if (decision.type === "bind") {
       const { nodeName, volumes } = decision;
       const grants =
@@ -229,8 +242,9 @@ export class SchedulerLoop {
           snapshot.nodes.find(({ name }) => name === nodeName)!,
         );
       this.#cache.assume(pod, nodeName);
-      void this.#bind(pod, nodeName, volumes, grants);
+      void this.#bind(pod, nodeName, volumes, seconds, grants);
     } else {
+      this.#meter?.attempted("unschedulable", seconds());
       void this.#refuse(pod, decision, devices?.obstacle);
     }
   }
@@ -239,8 +253,10 @@ export class SchedulerLoop {
     pod: Pod,
     nodeName: string,
     volumes: VolumeBindings,
+    seconds: () => number,
     grants: readonly Grant[] = [],
   ): Promise<void> {
+    const history = this.#queue.historyOf(pod.metadata.uid ?? "");
     const { client, fenceTerm, logger } = this.#options;
     const { namespace, name = "", uid = "" } = pod.metadata;
     let step = 'running PreBind plugin "DynamicResources"';
@@ -270,12 +286,19 @@ export class SchedulerLoop {
       );
     } catch (error) {
       const message = `${step}: ${(error as Error).message}`;
+      this.#meter?.attempted("error", seconds());
       logger.debug("a pod could not be bound", { namespace, name, nodeName, error: message });
       await this.#devices.unreserve(pod, reserved);
       this.#cache.unassume(pod);
       this.#queue.changed("podRemoved");
       return await this.#fail(pod, message);
     }
+    this.#meter?.attempted("scheduled", seconds());
+    if (history !== undefined)
+      this.#meter?.scheduled(
+        history.attempts,
+        (this.#options.clock.monotonicMs() - history.addedAtMs) / 1000,
+      );
     this.#recorder.record({
       regarding: targetOf(pod),
       type: "Normal",

@@ -15,6 +15,7 @@ interface Entry {
   uid: string;
   priority: number;
   since: number;
+  addedAtMs: number;
   attempts: number;
   /** Not before this time after a failure. */
   readyAtMs: number;
@@ -42,6 +43,17 @@ export class SchedulingQueue {
     this.#clock = clock;
   }
 
+  /** By upstream's names for its queues. */
+  get sizes(): Record<string, number> {
+    const parked = [...this.#others].filter(({ state }) => state === "parked");
+    const backoff = parked.filter(({ moved }) => moved).length;
+    return { active: this.#active.length, backoff, unschedulable: parked.length - backoff };
+  }
+
+  historyOf(uid: string): Readonly<Pick<Entry, "attempts" | "addedAtMs">> | undefined {
+    return this.#entries.get(uid);
+  }
+
   /** A pod that is new, or that changed in a way that may help it. */
   add(uid: string, priority: number): void {
     const known = this.#entries.get(uid);
@@ -50,6 +62,7 @@ export class SchedulingQueue {
         uid,
         priority,
         since: this.#sequence++,
+        addedAtMs: this.#clock.monotonicMs(),
         attempts: 0,
         readyAtMs: 0,
         state: "parked",
