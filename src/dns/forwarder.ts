@@ -7,9 +7,11 @@ import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import { encode } from "dns-packet";
 
+import { stopwatch } from "#base/metrics.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import { optRecord } from "./message.ts";
 import type { Query } from "./message.ts";
+import type { DnsMeter } from "./meter.ts";
 import { questionBytes, readRawReply, rewrite } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
 
@@ -23,6 +25,7 @@ export interface ForwarderOptions {
   clock: Clock;
   random: Random;
   logger: Logger;
+  meter?: DnsMeter | undefined;
 }
 
 const attemptTimeoutMs = 2_000;
@@ -46,6 +49,7 @@ export class Forwarder {
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
+    options.meter?.showCache(() => Array.from(this.#cache.values(), ({ reply }) => reply.rcode));
   }
 
   /** The answer's bytes, ready for the asker of `packet`; undefined if no upstream answers. */
@@ -54,7 +58,9 @@ export class Forwarder {
     const key = `${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
     const nowMs = this.#options.clock.monotonicMs();
     const kept = this.#cache.get(key);
-    if (kept !== undefined && kept.untilMs > nowMs)
+    const isKept = kept !== undefined && kept.untilMs > nowMs;
+    this.#options.meter?.lookedUp(isKept ? kept.reply.rcode : undefined);
+    if (isKept)
       return rewrite(kept.reply, query.id, questionBytes(packet), Math.floor((nowMs - kept.atMs) / 1000));
 
     let pending = this.#pending.get(key);
@@ -70,7 +76,7 @@ export class Forwarder {
   }
 
   async #ask(query: Query): Promise<RawReply | undefined> {
-    const { random, logger, ownAddresses } = this.#options;
+    const { clock, random, logger, ownAddresses, meter } = this.#options;
     const upstreams = (await this.#currentUpstreams()).filter((each) => !ownAddresses?.includes(each));
     const id = random.integer(65_536);
     const packet = encode({
@@ -84,8 +90,10 @@ export class Forwarder {
     for (let attempt = 0; attempt < attempts; attempt++) {
       for (const upstream of upstreams) {
         try {
+          const seconds = stopwatch(clock);
           let reply = await askOverUdp(upstream, packet);
           if (reply.truncated) reply = await askOverTcp(upstream, packet);
+          meter?.forwarded(upstream, reply.rcode, seconds());
           // SERVFAIL and REFUSED: another server may know better.
           if (reply.rcode !== 2 && reply.rcode !== 5) return reply;
           refused = reply;

@@ -1,10 +1,12 @@
 /** One message in, one message out: the zone answers what is the cluster's, the forwarder the rest. */
 import type { Answer } from "dns-packet";
-import type { Logger, Random } from "#base/ports.ts";
+import { stopwatch } from "#base/metrics.ts";
+import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { Forwarder } from "./forwarder.ts";
 import { readQuery, writeRefusal, writeReply } from "./message.ts";
 import type { Query, Reply } from "./message.ts";
 import type { MessageHandler } from "./listener.ts";
+import type { DnsMeter } from "./meter.ts";
 import { truncate } from "./raw-reply.ts";
 import { resolve, startOfAuthority } from "./zone.ts";
 import type { ZoneOptions, ZoneResult, ZoneView } from "./zone.ts";
@@ -18,6 +20,8 @@ export interface ResolverOptions {
   forwarder: Forwarder;
   random: Random;
   logger: Logger;
+  clock: Clock;
+  meter?: DnsMeter | undefined;
 }
 
 const tcpSizeBytesMax = 65_535;
@@ -29,12 +33,13 @@ export function createResolver(options: ResolverOptions): MessageHandler {
     if (query === undefined) return undefined;
     if ("refuse" in query) return writeRefusal(query.id, query.refuse);
     const limitBytes = transport === "tcp" ? tcpSizeBytesMax : query.udpSizeBytes;
-    try {
-      return await answer(query, message, limitBytes, options);
-    } catch (error) {
+    const seconds = stopwatch(options.clock);
+    const reply = await answer(query, message, limitBytes, options).catch((error: unknown) => {
       options.logger.error("a DNS query failed", { name: query.question.name, error: String(error) });
       return writeReply(query, failure, limitBytes);
-    }
+    });
+    options.meter?.answered(query, transport, message, reply, seconds());
+    return reply;
   };
 }
 

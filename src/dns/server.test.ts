@@ -77,6 +77,7 @@ before(async () => {
         random: systemRandom,
         logger: quiet,
       }),
+      clock: systemClock,
       random: systemRandom,
       logger: quiet,
     }),

@@ -2,6 +2,7 @@
  * Composes the node's DNS server: a view of Services, EndpointSlices and Namespaces, the sockets, the
  * forwarder, and the objects by which others find it. Holds no decisions of its own.
  */
+import type { Metrics } from "#base/metrics.ts";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { systemRandom } from "#client/system-clock.ts";
@@ -11,6 +12,7 @@ import { Forwarder } from "./forwarder.ts";
 import type { Upstreams } from "./forwarder.ts";
 import { ensureDnsService, isPublishedBy, publishEndpoint } from "./kube-dns.ts";
 import { listen } from "./listener.ts";
+import { dnsMeter } from "./meter.ts";
 import { createResolver } from "./resolver.ts";
 import { clusterIPs } from "./zone.ts";
 import type { EndpointSlice, Service, ZoneView } from "./zone.ts";
@@ -30,6 +32,7 @@ export interface DnsOptions {
   clock: Clock;
   random?: Random;
   logger: Logger;
+  metrics?: Metrics;
 }
 
 const ttlSeconds = 5;
@@ -68,11 +71,14 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     avoids: options.avoids,
   };
   const { upstreams, bindAddresses: ownAddresses } = options;
+  const meter = options.metrics && dnsMeter(options.metrics);
   const handle = createResolver({
     view,
     zone: { clusterDomain, dnsServiceIP, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
-    forwarder: new Forwarder({ upstreams, ownAddresses, clock, random, logger }),
+    forwarder: new Forwarder({ upstreams, ownAddresses, clock, random, logger, meter }),
+    clock,
+    meter,
     random,
     logger,
   });

@@ -3,7 +3,8 @@
  * the kernel; it is healthy if, besides, its node is not about to go, so that load balancers drain the node first.
  */
 import { exposition } from "#base/exposition.ts";
-import type { Family } from "#base/exposition.ts";
+import { Metrics } from "#base/metrics.ts";
+import type { Counter } from "#base/metrics.ts";
 import type { Clock } from "#base/ports.ts";
 import type { Page } from "./health-server.ts";
 import type { Node } from "./objects.ts";
@@ -17,13 +18,16 @@ const leavingTaint = "ToBeDeletedByClusterAutoscaler";
 export class ProxyHealth {
   readonly #clock: Clock;
   readonly #node: () => Node | undefined;
-  readonly #answered = { healthz: { 200: 0, 503: 0 }, livez: { 200: 0, 503: 0 } };
+  readonly #metrics: Metrics;
   #updatedAtMs = 0;
   #waitingSinceMs: number | undefined;
 
-  constructor(clock: Clock, node: () => Node | undefined) {
+  constructor(clock: Clock, node: () => Node | undefined, metrics = new Metrics()) {
     this.#clock = clock;
     this.#node = node;
+    this.#metrics = metrics;
+    for (const check of ["healthz", "livez"] as const)
+      for (const status of [200, 503]) this.#answers(check, status);
   }
 
   beginUpdate(): void {
@@ -42,29 +46,26 @@ export class ProxyHealth {
 
   answerMetricsPort(path: string): Page {
     if (path === "/healthz") return plain(200, "ok");
-    return path === "/metrics"
-      ? plain(200, exposition([this.#counter("healthz"), this.#counter("livez")]))
-      : otherPage(path);
+    return path === "/metrics" ? plain(200, exposition(this.#metrics.families())) : otherPage(path);
   }
 
   #check(check: Check): Page {
     const waitedMs = this.#clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity);
     const nodeEligible = check === "healthz" ? isEligible(this.#node()) : undefined;
     const status = waitedMs < updateLimitMs && nodeEligible !== false ? 200 : 503;
-    this.#answered[check][status]++;
+    this.#answers(check, status).value++;
     const nowMs = this.#clock.nowMs();
     const times = `"lastUpdated": "${goTime(status === 200 ? nowMs : this.#updatedAtMs)}","currentTime": "${goTime(nowMs)}"`;
     const body = nodeEligible === undefined ? `{${times}}` : `{${times}, "nodeEligible": ${nodeEligible}}`;
     return { status, type: "application/json", body };
   }
 
-  #counter(check: Check): Family {
-    return {
-      name: `kubeproxy_proxy_${check}_total`,
-      help: `Answers to /${check}, by status.`,
-      type: "counter",
-      samples: Object.entries(this.#answered[check]).map(([code, value]) => ({ labels: { code }, value })),
-    };
+  #answers(check: Check, status: number): Counter {
+    const series = this.#metrics.counter(
+      `kubeproxy_proxy_${check}_total`,
+      `Answers to /${check}, by status.`,
+    );
+    return series({ code: String(status) });
   }
 }
 

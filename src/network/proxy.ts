@@ -2,6 +2,7 @@
  * The service proxy's shell: follows Services and EndpointSlices, applies their rules, and then has the kernel forget the
  * flows that the rules no longer mean.
  */
+import { Metrics } from "#base/metrics.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
@@ -15,6 +16,7 @@ import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
 import type { EndpointSlice, Node, Service } from "./objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
+import { ProxyMeter } from "./proxy-meter.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
 import { servicePorts } from "./service-port.ts";
 import { StaleFlows } from "./stale-flows.ts";
@@ -28,6 +30,7 @@ export interface ProxyOptions {
   clock: Clock;
   logger: Logger;
   run: RunCommand;
+  metrics?: Metrics | undefined;
 }
 
 export interface ServiceProxy {
@@ -51,13 +54,15 @@ export function startProxy({
   clock,
   logger,
   run,
+  metrics = new Metrics(),
 }: ProxyOptions): ServiceProxy {
   const services = createInformer<Service>({ client, clock, logger, resource: resources.services });
   const slices = createInformer<EndpointSlice>({ client, clock, logger, resource: resources.endpointSlices });
   const informers = [nodes, services, slices];
   const ready = Promise.withResolvers<void>();
   const applier = new RulesetApplier(run, logger);
-  const health = new ProxyHealth(clock, () => nodes.get(node.name));
+  const health = new ProxyHealth(clock, () => nodes.get(node.name), metrics);
+  const meter = new ProxyMeter(metrics, clock);
   const servers = [
     serveWhenFree(healthAddress, (path) => health.answerHealthPort(path), clock, logger),
     serveWhenFree(metricsAddress, (path) => health.answerMetricsPort(path), clock, logger),
@@ -69,6 +74,7 @@ export function startProxy({
     async () => {
       if (!informers.every((informer) => informer.synced)) return;
       health.beginUpdate();
+      const endSync = meter.beginSync();
       const zone = zoneOf(nodes.get(node.name));
       const { avoidance } = machines;
       const view = {
@@ -80,6 +86,7 @@ export function startProxy({
       const ports = servicePorts(services.list(), slices.list(), view);
       const outcome = await applier.apply(compileServicePorts(ports, view));
       health.endUpdate();
+      endSync();
       ready.resolve();
       const proxied = ports.filter(({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP));
       if (outcome === "replaced") for (const each of staleFlows) each.doubtAll();
@@ -94,7 +101,10 @@ export function startProxy({
   const trigger = () => reconciler.trigger();
   const unsubscribe = machines.onAvoidance(trigger);
   services.onChange(trigger);
-  slices.onChange(trigger);
+  slices.onChange((slice, old) => {
+    meter.sliceChanged(slice, old);
+    trigger();
+  });
   ranges.onChange(trigger);
   nodes.onChange((now, old) => {
     if (zoneOf(now) !== zoneOf(old)) trigger();

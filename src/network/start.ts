@@ -5,6 +5,7 @@
  */
 import { rm } from "node:fs/promises";
 
+import type { Metrics } from "#base/metrics.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
@@ -57,6 +58,8 @@ export interface NetworkOptions {
   clock: Clock;
   logger: Logger;
   run?: RunCommand;
+  /** The service proxy's. */
+  metrics?: Metrics;
 }
 
 export interface NodeNetwork {
@@ -87,7 +90,17 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
   const node = { name: nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs };
   const ranges = new AddedRanges({ client, clock, logger, node, nodes });
-  const proxy = startProxy({ client, clock, logger, run, node, nodes, ranges, machines: options.machines });
+  const proxy = startProxy({
+    client,
+    clock,
+    logger,
+    run,
+    node,
+    nodes,
+    ranges,
+    machines: options.machines,
+    metrics: options.metrics,
+  });
   const policies = startPolicies({ client, clock, logger, run, node });
   const reconciler = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
     new Reconciler({ name, clock, logger, gatherMs: 20, resyncMs }, reconcile);

@@ -1,0 +1,68 @@
+/** What the DNS server counts, under CoreDNS' names. */
+import { exponentialBounds } from "#base/exposition.ts";
+import type { Metrics } from "#base/metrics.ts";
+import { rcodes } from "./message.ts";
+import type { Query } from "./message.ts";
+
+export interface DnsMeter {
+  answered(query: Query, proto: string, request: Buffer, response: Buffer, seconds: number): void;
+  /** Of a name outside of the cluster. `rcode`: of the answer that was kept, if one was. */
+  lookedUp(rcode: number | undefined): void;
+  forwarded(to: string, rcode: number, seconds: number): void;
+  /** `read` gives the rcodes of the answers that are kept. */
+  showCache(read: () => number[]): void;
+}
+
+const server = "dns://:53";
+const zone = ".";
+const secondsBounds = exponentialBounds(0.00025, 2, 16);
+const bytesBounds = [0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16e3, 32e3, 48e3, 64e3];
+/** Any asker can make up others. */
+const types = new Set("A AAAA ANY CNAME MX NS PTR SOA SRV TXT".split(" "));
+
+export function dnsMeter(metrics: Metrics): DnsMeter {
+  const count = (name: string, help: string) => metrics.counter(`coredns_${name}_total`, help);
+  const measure = (name: string, help: string, bounds: number[]) =>
+    metrics.histogram(`coredns_${name}`, help, bounds);
+  const requests = count("dns_requests", "Questions.");
+  const secure = count("dns_do_requests", "Questions that ask for DNSSEC.")({ server, zone });
+  const responses = count("dns_responses", "Answers, by their codes.");
+  const hits = count("cache_hits", "Forwarded questions that the cache answered.");
+  const misses = count("cache_misses", "Forwarded questions that it didn't.")({ server });
+  const durations = measure("dns_request_duration_seconds", "From question to answer.", secondsBounds);
+  const requestSizes = measure("dns_request_size_bytes", "Sizes of questions.", bytesBounds);
+  const responseSizes = measure("dns_response_size_bytes", "Sizes of answers.", bytesBounds);
+  const upstreams = measure("proxy_request_duration_seconds", "Waits for upstream servers.", secondsBounds);
+  return {
+    answered({ question: { type }, dnssec }, proto, request, response, seconds) {
+      requests({ family: "1", proto, server, type: types.has(type) ? type : "other", zone }).value++;
+      if (dnssec) secure.value++;
+      responses({ rcode: rcodeName(response.readUInt8(3) & 0xf), server, zone }).value++;
+      durations({ server, zone }).observe(seconds);
+      requestSizes({ proto, server, zone }).observe(request.length);
+      responseSizes({ proto, server, zone }).observe(response.length);
+    },
+    lookedUp: (rcode) =>
+      void (rcode === undefined ? misses : hits({ server, type: cacheType(rcode) })).value++,
+    forwarded: (to, rcode, seconds) =>
+      upstreams({ proxy_name: "forward", rcode: rcodeName(rcode), to }).observe(seconds),
+    showCache: (read) =>
+      metrics.gauge("coredns_cache_entries", "Answers in the cache.", () => {
+        const kept = read().map(cacheType);
+        return ["success", "denial"].map((type) => ({
+          labels: { server, type },
+          value: kept.filter((each) => each === type).length,
+        }));
+      }),
+  };
+}
+
+function cacheType(rcode: number): string {
+  return rcode === rcodes.NOERROR ? "success" : "denial";
+}
+
+const rcodeNames = new Map(Object.entries(rcodes).map(([name, code]) => [code, name]));
+
+function rcodeName(rcode: number): string {
+  return rcodeNames.get(rcode) ?? String(rcode);
+}
