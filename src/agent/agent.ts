@@ -1,6 +1,7 @@
 /**
  * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
+import { Metrics } from "#base/metrics.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
@@ -42,6 +43,7 @@ import { nodeEvents } from "./plan/node-events.ts";
 import { Semaphore } from "./semaphore.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer, ServingOptions } from "./stream/server.ts";
+import { AgentMeter } from "./stats/meter.ts";
 import { Tokens } from "./tokens.ts";
 import { nodes, pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
@@ -61,6 +63,8 @@ export interface AgentOptions {
   logger: Logger;
   clock?: Clock;
   random?: Random;
+  /** Where it counts its work. */
+  metrics?: Metrics;
   /** The agent's own directory for pods' logs, or for links to them. */
   logDir: string;
   /** The machine's /var/log, where collectors look for pods' logs. Undefined: they stay in `logDir`. */
@@ -147,7 +151,8 @@ class NodeAgent implements Agent {
     this.#machine = machine;
     const { client, logger } = options;
     const clock = options.clock ?? systemClock;
-    const runtime = new RuntimeClient(options.containerdSocket);
+    const meter = new AgentMeter(options.metrics ?? new Metrics(), clock);
+    const runtime = new RuntimeClient(options.containerdSocket, meter);
     const references = new References(client, clock, logger);
     const tokens = new Tokens(client, clock);
     const node = () => this.#nodeFacts();
@@ -178,8 +183,9 @@ class NodeAgent implements Agent {
       clock,
       logger,
       recorder,
+      meter,
       runtime,
-      cache: new RuntimeCache(runtime, paths, clock, logger),
+      cache: new RuntimeCache(runtime, paths, clock, logger, meter),
       admission: new Admission({
         clock,
         hasAppArmor: machine.hasAppArmor,
@@ -201,7 +207,7 @@ class NodeAgent implements Agent {
         onWarning: (pod, name, reason, message) =>
           recordContainerEvent(this.#context, pod, name, { type: "Warning", reason, message }),
       }),
-      volumes: new VolumeManager({ client, runtime, paths, references, tokens, node }),
+      volumes: new VolumeManager({ client, runtime, paths, references, tokens, node, meter }),
       references,
       tokens,
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),

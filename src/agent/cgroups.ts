@@ -43,9 +43,14 @@ export class Cgroups {
 
   /** The processes of one of its containers or of its sandbox; none once that has ended. */
   async processes(pod: Pod, id: string): Promise<number[]> {
-    const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
-    const text = await readFile(join(tree, this.podPath(pod), id, "cgroup.procs"), "utf8").catch(() => "");
+    const text = await this.fileOf(pod, id, "memory", "cgroup.procs");
     return text.split("\n").filter(Boolean).map(Number);
+  }
+
+  /** A file of the cgroup of one of its containers or of its sandbox; "" once that has ended. */
+  fileOf(pod: Pod, id: string, controller: string, file: string): Promise<string> {
+    const tree = this.version === 2 ? this.#root : join(this.#root, controller);
+    return readFile(join(tree, this.podPath(pod), id, file), "utf8").catch(() => "");
   }
 
   /** Sends SIGKILL to all processes of a pod, and returns their number. Waits for nothing, not even for the thread pool. */

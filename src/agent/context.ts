@@ -14,6 +14,7 @@ import type { Admission } from "./pod/admission.ts";
 import type { ProbeManager } from "./probes/probe-manager.ts";
 import type { References } from "./references.ts";
 import type { Semaphore } from "./semaphore.ts";
+import type { AgentMeter } from "./stats/meter.ts";
 import type { Tokens } from "./tokens.ts";
 import type { Service } from "./types.ts";
 import type { VolumeManager } from "./volumes/volume-manager.ts";
@@ -23,6 +24,7 @@ export interface AgentContext {
   clock: Clock;
   logger: Logger;
   recorder: EventRecorder;
+  meter: AgentMeter;
   runtime: RuntimeClient;
   cache: RuntimeCache;
   admission: Admission;

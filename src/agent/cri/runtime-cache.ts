@@ -8,6 +8,7 @@ import type { Clock, Logger, Timer } from "#base/ports.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { ContainerPhase, ContainerView, PodView, SandboxView } from "../plan/runtime-view.ts";
 import { emptyView } from "../plan/runtime-view.ts";
+import type { AgentMeter } from "../stats/meter.ts";
 import {
   containerNameLabel,
   hashAnnotation,
@@ -38,6 +39,7 @@ export class RuntimeCache {
   #paths: AgentPaths;
   #clock: Clock;
   #logger: Logger;
+  #meter: AgentMeter | undefined;
   #pods = new Map<string, RuntimePod>();
   #refreshedAt = new Map<string, number>();
   #sequence = 0;
@@ -51,7 +53,8 @@ export class RuntimeCache {
   #closed = false;
   #lastRelistMs = -Infinity;
 
-  constructor(runtime: RuntimeClient, paths: AgentPaths, clock: Clock, logger: Logger) {
+  constructor(runtime: RuntimeClient, paths: AgentPaths, clock: Clock, logger: Logger, meter?: AgentMeter) {
+    this.#meter = meter;
     this.#runtime = runtime;
     this.#paths = paths;
     this.#clock = clock;
@@ -145,11 +148,13 @@ export class RuntimeCache {
 
   async #relist(): Promise<void> {
     const begun = ++this.#sequence;
+    const listed = this.#meter?.relist();
     const [sandboxes, containers] = await Promise.all([
       this.#runtime.listSandboxes(),
       this.#runtime.listContainers(),
     ]);
     const pods = await this.#assemble(sandboxes, containers);
+    listed?.();
     this.#lastRelistMs = this.#clock.monotonicMs();
     this.#forget(sandboxes, containers);
     const changed: string[] = [];

@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import type { AgentMeter } from "../stats/meter.ts";
 import { snapshotter } from "../containerd-config.ts";
 import type {
   ContainerConfig,
@@ -47,10 +48,10 @@ export class RuntimeClient {
   readonly #socketPath: string;
 
   /** @param socketPath containerd's socket. No connection is made before the first call. */
-  constructor(socketPath: string) {
+  constructor(socketPath: string, meter?: AgentMeter) {
     this.#socketPath = socketPath;
-    this.#runtime = this.#open("cri.proto", "runtime.v1.RuntimeService");
-    this.#images = this.#open("cri.proto", "runtime.v1.ImageService");
+    this.#runtime = metered(this.#open("cri.proto", "runtime.v1.RuntimeService"), meter);
+    this.#images = metered(this.#open("cri.proto", "runtime.v1.ImageService"), meter);
     this.#events = this.#open("containerd-events.proto", "containerd.services.events.v1.Events");
   }
 
@@ -438,6 +439,24 @@ function call<T>(
     });
     signal?.addEventListener("abort", cancel);
   });
+}
+
+/** For a service whose calls all have one answer. Its methods begin with a capital, those of the client don't. */
+function metered(service: Service, meter: AgentMeter | undefined): Service {
+  if (meter === undefined) return service;
+  for (const method of Object.keys(Object.getPrototypeOf(service) as object).filter((key) =>
+    /^[A-Z]/.test(key),
+  )) {
+    const plain = service[method]!.bind(service);
+    service[method] = (request, metadata, options, callback) => {
+      const end = meter.runtimeCall(method);
+      return plain(request, metadata, options, (error, response) => {
+        end(error !== null);
+        callback(error, response);
+      });
+    };
+  }
+  return service;
 }
 
 async function orMissing<T>(promise: Promise<T>): Promise<T | undefined> {

@@ -23,7 +23,7 @@ export async function releasePod(context: AgentContext, uid: string): Promise<vo
   context.tokens.release(uid);
   context.images.release(uid);
   await context.volumes.remove(uid);
-  await context.cgroups.remove(uid);
+  await context.meter.cgroup("destroy", () => context.cgroups.remove(uid));
 }
 
 /** Of a pod that is deleted or was evicted: containers, sandboxes and logs. */

@@ -2,6 +2,7 @@
  * One pod on this node, from its arrival to its end. One sync at a time; every change pokes the next. Stages only go forward:
  * new (not admitted yet), running, terminating (asked to stop), ended (nothing runs any more), finished (nothing is left).
  */
+import { stopwatch } from "#base/metrics.ts";
 import type { Timer } from "#base/ports.ts";
 import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
@@ -47,6 +48,8 @@ export class PodWorker {
   #stopGraceSeconds: number | undefined;
   /** Of an eviction: settles when the API has been told that the pod was not at fault, or could not be. */
   #eviction: Promise<void> | undefined;
+  /** Until a pod that arrived at this agent runs. */
+  #sinceArrival: (() => number) | undefined;
   #closed = false;
 
   /**
@@ -65,7 +68,7 @@ export class PodWorker {
     if (pod.status?.startTime !== undefined || context.cache.view(this.uid).sandboxes.length > 0) {
       this.#stage = "running";
       if (!isTerminal(pod.status?.phase)) context.admission.hold(this.pod);
-    }
+    } else this.#sinceArrival = stopwatch(context.clock);
   }
 
   /** With the resources that were granted. */
@@ -226,6 +229,8 @@ export class PodWorker {
 
   async #sync(): Promise<void> {
     const stage = this.#stage;
+    const { clock, meter } = this.#context;
+    const seconds = stopwatch(clock);
     if (stage === "new") await this.#admit();
     else if (stage === "terminating") await this.#end();
     else if (stage === "ended") await this.#finish();
@@ -235,6 +240,11 @@ export class PodWorker {
       else this.#wake(next);
     }
     if (this.#stage !== stage) this.#dirty = true;
+    meter.podSynced(stage === "new" || stage === "running" ? "sync" : "kill", seconds());
+    if (this.#sinceArrival !== undefined && this.status?.phase === "Running") {
+      meter.podStarted(this.#sinceArrival());
+      this.#sinceArrival = undefined;
+    }
   }
 
   async #admit(): Promise<void> {

@@ -3,15 +3,18 @@
  * `/metrics/cadvisor` (dashboards) and `/metrics`.
  */
 import { cpus } from "node:os";
+import { counter, gauge } from "#base/exposition.ts";
 import type { Family, Sample } from "#base/exposition.ts";
 import type { AgentContext } from "../context.ts";
 import { pauseImageName } from "../images/images.ts";
 import { containerLimits, cpuPeriodUs } from "../plan/resources.ts";
 import type { CgroupLimits } from "../plan/resources.ts";
 import type { Pod } from "../types.ts";
+import { cgroupCounts, deviceName } from "./cgroup-counts.ts";
 import { networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
 import type { ContainerUsage, NodeView, UsageReader } from "./usage.ts";
+import { volumeFamilies } from "./volumes.ts";
 
 type Measure = (container: ContainerUsage) => number | undefined;
 
@@ -32,7 +35,7 @@ const measures: readonly (readonly [name: string, help: string, measure: Measure
   ],
 ];
 
-export function agentFamilies(context: AgentContext, node: NodeView): Family[] {
+export async function agentFamilies(context: AgentContext, node: NodeView): Promise<Family[]> {
   const running = context.cache
     .all()
     .flatMap((pod) => pod.containers)
@@ -43,6 +46,7 @@ export function agentFamilies(context: AgentContext, node: NodeView): Family[] {
     gauge("kubelet_running_containers", "Number of containers by state.", [
       { labels: { container_state: "running" }, value: running.length },
     ]),
+    ...(await volumeFamilies(context.volumes.known())),
   ];
 }
 
@@ -78,10 +82,9 @@ export async function cadvisorFamilies(context: AgentContext, usage: UsageReader
   const each = (measure: Measure, more: Record<string, string> = {}): Sample[] =>
     containers.flatMap((container) => {
       const value = measure(container);
-      if (value === undefined) return [];
-      const { id, image, pod } = container;
-      const place = { id: `${context.cgroups.podPath(pod)}/${id}`, image, name: id };
-      return [{ labels: { ...labelsOf(container), ...place, ...more }, value }];
+      return value === undefined
+        ? []
+        : [{ labels: { ...cadvisorLabelsOf(context, container), ...more }, value }];
     });
   return [
     counter("container_cpu_usage_seconds_total", "Processor time.", [
@@ -93,10 +96,32 @@ export async function cadvisorFamilies(context: AgentContext, usage: UsageReader
       ...each(workingSet),
     ]),
     ...measures.map(([name, help, measure]) => gauge(name, help, each(measure))),
+    ...(await cgroupFamilies(context, containers)),
     ...(await networkFamilies(context, usage)),
     gauge("machine_cpu_cores", "Logical processors.", [{ value: cpus().length }]),
     gauge("machine_memory_bytes", "Memory of the machine.", [{ value: context.memoryCapacityBytes }]),
   ];
+}
+
+async function cgroupFamilies(
+  context: AgentContext,
+  containers: readonly ContainerUsage[],
+): Promise<Family[]> {
+  const { cgroups } = context;
+  const families = new Map<string, Sample[]>();
+  const devices = new Map<string, Promise<string>>();
+  for (const container of containers) {
+    const read = (controller: string, file: string) =>
+      cgroups.fileOf(container.pod, container.id, controller, file);
+    for (const { name, device, value } of await cgroupCounts(cgroups.version, read)) {
+      const labels = cadvisorLabelsOf(context, container);
+      if (device !== undefined) labels["device"] = await devices.getOrInsertComputed(device, deviceName);
+      families.getOrInsert(name, []).push({ labels, value });
+    }
+  }
+  return [...families].map(([name, samples]) =>
+    (name.endsWith("_total") ? counter : gauge)(`container_${name}`, "As the kernel counts it.", samples),
+  );
 }
 
 async function networkFamilies(context: AgentContext, usage: UsageReader): Promise<Family[]> {
@@ -125,6 +150,11 @@ function labelsOf({ name, pod }: ContainerUsage): Record<string, string> {
   return { container: name, ...podLabelsOf(pod) };
 }
 
+function cadvisorLabelsOf({ cgroups }: AgentContext, container: ContainerUsage): Record<string, string> {
+  const { id, image, pod } = container;
+  return { ...labelsOf(container), id: `${cgroups.podPath(pod)}/${id}`, image, name: id };
+}
+
 function podLabelsOf({ metadata }: Pod): { namespace: string; pod: string } {
   return { namespace: metadata.namespace ?? "", pod: metadata.name ?? "" };
 }
@@ -133,16 +163,3 @@ function limitsOf({ name, pod: { spec } }: ContainerUsage): CgroupLimits {
   const all = [...spec.containers, ...(spec.initContainers ?? [])];
   return containerLimits(spec, all.find((each) => each.name === name) ?? {});
 }
-
-const counter = (name: string, help: string, samples: Sample[]): Family => ({
-  name,
-  help,
-  type: "counter",
-  samples,
-});
-const gauge = (name: string, help: string, samples: Sample[]): Family => ({
-  name,
-  help,
-  type: "gauge",
-  samples,
-});

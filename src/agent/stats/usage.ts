@@ -146,7 +146,7 @@ export class UsageReader {
   }
 }
 
-async function diskUsage(path: string): Promise<DiskUsage> {
+export async function diskUsage(path: string): Promise<DiskUsage> {
   const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
   return {
     availableBytes: bavail * bsize,

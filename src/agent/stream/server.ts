@@ -37,6 +37,8 @@ export interface ServingOptions {
   clientCa: string | Buffer;
   /** Takes the connections that ask to switch to its protocol, and decides itself who may. */
   guest?: { protocol: string; accept(socket: TLSSocket): void };
+  /** Metrics of the node's other parts, by their paths. Those of "/metrics" follow the agent's own. */
+  pages?: Readonly<Record<string, () => Family[]>>;
 }
 
 export interface AgentServer {
@@ -82,7 +84,7 @@ export async function startAgentServer(
     const answered =
       node.images && request.url?.startsWith("/images/")
         ? node.images.handle(request, response)
-        : admit(request).then(() => handle(context, usage, node, request, response));
+        : admit(request).then(() => handle(context, usage, node, options.pages, request, response));
     answered.catch((error: unknown) => {
       context.logger.debug("a request to the agent failed", { path: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
@@ -133,18 +135,22 @@ async function handle(
   context: AgentContext,
   usage: UsageReader,
   node: NodeView,
+  pages: ServingOptions["pages"],
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const url = new URL(request.url ?? "/", "https://agent");
   const [, verb] = url.pathname.split("/");
+  const page = pages?.[url.pathname];
   if (url.pathname === "/healthz") answer(response, 200, "ok");
   else if (url.pathname === "/configz") answerJson(response, { kubeletconfig: configuration(context) });
   else if (url.pathname === "/pods")
     answerJson(response, { kind: "PodList", apiVersion: "v1", metadata: {}, items: node.pods() });
   else if (url.pathname === "/stats/summary")
     answerJson(response, await statsSummary(context, node.nodeName, usage));
-  else if (url.pathname === "/metrics") answerMetrics(response, agentFamilies(context, node));
+  else if (url.pathname === "/metrics")
+    answerMetrics(response, [...(await agentFamilies(context, node)), ...(page?.() ?? [])]);
+  else if (page !== undefined) answerMetrics(response, page());
   else if (url.pathname === "/metrics/resource") answerMetrics(response, await resourceFamilies(usage));
   else if (url.pathname === "/metrics/cadvisor")
     answerMetrics(response, await cadvisorFamilies(context, usage));

@@ -17,6 +17,7 @@ import { quantityBytes } from "../plan/quantity.ts";
 import { isMadeOfObjects, volumeFiles } from "../plan/volume-files.ts";
 import type { VolumeFiles } from "../plan/volume-files.ts";
 import type { References } from "../references.ts";
+import type { AgentMeter } from "../stats/meter.ts";
 import type { Tokens } from "../tokens.ts";
 import { persistentVolumeClaims, persistentVolumes } from "../types.ts";
 import type { Pod } from "../types.ts";
@@ -45,6 +46,15 @@ export interface VolumeManagerOptions {
   references: References;
   tokens: Tokens;
   node: () => NodeFacts;
+  meter: AgentMeter;
+}
+
+export interface KnownVolume {
+  plugin: string;
+  namespace: string;
+  claim: string | undefined;
+  /** Undefined until it has been made. */
+  path?: string;
 }
 
 export class VolumeManager {
@@ -53,6 +63,8 @@ export class VolumeManager {
   #options: VolumeManagerOptions;
   /** By pod and volume, the digest of what was written: a sync that changes nothing reads no files. */
   #written = new Map<string, Map<string, string>>();
+  /** By pod and volume. */
+  #known = new Map<string, Map<string, KnownVolume>>();
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
@@ -78,9 +90,16 @@ export class VolumeManager {
     if (pod.spec.volumes === undefined) return result;
     let failure: VolumeError | undefined;
     for (const volume of pod.spec.volumes) {
+      const known = this.#known
+        .getOrInsert(pod.metadata.uid ?? "", new Map())
+        .getOrInsertComputed(volume.name, () => describe(pod, volume));
+      const end = this.#options.meter.volumeMount(known.plugin);
       try {
-        result.set(volume.name, await this.#prepareOne(pod, volume, podIps));
+        const path = await this.#prepareOne(pod, volume, podIps);
+        if (known.path === undefined) end(false);
+        result.set(volume.name, (known.path = path));
       } catch (error) {
+        end(true);
         failure ??= new VolumeError(volume.name, error);
       }
     }
@@ -88,10 +107,15 @@ export class VolumeManager {
     return result;
   }
 
+  known(): KnownVolume[] {
+    return [...this.#known.values()].flatMap((volumes) => [...volumes.values()]);
+  }
+
   /** Removes everything of the pod but its logs. What the pod only borrowed (hostPath) stays. */
   async remove(uid: string): Promise<void> {
     const { paths } = this.#options;
     this.#written.delete(uid);
+    this.#known.delete(uid);
     const directories = [paths.pod(uid), paths.podMemory(uid)];
     for (const directory of directories) await unmountBelow(directory);
     await this.images.release(uid);
@@ -119,10 +143,9 @@ export class VolumeManager {
       await this.#writeFiles(pod, volume, podIps, directory, group);
       return directory;
     }
-    if (volume.persistentVolumeClaim) return this.#claim(pod, volume, volume.persistentVolumeClaim.claimName);
-    if (volume.ephemeral) return this.#claim(pod, volume, `${pod.metadata.name}-${volume.name}`);
-    const plugin = Object.keys(volume).find((key) => key !== "name") ?? "unknown";
-    throw new Error(`volume plugin ${plugin} is not implemented`);
+    const claim = claimOf(pod, volume);
+    if (claim !== undefined) return this.#claim(pod, volume, claim);
+    throw new Error(`volume plugin ${sourceOf(volume)} is not implemented`);
   }
 
   async #emptyDir(pod: Pod, volume: Volume): Promise<string> {
@@ -197,6 +220,28 @@ export class VolumeManager {
     await mkdir(dirname(mark), { recursive: true });
     await writeFile(mark, "");
   }
+}
+
+function sourceOf(volume: Volume): string {
+  return Object.keys(volume).find((key) => key !== "name") ?? "unknown";
+}
+
+function claimOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }: Volume): string | undefined {
+  return ephemeral ? `${pod.metadata.name}-${name}` : persistentVolumeClaim?.claimName;
+}
+
+/** Upstream's names for its plugins, where they aren't the field's. */
+const plugins: Readonly<Record<string, string>> = {
+  configMap: "configmap",
+  downwardAPI: "downward-api",
+  emptyDir: "empty-dir",
+  hostPath: "host-path",
+};
+
+function describe(pod: Pod, volume: Volume): KnownVolume {
+  const [source, claim] = [sourceOf(volume), claimOf(pod, volume)];
+  const plugin = claim === undefined ? (plugins[source] ?? source) : "local-volume";
+  return { plugin: `kubernetes.io/${plugin}`, namespace: pod.metadata.namespace ?? "", claim };
 }
 
 function digestOf(files: VolumeFiles): string {
