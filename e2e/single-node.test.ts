@@ -32,6 +32,7 @@ import {
 } from "./harness.ts";
 import { run, skipUnlessCurrentKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
 import { checkHardening } from "./hardening.ts";
+import { checkMonitoring } from "./monitoring.ts";
 import { checkSignOn } from "./sign-on/single-sign-on.ts";
 import { intoPodFromJavaScript } from "./javascript-streams.ts";
 
@@ -491,6 +492,8 @@ describe("one node", { skip }, () => {
     );
     await kubectl.ok(["delete", "deployment/web", "service/web", "pod/client"]);
   });
+
+  test("the usual dashboards and alerts find their metrics", current, () => checkMonitoring(kubectl, home));
 
   test("deletion: finalizers, cascades, namespaces", current, async () => {
     await kubectl.apply({

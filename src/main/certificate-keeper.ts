@@ -7,6 +7,7 @@ export interface CertificateKeeperOptions {
   logger: Logger;
   /** Issues what is due as of this time, or `anew` all, puts it to use, and returns what was renewed. */
   renew: (nowMs: number, anew: boolean) => Promise<string[]>;
+  onFailure?: (() => void) | undefined;
 }
 
 const lookEveryMs = 24 * 60 * 60 * 1000;
@@ -17,7 +18,12 @@ export interface CertificateKeeper extends Running {
 }
 
 /** Looks at once and then daily. A failure is logged and tried again the next day: there are weeks left. */
-export function keepCertificates({ clock, logger, renew }: CertificateKeeperOptions): CertificateKeeper {
+export function keepCertificates({
+  clock,
+  logger,
+  renew,
+  onFailure,
+}: CertificateKeeperOptions): CertificateKeeper {
   let timer: Timer | undefined;
   let closed = false;
   const look = async (anew = false): Promise<void> => {
@@ -26,6 +32,7 @@ export function keepCertificates({ clock, logger, renew }: CertificateKeeperOpti
       const renewed = await renew(clock.nowMs(), anew);
       if (renewed.length > 0) logger.info("certificates were renewed", { renewed });
     } catch (error) {
+      onFailure?.();
       logger.error("certificates could not be renewed; it is tried again in a day", { error: String(error) });
     }
     if (!closed) timer = clock.setTimer(lookEveryMs, () => (looking = look()));

@@ -10,7 +10,6 @@ import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createApiServer } from "#api/server.ts";
 import type { ApiServer } from "#api/server.ts";
-import { createClient } from "#client/client.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -42,6 +41,7 @@ import { startBackups } from "./backups.ts";
 import { backupSecrets, encryptionRoute, encryptionWarnings, nodeEncryption } from "./encryption.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
+import { clientOver, componentMetrics, pageOf } from "./metrics.ts";
 import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
 import { nodeRegistry } from "./registry.ts";
@@ -104,7 +104,7 @@ export async function startControlPlane(
       (user: HttpUser): HttpHandler =>
       (request) =>
         api.handler({ ...request, user });
-    const as = (user: HttpUser, program?: string): ApiClient => clientOver(handlerFor(user), program);
+    const as = (user: HttpUser): ApiClient => clientOver(handlerFor(user));
     // From here on the node says what it waits for: a joined node for its copy, a restarted one for a leader.
     const apiUrl = `https://${identity.address}:${api.port}`;
     const renewal: NodeRenewalOptions = {
@@ -155,10 +155,10 @@ export async function startControlPlane(
     serving.addons = addons;
     serving.client = as(masters);
     running.push(addons);
+    let onFailure: (() => void) | undefined;
     if (!options.apiOnly) {
-      const controllersClient = as(masters, "kube-controller-manager");
       running.push(
-        await startControllers(identity, pki, replica, api, controllersClient, { machines, logger }),
+        await startControllers(identity, pki, replica, api, handlerFor(masters), { machines, logger }),
       );
       const ca = pki.authorities.cluster.certificate;
       const detour = new ApiDetour({
@@ -174,8 +174,8 @@ export async function startControlPlane(
         identity,
         paths,
         fencing: options.fencing,
-        agentClient: clientOver(detour.around(handlerFor(node)), "kubelet"),
-        systemClient: clientOver(detour.around(handlerFor(masters))),
+        agentTransport: detour.around(handlerFor(node)),
+        system: { transport: detour.around(handlerFor(masters)), program: "trivet" },
         systemApi: handlerFor(masters),
         agentCertificate: pki.agent,
         authorityCertificate: ca,
@@ -185,6 +185,7 @@ export async function startControlPlane(
         logger,
       });
       renewal.components = components;
+      onFailure = components.renewalFailed;
       running.push(components);
     }
     const renew = (nowMs: number, anew = false): Promise<string[]> => {
@@ -196,7 +197,7 @@ export async function startControlPlane(
       return renewNode(renewal, nowMs, anew);
     };
     serving.renew = () => renew(systemClock.nowMs(), true);
-    running.push(keepCertificates({ clock: systemClock, logger, renew }));
+    running.push(keepCertificates({ clock: systemClock, logger, renew, onFailure }));
     if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
     // From here on it may call itself Ready, and commands count on all the routes above.
     serving.hasStarted = true;
@@ -206,11 +207,6 @@ export async function startControlPlane(
     throw error;
   }
   return { close: () => closeAll(running) };
-}
-
-/** The program's name is the manager of the fields that it writes: there clients look for upstream's names. */
-function clientOver(transport: HttpHandler, program = "trivet"): ApiClient {
-  return createClient({ transport, userAgent: `${program}/${version}` });
 }
 
 /** In the reverse order of their start: whatever uses a room ends before it. */
@@ -322,10 +318,22 @@ async function startControllers(
   pki: NodePki,
   replica: ReplicaHandle,
   api: ApiServer,
-  client: ApiClient,
+  transport: HttpHandler,
   { machines, logger }: { machines: KnownMachines; logger: Logger },
 ): Promise<Running> {
   const { startManager } = await import("#manager/manager.ts");
+  const metrics = { controllers: componentMetrics(), scheduler: componentMetrics() };
+  for (const [name, each] of Object.entries(metrics))
+    api.addRoute({
+      prefix: `/metrics/${name}`,
+      authorize: true,
+      handler: async () => ({
+        status: 200,
+        headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8" },
+        body: Buffer.from(exposition(pageOf(each))),
+      }),
+    });
+  const client = clientOver(transport, "kube-controller-manager", metrics.controllers);
   const roleEvents = startRoleEvents({
     onStatus: (callback) => replica.onStatus(callback),
     client,
@@ -334,6 +342,8 @@ async function startControllers(
   });
   const manager = startManager({
     client,
+    schedulerClient: clientOver(transport, "kube-scheduler", metrics.scheduler),
+    metrics,
     onLeadership: (callback) => replica.backend.onLeadership(callback),
     clock: systemClock,
     random: systemRandom,

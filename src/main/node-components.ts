@@ -1,4 +1,5 @@
 /** What every node that runs pods has, worker or not: containerd, images, network, DNS and the agent. */
+import { Metrics } from "#base/metrics.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
 import { startAgent } from "#agent/agent.ts";
@@ -20,6 +21,7 @@ import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
+import { clientOver, componentMetrics, meterCertificate, pageOf } from "./metrics.ts";
 import type { NodePaths } from "./paths.ts";
 import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
@@ -29,9 +31,9 @@ export interface NodeComponentsOptions {
   identity: NodeIdentity;
   paths: NodePaths;
   /** Speaks as the node ("system:node:NAME"). */
-  agentClient: Client;
-  /** Speaks for network and DNS. */
-  systemClient: Client;
+  agentTransport: HttpHandler;
+  /** Speaks for network and DNS, as this program. */
+  system: { transport: HttpHandler; program: string };
   /** The same, for paths beside the Kubernetes API. */
   systemApi: HttpHandler;
   agentCertificate: KeyAndCertificate;
@@ -50,6 +52,7 @@ const dnsServiceIndex = 10;
 export interface NodeComponents extends Running {
   /** What the agent's listener shows from now on. */
   setAgentCertificate(renewed: KeyAndCertificate): void;
+  renewalFailed: () => void;
 }
 
 /** Rejects when containerd or the agent can't start; network and DNS follow by themselves. */
@@ -60,9 +63,12 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const clock = systemClock;
   const containerd = await startContainerRuntime(paths, logger);
   let { agentCertificate } = options;
+  const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
+  const systemClient = clientOver(options.system.transport, options.system.program, metrics.proxy);
   await ensurePauseImage(containerd.socket);
   const agent = await startAgent({
-    client: options.agentClient,
+    client: clientOver(options.agentTransport, "kubelet", metrics.agent),
+    metrics: metrics.agent,
     nodeName: identity.name,
     nodeIPs: [identity.address],
     containerdSocket: containerd.socket,
@@ -75,6 +81,11 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       cert: options.agentCertificate.certificate,
       key: options.agentCertificate.key,
       clientCa: options.authorityCertificate,
+      pages: {
+        "/metrics": () => pageOf(metrics.agent),
+        "/metrics/proxy": () => pageOf(metrics.proxy),
+        "/metrics/dns": () => pageOf(metrics.dns),
+      },
       guest: { protocol: doorProtocol, accept: (socket) => openDoor(paths.dataDir, socket) },
     },
     imageSharing: {
@@ -97,9 +108,10 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clock,
     logger,
   });
-  const dns = movableDns(options, dnsServiceIP);
+  const dns = movableDns(options, dnsServiceIP, { client: systemClient, metrics: metrics.dns });
   const network = await startNetwork({
-    client: options.systemClient,
+    client: systemClient,
+    metrics: metrics.proxy,
     nodeName: identity.name,
     nodeIP: identity.address,
     clusterCidr: settings.clusterCidr,
@@ -118,6 +130,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
+    renewalFailed: meterCertificate(metrics.agent, () => agentCertificate.certificate),
     setAgentCertificate(renewed) {
       agentCertificate = renewed;
       agent.setCertificate(renewed.certificate, renewed.key);
@@ -136,6 +149,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
 function movableDns(
   options: NodeComponentsOptions,
   dnsServiceIP: string,
+  given: { client: Client; metrics: Metrics },
 ): Running & { moveTo(gatewayIP: string): void } {
   const { identity, logger } = options;
   const clock = systemClock;
@@ -149,7 +163,7 @@ function movableDns(
       await running?.server.close();
       running = undefined;
       const server = await startDns({
-        client: options.systemClient,
+        ...given,
         nodeName: identity.name,
         bindAddresses: [gatewayIP, dnsServiceIP],
         clusterDomain: identity.settings.clusterDomain,

@@ -52,6 +52,7 @@ test("a running node renews its certificates 90 days before their end, and new c
         api: { setCertificate: (cert, key) => server.setSecureContext({ cert, key }) },
         replica: { setTls: async ({ cert }) => void (told.peer = cert) },
         components: {
+          renewalFailed: () => undefined,
           setAgentCertificate: ({ certificate }) => (told.agent = certificate),
           close: async () => undefined,
         },

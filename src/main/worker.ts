@@ -40,8 +40,8 @@ export async function startWorker(
     identity,
     paths: nodePaths(dataDir),
     fencing,
-    agentClient: client,
-    systemClient: client,
+    agentTransport: transport.handler,
+    system: { transport: transport.handler, program: "kubelet" },
     systemApi: transport.handler,
     agentCertificate: pki.agent,
     authorityCertificate: pki.authorityCertificate,
@@ -53,6 +53,7 @@ export async function startWorker(
   const certificates = keepCertificates({
     clock: systemClock,
     logger,
+    onFailure: components.renewalFailed,
     renew: async (nowMs, anew) => {
       const next = await renewWorker(pki, identity, transport.handler, nowMs, anew);
       if (next === undefined) return [];
