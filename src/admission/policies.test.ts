@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import { jsonClient, testServer } from "#api/server.test-suite.ts";
-import { judgementOf } from "./policy-evaluation.ts";
+import { testAudit } from "#audit/audit.test-suite.ts";
+import { until } from "#base/until.test-suite.ts";
 import { patching, startHookServer } from "./webhooks/hook-server.test-suite.ts";
 
 const group = "/apis/admissionregistration.k8s.io/v1";
@@ -141,7 +142,37 @@ test("who names parameters must be allowed to read them", async () => {
   }
 });
 
-test("audit annotations are what is neither null nor blank", () => {
-  const auditAnnotations = ["' a '", "null", "''"].map((valueExpression) => ({ key: "k", valueExpression }));
-  assert.deepEqual(judgementOf({ auditAnnotations }, {}), { verdicts: [], annotations: [["k", "a"]] });
+test("a validating policy annotates audit events, with what is neither null nor blank", async (context) => {
+  const { auditor, events } = await testAudit(context, { rules: [{ level: "Metadata" }] });
+  const audited = testServer({ auditor });
+  context.after(() => audited.close());
+  await audited.ready();
+  const post = (path: string, fields: object) =>
+    jsonClient(audited)("POST", path, { metadata: { name: "a" }, ...fields });
+  await post(`${group}/validatingadmissionpolicies`, {
+    spec: {
+      matchConstraints: { resourceRules: [rule] },
+      validations: [{ expression: "true" }, { expression: "false", message: "no" }],
+      auditAnnotations: ["' text '", "null", "''"].map((valueExpression, index) => ({
+        key: `k${index}`,
+        valueExpression,
+      })),
+    },
+  });
+  await post(`${group}/validatingadmissionpolicybindings`, {
+    spec: { policyName: "a", validationActions: ["Audit"] },
+  });
+  assert.equal((await post(configMaps, {})).status, 201);
+  const told = () => events().find(({ annotations }) => annotations?.["a/k0"] !== undefined)?.annotations;
+  await until(() => told() !== undefined, "the event");
+  assert.deepEqual(
+    Object.entries(told() ?? {}).filter(([key]) => !key.startsWith("authorization.")),
+    [
+      ["a/k0", "text"],
+      [
+        "validation.policy.admission.k8s.io/validation_failure",
+        '[{"message":"no","policy":"a","binding":"a","expressionIndex":1,"validationActions":["Audit"]}]',
+      ],
+    ],
+  );
 });
