@@ -128,6 +128,7 @@ export class Upkeep {
     );
     if (!eviction || this.#closed) return;
     this.#options.warn("EvictionThresholdMet", `Attempting to reclaim ${eviction.resource}`);
+    this.#context.meter.podEvicted(shortage.signal);
     const ended = workers.get(eviction.pod.metadata.uid ?? "")?.evict(eviction.failure);
     if (ended) await unlessAborted(ended, AbortSignal.timeout(cleanUpWaitMs));
   }
