@@ -76,7 +76,7 @@ async function refusal(spec: Record<string, unknown>): Promise<string> {
   const run = await patch({ spec });
   assert.notEqual(run.code, 0, JSON.stringify(spec));
   return run.err
-    .replace(/\n\* <nil>: Invalid value: "null": some validation rules were not checked[^\n]*/, "")
+    .replace(/\n\* <nil>: Invalid value: null: some validation rules were not checked[^\n]*/, "")
     .replace(/^The Certificate "web" is invalid: (\n\* )?/, "")
     .trim();
 }
