@@ -1,6 +1,7 @@
 /**
  * The pods that wait for a node: ready to be tried in order of priority and age, pausing after a failed
- * attempt (1 s doubling to 10 s), or parked until something changes that could help them.
+ * attempt (1 s doubling to 10 s), or parked until something changes that could help them. A pause that was not
+ * caused by an error ends early while the scheduler has nothing else to do, as upstream's.
  */
 import type { Clock, Timer } from "#base/ports.ts";
 import { couldHelp } from "#scheduler/queueing-hints.ts";
@@ -8,6 +9,8 @@ import type { Change } from "#scheduler/queueing-hints.ts";
 
 const pauseFirstMs = 1000;
 const pauseLimitMs = 10_000;
+/** For each pod whose pause was cut short, so long until the next are: the API server shares this thread. */
+const hurryRestMs = 20;
 /** A parked pod is tried again after this time even if nothing seems to have changed. */
 const parkedLimitMs = 300_000;
 
@@ -22,6 +25,7 @@ interface Entry {
   state: "active" | "parked" | "trying";
   /** The rules that it is parked for. */
   refusedBy: ReadonlySet<string>;
+  hasErred: boolean;
   /** It waits for its pause only. */
   moved: boolean;
   /** What has changed while the pod was tried. */
@@ -37,6 +41,8 @@ export class SchedulingQueue {
   #active: Entry[] = [];
   #sequence = 0;
   #wake: (() => void) | undefined;
+  #hurry: Timer | undefined;
+  #hurryAtMs = 0;
   #closed = false;
 
   constructor(clock: Clock) {
@@ -67,6 +73,7 @@ export class SchedulingQueue {
         readyAtMs: 0,
         state: "parked",
         refusedBy: new Set(),
+        hasErred: false,
         moved: false,
         missed: new Set(),
         timer: undefined,
@@ -125,6 +132,7 @@ export class SchedulingQueue {
     entry.state = "parked";
     // One that fits nowhere must not stand before others for ever.
     entry.since = this.#sequence++;
+    entry.hasErred = by === "error";
     entry.refusedBy = by === "error" ? new Set() : by;
     const isMissed = [...entry.missed].some((each) => couldHelp(each, entry.refusedBy));
     if (entry.moved || by === "error" || isMissed) this.#move(entry);
@@ -133,6 +141,7 @@ export class SchedulingQueue {
 
   close(): void {
     this.#closed = true;
+    this.#hurry?.cancel();
     for (const entry of this.#entries.values()) entry.timer?.cancel();
     this.#entries.clear();
     this.#others.clear();
@@ -150,6 +159,18 @@ export class SchedulingQueue {
     }
     entry.timer?.cancel();
     entry.timer = this.#clock.setTimer(waitMs, () => this.#activate(entry));
+    if (!entry.hasErred) this.#hurryLater(this.#hurryAtMs - this.#clock.monotonicMs());
+  }
+
+  /** All at once, so that the most important of them is the first to get the room that has appeared. */
+  #hurryLater(delayMs: number): void {
+    this.#hurry ??= this.#clock.setTimer(Math.max(delayMs, hurryRestMs), () => {
+      this.#hurry = undefined;
+      if (this.#active.length > 0) return this.#hurryLater(0);
+      const pausing = [...this.#others].filter((each) => each.state === "parked" && each.moved && !each.hasErred);
+      this.#hurryAtMs = this.#clock.monotonicMs() + pausing.length * hurryRestMs;
+      for (const entry of pausing) this.#activate(entry);
+    });
   }
 
   #activate(entry: Entry): void {
