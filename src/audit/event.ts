@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { isIP } from "node:net";
 import type { RequestInfo } from "#auth/request-info.ts";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
+import { timestamp } from "#resources/generated.ts";
 import type { Level, Stage } from "./policy.ts";
 
 /** In the order in which it is written. */
@@ -102,6 +103,7 @@ export function objectRef(info: RequestInfo): ObjectRef | undefined {
 
 /** What proxies say, or the client makes up, and last the one address that is certain. */
 export function sourceIPs({ headers }: HttpRequest, remote: string): string[] {
+  if (headers["x-forwarded-for"] === undefined && headers["x-real-ip"] === undefined) return [remote];
   const addresses = (list = ""): string[] =>
     list
       .split(",")
@@ -120,5 +122,5 @@ export function userAgent({ headers: { "user-agent": text = "" } }: HttpRequest)
 }
 
 function microTime(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, -1)}000Z`;
+  return `${timestamp(ms).slice(0, -1)}.${String(Math.floor(ms) % 1000).padStart(3, "0")}000Z`;
 }

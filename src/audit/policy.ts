@@ -43,7 +43,7 @@ export interface Extent {
 
 /** The first rule that matches decides. `user` is undefined where authentication has failed. Undefined: nothing is recorded. */
 export function extentOf(policy: Policy, user: HttpUser | undefined, info: RequestInfo): Extent | undefined {
-  const rule = policy.rules.find((each) => matchesTarget(each, info) && matchesCaller(each, user, info.verb));
+  const rule = policy.rules.find((each) => matchesCaller(each, user, info.verb) && matchesTarget(each, info));
   if (rule === undefined || rule.level === "None") return undefined;
   return {
     level: rule.level,
@@ -81,14 +81,15 @@ function matchesResource(
   info: RequestInfo,
 ): boolean {
   if (group !== info.group && group !== "*") return false;
-  const { resource, subresource } = info;
-  const names =
-    subresource === ""
-      ? [resource, `${resource}/*`, "*"]
-      : [`${resource}/${subresource}`, `*/${subresource}`, `${resource}/*`, "*"];
-  return (
-    admits(resources, (each) => names.includes(each)) && admits(resourceNames, (each) => each === info.name)
-  );
+  return admits(resources, (each) => names(each, info)) && admits(resourceNames, (each) => each === info.name);
+}
+
+/** "pods", "pods/log", and with a star for either part or for all. */
+function names(pattern: string, { resource, subresource }: RequestInfo): boolean {
+  if (!pattern.includes("/")) return pattern === "*" || (pattern === resource && subresource === "");
+  const [main, sub] = pattern.split("/");
+  if (main === resource && sub === "*") return true;
+  return subresource !== "" && sub === subresource && (main === resource || main === "*");
 }
 
 function admits<T>(list: readonly T[] | undefined, matches: (item: T) => boolean): boolean {

@@ -10,6 +10,7 @@ import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { requireAdministrator } from "#cluster/recovery.ts";
+import type { Entry } from "#resources/cache/entry.ts";
 import { objectKey } from "#resources/registry.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { storedOf } from "#resources/stored.ts";
@@ -52,8 +53,15 @@ export function auditAuthorsRoute(audit: Audit): HttpRoute {
   return { prefix: `/trivet/v1/${authorsRoute}`, handler };
 }
 
+/** Asked for each recorded request, and decoded once for each state of the settings. */
+const isOnBySettings = new WeakMap<Entry, boolean>();
+
 function isOnInCluster(registry: ResourceRegistry): boolean {
   const configMaps = storedOf(registry.builtIn("", "configmaps"));
-  const settings = configMaps.cache.get(objectKey(configMaps, settingsNamespace, settingsName))?.decode();
-  return (settings?.["data"] as Record<string, string> | undefined)?.[auditKey] === "on";
+  const settings = configMaps.cache.get(objectKey(configMaps, settingsNamespace, settingsName));
+  if (settings === undefined) return false;
+  return isOnBySettings.getOrInsertComputed(
+    settings,
+    () => (settings.decode()["data"] as Record<string, string> | undefined)?.[auditKey] === "on",
+  );
 }
