@@ -81,7 +81,9 @@ function matchesResource(
   info: RequestInfo,
 ): boolean {
   if (group !== info.group && group !== "*") return false;
-  return admits(resources, (each) => names(each, info)) && admits(resourceNames, (each) => each === info.name);
+  return (
+    admits(resources, (each) => names(each, info)) && admits(resourceNames, (each) => each === info.name)
+  );
 }
 
 /** "pods", "pods/log", and with a star for either part or for all. */

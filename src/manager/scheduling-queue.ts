@@ -167,7 +167,9 @@ export class SchedulingQueue {
     this.#hurry ??= this.#clock.setTimer(Math.max(delayMs, hurryRestMs), () => {
       this.#hurry = undefined;
       if (this.#active.length > 0) return this.#hurryLater(0);
-      const pausing = [...this.#others].filter((each) => each.state === "parked" && each.moved && !each.hasErred);
+      const pausing = [...this.#others].filter(
+        (each) => each.state === "parked" && each.moved && !each.hasErred,
+      );
       this.#hurryAtMs = this.#clock.monotonicMs() + pausing.length * hurryRestMs;
       for (const entry of pausing) this.#activate(entry);
     });
