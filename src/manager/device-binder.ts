@@ -7,7 +7,7 @@
  * current list, and the writes of the one before are fenced.
  */
 import { StatusError, hasReason } from "#base/errors.ts";
-import type { Clock, Random } from "#base/ports.ts";
+import type { Clock, Logger, Random } from "#base/ports.ts";
 import { newUid } from "#base/uid.ts";
 import type { ApiClient } from "#client/types.ts";
 import { keyOf } from "#controllers/controller.ts";
@@ -32,6 +32,7 @@ export interface DeviceBinderOptions {
   view: SharedView;
   clock: Clock;
   random: Random;
+  logger: Logger;
   write: { fenceTerm: number; fieldManager: string };
   /** Pods that were refused may fit now. */
   changed: (change: Change) => void;
@@ -242,7 +243,9 @@ export class DeviceBinder {
         this.#release(promised);
         this.#options.changed("devices");
         return;
-      } catch {
+      } catch (error) {
+        const fields = { claim: keyOf(promised), error: (error as Error).message };
+        this.#options.logger.debug("devices stay promised to a claim that could not be written", fields);
         await new Promise<void>((resolve) => this.#options.clock.setTimer(settleAgainMs, resolve));
       }
     }
