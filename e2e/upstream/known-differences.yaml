@@ -87,3 +87,11 @@
 - words: the provided IP \(\S+\) is not in the valid range\. The range of valid IPs is [\d./]+
   as: the provided network does not match the current range
   reason: The first and last address of a range are refused like those outside of it.
+- told: trivet:.*apiVersion must specify API group
+  reason: An autoscaler must name the group of its target.
+- told: upstream:.*restartPolicyRules are not allowed for init containers
+  reason: Sidecars may have restart rules.
+- told: ^\S+ CSIDriver/.*upstream:.*serviceAccountTokenInSecrets
+  reason: A new field.
+- told: 'ResourceSlice/.*upstream:.*(spec\.devices: null|must reference a counterSet defined in the ResourceSlice)'
+  reason: Counters stand in slices of their own, which have no devices.

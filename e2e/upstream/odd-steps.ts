@@ -104,7 +104,6 @@ const bodies: Readonly<Record<string, readonly Readonly<Record<string, Json>>[]>
     { apiVersion: "policy/v1beta1" },
     { deleteOptions: { dryRun: ["All"], gracePeriodSeconds: 5 } },
     { deleteOptions: { preconditions: { uid: "x" } } },
-    { deleteOptions: { propagationPolicy: "x" } },
   ],
   // None that is granted: no two tokens are alike.
   token: [

@@ -510,8 +510,8 @@ function operationOf(
   const end = typeof path.at(-1) === "number" && random.chance(0.5) ? `${pointer(path.slice(0, -1))}/-` : to;
   if (random.chance(0.1))
     return { op: random.pick(["move", "copy"])!, from: pointer(placeIn(current, random)), path: end };
-  // Each server has its own identities and versions.
-  if (random.chance(0.1) && to !== "/metadata")
+  // Each server has its own identities, versions and addresses.
+  if (random.chance(0.1) && !/^\/(metadata|spec(\/clusterIP.*)?)$/.test(to))
     return { op: "test", path: to, value: valueAt(current, path) ?? null };
   if (value === undefined) return { op: "remove", path: to };
   return { op: random.pick(["add", "replace"])!, path: end, value };

@@ -45,9 +45,9 @@ export function readListOptions(resource: Resource, query: URLSearchParams, isWa
     resourceVersionMatch: query.get("resourceVersionMatch") ?? "",
     sendInitialEvents: sendInitialEvents === null ? undefined : isTrue(sendInitialEvents),
     allowWatchBookmarks: isTrue(query.get("allowWatchBookmarks")),
+    timeoutSeconds: integerOf(query, "timeoutSeconds"),
     limit: integerOf(query, "limit") ?? 0,
     continue: query.get("continue") ?? "",
-    timeoutSeconds: integerOf(query, "timeoutSeconds"),
     labels: readSelector(parseLabelSelector, query.get("labelSelector")),
     fields: readSelector(parseFieldSelector, query.get("fieldSelector")),
   };
