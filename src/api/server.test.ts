@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import type { HttpResponse, HttpUser } from "#base/http.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { until } from "#base/until.test-suite.ts";
@@ -312,6 +313,18 @@ describe("API server over the memory backend", () => {
       (await json(send(api, "DELETE", `${pods}/guarded?uid=${pod.metadata.uid}`))).body.spec,
       pod.spec,
     );
+  });
+
+  test("a timeout of zero is none", async () => {
+    const abort = new AbortController();
+    const path = `${configMaps}?watch=1&timeoutSeconds=0&fieldSelector=metadata.name=late`;
+    const watch = await send(api, "GET", path, undefined, { signal: abort.signal });
+    // After the timers that are due now.
+    await setTimeout(1);
+    await send(api, "POST", configMaps, configMap("late"));
+    const first = await (watch.body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]().next();
+    abort.abort();
+    assert.match(String(first.value), /^{"type":"ADDED"/);
   });
 
   test("a watch that begins with what there is does not continue a list", async () => {

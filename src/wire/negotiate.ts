@@ -92,8 +92,8 @@ function serve(clause: Clause, route: RouteFormats): Omit<Representation, "prett
   const stream = clause.parameters.get("stream");
   if (stream && (stream !== "watch" || format === "yaml")) return undefined;
   const [as, group, version] = ["as", "g", "v"].map((name) => clause.parameters.get(name));
-  if (as === undefined && group === undefined && version === undefined)
-    return format === "protobuf" && !route.protobuf ? undefined : { format, as };
+  if (!as && !group && !version)
+    return format === "protobuf" && !route.protobuf ? undefined : { format, as: undefined };
   if (!route.transforms) return undefined;
   if (group !== "meta.k8s.io" || (version !== "v1" && version !== "v1beta1")) return undefined;
   if (as !== "Table" && as !== "PartialObjectMetadata" && as !== "PartialObjectMetadataList")

@@ -13,7 +13,7 @@ import { ByteStream } from "./byte-stream.ts";
 import { Entry } from "#resources/cache/entry.ts";
 import type { CacheEvent } from "#resources/cache/resource-cache.ts";
 import type { Resource, StoredResource } from "#resources/registry.ts";
-import { expiredError, internalError } from "#base/status.ts";
+import { badRequest, expiredError, internalError } from "#base/status.ts";
 import { transformObject } from "#wire/encode.ts";
 import { entryBytes, entryObject } from "#resources/served-entry.ts";
 import { encodeProtobufEvent } from "#wire/protobuf-object.ts";
@@ -37,16 +37,18 @@ export async function watchObjects(
   representation: Representation,
 ): Promise<HttpResponse> {
   const options = readListOptions(request.resource, request.query, true);
-  const selection =
-    request.info.parts.length > 1
-      ? {
-          ...options,
-          fields: [
-            ...options.fields,
-            { field: "metadata.name", operator: "=" as const, value: request.info.name },
-          ],
-        }
-      : options;
+  const isOfOne = request.info.parts.length > 1;
+  if (isOfOne && options.fields.length > 0 && selectedName(options) !== request.info.name)
+    throw badRequest("fieldSelector metadata.name doesn't match requested name");
+  const selection = isOfOne
+    ? {
+        ...options,
+        fields: [
+          ...options.fields,
+          { field: "metadata.name", operator: "=" as const, value: request.info.name },
+        ],
+      }
+    : options;
   const session = new WatchSession(core, request, representation, selection);
   await session.start();
   return {
@@ -236,7 +238,7 @@ class WatchSession {
   #startTimers(): void {
     const { clock, random } = this.#core;
     const seconds =
-      this.#options.timeoutSeconds ?? defaultTimeoutMinSeconds + random.integer(defaultTimeoutMinSeconds);
+      this.#options.timeoutSeconds || defaultTimeoutMinSeconds + random.integer(defaultTimeoutMinSeconds);
     const timeout = clock.setTimer(seconds * 1000, () => {
       if (this.#options.allowWatchBookmarks && !this.#isBehind) this.#sendBookmark(false);
       this.#end();
