@@ -106,7 +106,7 @@ export async function startControlPlane(
         api.handler({ ...request, user });
     const as = (user: HttpUser): ApiClient => clientOver(handlerFor(user));
     // From here on the node says what it waits for: a joined node for its copy, a restarted one for a leader.
-    const apiUrl = `https://${identity.address}:${api.port}`;
+    const apiUrl = `https://${options.apiOnly ? "127.0.0.1" : identity.address}:${api.port}`;
     const renewal: NodeRenewalOptions = {
       dataDir,
       identity,
