@@ -7,9 +7,14 @@ export interface Serving {
   end(): Promise<void>;
 }
 
-export async function serveApi(dataDir: string, ...flags: string[]): Promise<Serving> {
+export function serveApi(dataDir: string, ...flags: string[]): Promise<Serving> {
+  return serveApiBy(launcher, dataDir, ...flags);
+}
+
+/** `program`: the launcher of any release. */
+export async function serveApiBy(program: string, dataDir: string, ...flags: string[]): Promise<Serving> {
   const child = spawn(
-    launcher,
+    program,
     ["serve", "--data-dir", dataDir, "--components", "api", "--port", "0", ...flags],
     { stdio: ["ignore", "pipe", "ignore"] },
   );

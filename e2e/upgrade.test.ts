@@ -16,7 +16,7 @@ import { TestLab } from "./lab.ts";
 import { bystanders, startBystanders } from "./upgrade/bystanders.ts";
 import {
   changedPackage,
-  checkOutLastRelease,
+  checkOut,
   lastRelease,
   nextVersion,
   packNextRelease,
@@ -52,7 +52,7 @@ describe("upgrades", { skip }, () => {
   before(async () => {
     // Where the lab's hosts see it.
     directory = mkdtempSync("/var/tmp/trivet-upgrade-");
-    const last = await checkOutLastRelease(join(directory, "last"));
+    const last = await checkOut(lastRelease.commit, join(directory, "last"));
     await TestLab.down();
     const [{ kubeconfig, nodes }, file] = await Promise.all([
       labUp({ nodes: 2, workers: 1, witnesses: 1, program: trivetProgram([last]) }),

@@ -7,7 +7,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
-import { bringLastRelease } from "../e2e/upgrade/releases.ts";
+import { bringEarlierCommits } from "../e2e/upgrade/releases.ts";
 import { clients, commandLines, objectStorage } from "./clients.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
@@ -43,7 +43,7 @@ bring(commandLines, "kubectl and Helm (30 MB)");
 bring(objectStorage, "MinIO (33 MB)");
 bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
 bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
-await bringLastRelease();
+await bringEarlierCommits();
 
 console.log("the programs that Trivet's packages carry:");
 const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];

@@ -13,7 +13,7 @@ import { isReady } from "#lab/drill/cluster.ts";
 import { nodeService, openLab } from "#lab/lab.ts";
 import { launcher, must, skipUnlessRoot, waitFor } from "../harness.ts";
 import { TestLab } from "../lab.ts";
-import { checkOutLastRelease, skipUnlessHistory } from "../upgrade/releases.ts";
+import { checkOut, lastRelease, skipUnlessHistory } from "../upgrade/releases.ts";
 import { isFenceable, leader, play, snapshot, untilWhole } from "./scene.ts";
 
 /** Longer than it takes to fence a node. */
@@ -140,7 +140,10 @@ test(
     t.after(() => TestLab.down());
     const directory = mkdtempSync("/var/tmp/trivet-faults-");
     t.after(() => rmSync(directory, { recursive: true, force: true }));
-    await labUp({ nodes: 3, program: trivetProgram([await checkOutLastRelease(`${directory}/last`)]) });
+    await labUp({
+      nodes: 3,
+      program: trivetProgram([await checkOut(lastRelease.commit, `${directory}/last`)]),
+    });
     await play(t, "n3", "n2", async (scene) => {
       for (const name of ["n1", "n2"]) await update(name);
       await lab("exec", "n1", launcher, "enable", "fencing");

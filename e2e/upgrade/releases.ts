@@ -1,4 +1,4 @@
-/** Other releases than this one: the last, out of git, and a next one, which is this source under a higher version. */
+/** Other releases than this one: earlier ones, out of git, and a next one, which is this source under a higher version. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import {
@@ -17,27 +17,35 @@ import { must, root } from "../harness.ts";
 const git = ["-c", `safe.directory=${root}`, "-C", root];
 
 export const nextVersion = version.replace(/\d+$/, (patch) => String(Number(patch) + 1));
-export const lastRelease = readLastRelease();
-export const skipUnlessHistory =
-  spawnSync("git", [...git, "cat-file", "-e", `${lastRelease.commit}^{tree}`]).status !== 0 &&
-  `needs commit ${lastRelease.commit} of the last release: run the tests in a clone with its history`;
+/** The rows of the table in CONTRIBUTING.md. `version` is empty for a format that no release has yet. */
+export const earlierCommits = readEarlierCommits();
+export const lastRelease = earlierCommits.findLast((each) => ![version, ""].includes(each.version))!;
+export const skipUnlessHistory = skipUnlessCommit(lastRelease.commit);
 
-const lastPackages = join(root, "node_modules/.cache/trivet-tests", `release-${lastRelease.commit}`);
+export function skipUnlessCommit(commit: string): string | false {
+  return (
+    spawnSync("git", [...git, "cat-file", "-e", `${commit}^{tree}`]).status !== 0 &&
+    `needs commit ${commit}: run the tests in a clone with its history`
+  );
+}
 
-/** Installs the npm packages of its own lock file, while there is still a network. */
-export async function bringLastRelease(): Promise<void> {
-  if (skipUnlessHistory || existsSync(join(lastPackages, "node_modules/.package-lock.json"))) return;
-  await extract(lastPackages, "package.json", "package-lock.json");
-  await must("npm", ["ci", "--prefix", lastPackages, "--omit=dev", "--ignore-scripts", "--no-audit"], {
-    timeoutMs: 600_000,
-  });
+/** Installs the npm packages of their own lock files, while there is still a network. */
+export async function bringEarlierCommits(): Promise<void> {
+  for (const { commit } of earlierCommits) {
+    const prefix = packagesOf(commit);
+    if (skipUnlessCommit(commit) || existsSync(join(prefix, "node_modules/.package-lock.json"))) continue;
+    await extract(commit, prefix, "package.json", "package-lock.json");
+    await must("npm", ["ci", "--prefix", prefix, "--omit=dev", "--ignore-scripts", "--no-audit"], {
+      timeoutMs: 600_000,
+    });
+  }
 }
 
 /** Resolves with its launcher. It runs on this checkout's Node, with a compile cache of its own. */
-export async function checkOutLastRelease(directory: string): Promise<string> {
-  const brought = join(lastPackages, "node_modules");
-  assert.ok(existsSync(brought), 'the packages of the last release are missing: run "npm run pretest"');
-  await extract(directory, "trivet", "package.json", "src");
+export async function checkOut(commit: string, directory: string): Promise<string> {
+  const brought = join(packagesOf(commit), "node_modules");
+  assert.ok(existsSync(brought), `the packages of ${commit} are missing: run "npm run pretest"`);
+  await extract(commit, directory, "trivet", "package.json", "src");
   mkdirSync(join(directory, "node_modules"));
   for (const name of readdirSync(brought)) {
     const from = ["node", ".bin"].includes(name) ? join(root, "node_modules") : brought;
@@ -46,9 +54,13 @@ export async function checkOutLastRelease(directory: string): Promise<string> {
   return join(directory, "trivet");
 }
 
-async function extract(directory: string, ...paths: string[]): Promise<void> {
+function packagesOf(commit: string): string {
+  return join(root, "node_modules/.cache/trivet-tests", `release-${commit}`);
+}
+
+async function extract(commit: string, directory: string, ...paths: string[]): Promise<void> {
   mkdirSync(directory, { recursive: true });
-  await must("git", [...git, "archive", `--output=${directory}.tar`, lastRelease.commit, ...paths]);
+  await must("git", [...git, "archive", `--output=${directory}.tar`, commit, ...paths]);
   await must("tar", ["-xf", `${directory}.tar`, "-C", directory]);
 }
 
@@ -73,11 +85,13 @@ export async function changedPackage(
   return `${directory}.tgz`;
 }
 
-function readLastRelease(): { version: string; commit: string } {
+function readEarlierCommits(): { version: string; commit: string; format: number }[] {
   const rows = readFileSync(join(root, "CONTRIBUTING.md"), "utf8").matchAll(
-    /^\| (?<version>\d+\.\d+\.\d+) \| (?<commit>[\da-f]{7,}) \|/gm,
+    /^\| (?:(\d+\.\d+\.\d+)|none yet) \| ([\da-f]{7,}) \| (\d+) \|/gm,
   );
-  const last = [...rows].findLast(({ groups }) => groups?.["version"] !== version)?.groups;
-  assert.ok(last, "CONTRIBUTING.md names no earlier release");
-  return last as { version: string; commit: string };
+  return [...rows].map(([, version = "", commit = "", format]) => ({
+    version,
+    commit,
+    format: Number(format),
+  }));
 }

@@ -1,0 +1,57 @@
+/** Each commit that CONTRIBUTING.md lists writes a data directory and a backup, and the present source opens both. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { supportedFormats } from "#store/format.ts";
+import { readStoredFormat } from "#store/stored-format.ts";
+import { hasKubectl, Kubectl, launcher, must, root, skipUnlessRoot, waitFor } from "./harness.ts";
+import { serveApi, serveApiBy } from "./serving.ts";
+import { checkOut, earlierCommits, skipUnlessCommit } from "./upgrade/releases.ts";
+
+const files = ["e2e/undo/shop.yaml", "e2e/helm/chart/crds"].map((each) => `--filename=${join(root, each)}`);
+const offer = { apiVersion: "shop.example/v1", kind: "Offer", metadata: { name: "a" }, spec: { percent: 5 } };
+
+async function objectsOf(kubectl: Kubectl): Promise<unknown[]> {
+  const listed = await kubectl.json<{ items: unknown[] }>(["get", ...files, "--show-managed-fields"]);
+  return [...listed.items, await kubectl.json(["get", "offer", "a", "--show-managed-fields"])];
+}
+
+test("the present format is listed", () => {
+  assert.equal(earlierCommits.at(-1)?.format, supportedFormats.max);
+});
+
+for (const { commit, format } of earlierCommits) {
+  const skip = skipUnlessRoot || skipUnlessCommit(commit) || (!hasKubectl && needs.debianPackages);
+  test(`data and backup of format ${format} (${commit}) open whole`, { skip }, async () => {
+    await using stack = new AsyncDisposableStack();
+    const directory = mkdtempSync("/var/tmp/trivet-formats-");
+    stack.defer(() => rmSync(directory, { recursive: true }));
+    const [kept, restored, backup] = ["kept", "restored", "backup"].map((name) => join(directory, name));
+    const earlier = await checkOut(commit, join(directory, "source"));
+
+    const writing = stack.adopt(await serveApiBy(earlier, kept!), (node) => node.end());
+    const writer = new Kubectl(join(kept!, "kubeconfig"));
+    await writer.ok(["apply", ...files]);
+    await writer.ok(["wait", "--for=condition=Established", "crd", "--all"]);
+    await writer.apply(offer);
+    const written = await objectsOf(writer);
+    const address = await writer.ok(["-n", "shop", "get", "service", "web", "-o=jsonpath={.spec.clusterIP}"]);
+    await must(earlier, ["backup", backup!, "--data-dir", kept!]);
+    await writing.end();
+    assert.equal(readStoredFormat(join(kept!, "replica/state.db")), format);
+
+    await must(launcher, ["restore", backup!, "--data-dir", restored!, "--no-start"]);
+    for (const dataDir of [kept!, restored!]) {
+      const node = stack.adopt(await serveApi(dataDir), (each) => each.end());
+      const kubectl = new Kubectl(join(dataDir, "kubeconfig"));
+      assert.deepEqual(await objectsOf(kubectl), written);
+      await kubectl.ok(["annotate", ...files, "opened=yes"]);
+      await waitFor("the Service's IPAddress", async () =>
+        (await kubectl.ok(["get", "ipaddress", address])).includes("services/shop/web"),
+      );
+      await node.end();
+    }
+  });
+}
