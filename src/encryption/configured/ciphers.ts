@@ -1,12 +1,15 @@
 /** The providers whose keys stand in the configuration, with upstream's stored formats. */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
+import { createRequire } from "node:module";
 import { gcmProvider } from "../aes-gcm.ts";
 import type { Provider } from "../provider.ts";
 import type { CipherName } from "./encryption-config.ts";
 
+const require = createRequire(import.meta.url);
 const blockBytes = 16;
+const boxNonceBytes = 24;
 
-const makers = { aesgcm: gcmProvider, aescbc: cbcProvider };
+const makers = { aesgcm: gcmProvider, aescbc: cbcProvider, secretbox: secretboxProvider };
 
 export function cipherProvider(type: CipherName, name: string, secret: Buffer): Provider {
   return makers[type](`k8s:enc:${type}:v1:${name}:`, secret);
@@ -32,6 +35,34 @@ function cbcProvider(prefix: string, secret: Buffer): Provider {
       } catch {
         // Without its cause, which quotes what was decrypted.
         throw new Error("invalid padding on input");
+      }
+    },
+  };
+}
+
+interface Salsa {
+  xsalsa20poly1305: (
+    secret: Uint8Array,
+    nonce: Uint8Array,
+  ) => Record<"encrypt" | "decrypt", (bytes: Uint8Array) => Uint8Array>;
+}
+
+/** The nonce, then NaCl's box. Node has no XSalsa20; the library is loaded by the first such key. */
+function secretboxProvider(prefix: string, secret: Buffer): Provider {
+  const { xsalsa20poly1305 } = require("@noble/ciphers/salsa.js") as Salsa;
+  return {
+    prefix: Buffer.from(prefix),
+    encrypt(plain) {
+      const nonce = randomBytes(boxNonceBytes);
+      return Buffer.concat([nonce, xsalsa20poly1305(secret, nonce).encrypt(plain)]);
+    },
+    decrypt(body) {
+      try {
+        return xsalsa20poly1305(secret, body.subarray(0, boxNonceBytes)).decrypt(
+          body.subarray(boxNonceBytes),
+        );
+      } catch (cause) {
+        throw new Error("secretbox: message authentication failed", { cause });
       }
     },
   };

@@ -21,7 +21,7 @@ test("each mistake is one sentence with its line, and quotes no secret", () => {
       [["secrets", "{aescbc: {keys: [{name: k, secret: hunter2}]}}"]],
       /secret: .*"REDACTED": secrets must be base64/,
     ],
-    [[["secrets", "{aesgcm: {keys: [{name: k, secret: hunter22}]}}"]], /got 6, expected one of \[16 24 32\]/],
+    [[["secrets", "{secretbox: {keys: [{name: k, secret: hunter22}]}}"]], /got 6, expected one of \[32\]/],
     [[["Secrets", gcm]], /:4: .*should not contain capital letters/],
     [[["'*'", gcm]], /use '\*\.' to encrypt all/],
     [[["secrets.*", gcm]], /across groups is not supported/],

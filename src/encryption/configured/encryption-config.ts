@@ -10,6 +10,7 @@ const withKeys = { keys: [{ name: "string", secret: "string" }] } as const;
 const providerLayout = {
   aesgcm: withKeys,
   aescbc: withKeys,
+  secretbox: withKeys,
   identity: {},
   kms: {
     apiVersion: "string",
@@ -24,7 +25,7 @@ const layout = { resources: [{ resources: ["string"], providers: [providerLayout
 export type EncryptionConfig = Decoded<typeof layout>;
 export type ProviderConfig = Decoded<typeof providerLayout>;
 
-export const secretBytes = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32] };
+export const secretBytes = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32], secretbox: [32] };
 export type CipherName = keyof typeof secretBytes;
 export const cipherNames = Object.keys(secretBytes) as CipherName[];
 

@@ -14,7 +14,7 @@ test("from the cluster's own key through each cipher and back, while the node ru
   await n1.create("a");
   const own = await cluster.providerOf("a");
   let before = identity;
-  for (const type of ["aesgcm", "aescbc"]) {
+  for (const type of ["aesgcm", "aescbc", "secretbox"]) {
     write("secrets", withKeys(type, "new", "unused"), before);
     await n1.reloader.look();
     await n1.call("POST", "/rewrite");

@@ -16,6 +16,7 @@ test("each provider reads what upstream's has written, and refuses it when a bit
   const text = configText(
     ["secrets", withKeys("aesgcm", "k")],
     ["configmaps", withKeys("aescbc", "k")],
+    ["serviceaccounts", withKeys("secretbox", "k")],
     ["limitranges", `{kms: {apiVersion: v2, name: vault, endpoint: "unix://${socket}", timeout: 20s}}`],
   );
   const { rules, plugins } = await openProviders({ path: "e.yaml", text }, systemClock);
@@ -32,5 +33,5 @@ test("each provider reads what upstream's has written, and refuses it when a bit
       /authentication failed|invalid padding/,
     );
   }
-  assert.deepEqual(kinds, ["Secret", "ConfigMap", "LimitRange"]);
+  assert.deepEqual(kinds, ["Secret", "ConfigMap", "ServiceAccount", "LimitRange"]);
 });
