@@ -3,11 +3,13 @@
  * unused, whether or not the machine runs a node, a lab or Docker; no packet of theirs leaves it; and all that they
  * leave behind, also when they are interrupted, goes with it.
  */
-import { mkdtemp, rm, rmdir } from "node:fs/promises";
+import { mkdtempSync } from "node:fs";
+import { rm, rmdir } from "node:fs/promises";
 import { removeCgroups } from "#lab/cgroups.ts";
 import { attachOn, boot, makeMountPoints, powerOff } from "#lab/host.ts";
 import { layOut } from "#lab/layout.ts";
 import { signal } from "#lab/processes.ts";
+import type { LabState } from "#lab/state.ts";
 
 const setUp = `
 # A node takes its address from the default route. The other end of this one is nobody's.
@@ -42,9 +44,26 @@ export const interrupted = 130;
 const signals = ["SIGINT", "SIGTERM", "SIGHUP"];
 
 /** Runs a program in the present directory, with the caller's terminal. Resolves with its exit code. Needs root. */
-export async function runOnTestHost(argv: readonly string[]): Promise<number> {
+export function runOnTestHost(argv: readonly string[]): Promise<number> {
+  return runOnTestHosts([argv]);
+}
+
+/** The same for several at once, each on a host of its own. Resolves with the highest exit code. */
+export async function runOnTestHosts(programs: readonly (readonly string[])[]): Promise<number> {
   // Not /tmp, which may be in memory.
-  const lab = layOut(await mkdtemp("/var/tmp/trivet-tests-"), { nodes: 1, subnet: "192.0.2.0/24" });
+  const labs = programs.map(() =>
+    layOut(mkdtempSync("/var/tmp/trivet-tests-"), { nodes: 1, subnet: "192.0.2.0/24" }),
+  );
+  const first = labs[0]!;
+  await makeMountPoints(first);
+  const runs = programs.map((argv, index) => runOn(labs[index]!, argv));
+  // A mount point that is removed takes along what other hosts have mounted there.
+  await Promise.allSettled(runs);
+  for (const path of first.madePaths) await rmdir(path);
+  return Math.max(...(await Promise.all(runs)));
+}
+
+async function runOn(lab: LabState, argv: readonly string[]): Promise<number> {
   const host = lab.hosts[0]!;
   host.name = "tests";
   let isInterrupted = false;
@@ -54,7 +73,6 @@ export async function runOnTestHost(argv: readonly string[]): Promise<number> {
   };
   for (const name of signals) process.on(name, interrupt);
   try {
-    await makeMountPoints(lab);
     host.init = await boot(lab, host);
     const code = isInterrupted
       ? 0
@@ -64,7 +82,6 @@ export async function runOnTestHost(argv: readonly string[]): Promise<number> {
     await powerOff(lab, host);
     await removeCgroups(lab.id);
     await rm(lab.dir, { recursive: true, force: true });
-    for (const path of lab.madePaths) await rmdir(path);
     for (const name of signals) process.off(name, interrupt);
   }
 }
