@@ -2,7 +2,6 @@
  * V8 collects garbage when a thread needs room, not when others on the machine might: after its start, and after much
  * work, an idle node would keep 15 MB and more for days.
  */
-import { dlopen } from "node:ffi";
 import { flushCompileCache } from "node:module";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
@@ -34,6 +33,7 @@ export function collectWhenIdle(): void {
 
 /** By itself glibc gives back only what is free at the end of its heap. */
 function returnFreeMemory(): void {
+  const { dlopen } = process.getBuiltinModule("node:ffi");
   using libc = dlopen(null, { malloc_trim: { arguments: ["uint64"], return: "int32" } });
   libc.functions.malloc_trim(0n);
 }
