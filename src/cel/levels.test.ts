@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
+import { recordings } from "#base/golden.test-suite.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { compile } from "./compile.ts";
@@ -71,14 +73,14 @@ interface Step {
   response?: { status: number };
 }
 
-const recordings = new URL("../../../shared/golden/1.36/api/corpus/crd/cel/", import.meta.url);
+const corpus = join(recordings, "api/corpus/crd/cel");
 
 for (const name of ["two-variables", "semver", "lists", "addresses"])
   test(
     `${name}: the rules and objects that Kubernetes 1.36 accepts`,
-    { skip: !existsSync(recordings) && needs.golden },
+    { skip: !existsSync(corpus) && needs.golden },
     () => {
-      const { steps } = JSON.parse(readFileSync(new URL(`${name}.json`, recordings), "utf8")) as {
+      const { steps } = JSON.parse(readFileSync(join(corpus, `${name}.json`), "utf8")) as {
         steps: Step[];
       };
       const schema = steps[0]!.request!.body!.spec.versions![0]!.schema.openAPIV3Schema;

@@ -1,5 +1,5 @@
 /**
- * Replays recorded conversations (../shared/golden/api) against the kinds alone, without a server: each
+ * Replays recorded conversations against the kinds alone, without a server: each
  * write is decoded, defaulted, prepared and validated as the API would, and compared with what the real
  * server answered. Each step starts from the recorded state before it, so one difference does not spread.
  * For tests only: it plays the part of the API and knows what admission adds.

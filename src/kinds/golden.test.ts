@@ -48,68 +48,62 @@ test("columns have the recorded names, types, formats and priorities", { skip },
   assert.deepEqual(wrong, []);
 });
 
-test(
-  "resources, verbs and subresources are those of discovery",
-  { skip, todo: "the new kinds and rules of 1.36 are not all served" },
-  async () => {
-    const { allKinds } = await import("./all.ts");
-    interface Discovered {
-      resource: string;
-      responseKind: { kind: string };
-      scope: string;
-      singularResource: string;
-      verbs: string[];
-      shortNames?: string[];
-      categories?: string[];
-      subresources?: { subresource: string; verbs: string[] }[];
-    }
-    const document = JSON.parse(
-      readFileSync(join(recordings, "facts/discovery-aggregated.json"), "utf8"),
-    ) as Record<
-      string,
-      { items: { metadata: { name?: string }; versions: { version: string; resources: Discovered[] }[] }[] }
-    >;
-    let count = 0;
-    for (const { items } of Object.values(document))
-      for (const { metadata, versions } of items)
-        for (const { version, resources } of versions)
-          for (const each of resources) {
-            count += 1;
-            const kind = allKinds.find(
-              (one) =>
-                one.group === (metadata.name ?? "") &&
-                one.version === version &&
-                one.plural === each.resource,
-            );
-            assert.ok(kind, each.resource);
-            assert.deepEqual(
-              [
-                kind.kind,
-                kind.namespaced,
-                kind.singular,
-                kind.verbs,
-                kind.shortNames ?? [],
-                kind.categories ?? [],
-              ],
-              [
-                each.responseKind.kind,
-                each.scope === "Namespaced",
-                each.singularResource,
-                each.verbs,
-                each.shortNames ?? [],
-                each.categories ?? [],
-              ],
-            );
-            assert.deepEqual(
-              Object.entries(kind.subresources ?? {})
-                .map(([name, { verbs }]) => [name, verbs])
-                .sort(([a], [b]) => String(a).localeCompare(String(b))),
-              (each.subresources ?? [])
-                .map(({ subresource, verbs }) => [subresource, verbs])
-                .sort(([a], [b]) => String(a).localeCompare(String(b))),
-              each.resource,
-            );
-          }
-    assert.equal(allKinds.length, count);
-  },
-);
+test("resources, verbs and subresources are those of discovery", { skip }, async () => {
+  const { allKinds } = await import("./all.ts");
+  interface Discovered {
+    resource: string;
+    responseKind: { kind: string };
+    scope: string;
+    singularResource: string;
+    verbs: string[];
+    shortNames?: string[];
+    categories?: string[];
+    subresources?: { subresource: string; verbs: string[] }[];
+  }
+  const document = JSON.parse(
+    readFileSync(join(recordings, "facts/discovery-aggregated.json"), "utf8"),
+  ) as Record<
+    string,
+    { items: { metadata: { name?: string }; versions: { version: string; resources: Discovered[] }[] }[] }
+  >;
+  let count = 0;
+  for (const { items } of Object.values(document))
+    for (const { metadata, versions } of items)
+      for (const { version, resources } of versions)
+        for (const each of resources) {
+          count += 1;
+          const kind = allKinds.find(
+            (one) =>
+              one.group === (metadata.name ?? "") && one.version === version && one.plural === each.resource,
+          );
+          assert.ok(kind, each.resource);
+          assert.deepEqual(
+            [
+              kind.kind,
+              kind.namespaced,
+              kind.singular,
+              kind.verbs,
+              kind.shortNames ?? [],
+              kind.categories ?? [],
+            ],
+            [
+              each.responseKind.kind,
+              each.scope === "Namespaced",
+              each.singularResource,
+              each.verbs,
+              each.shortNames ?? [],
+              each.categories ?? [],
+            ],
+          );
+          assert.deepEqual(
+            Object.entries(kind.subresources ?? {})
+              .map(([name, { verbs }]) => [name, verbs])
+              .sort(([a], [b]) => String(a).localeCompare(String(b))),
+            (each.subresources ?? [])
+              .map(({ subresource, verbs }) => [subresource, verbs])
+              .sort(([a], [b]) => String(a).localeCompare(String(b))),
+            each.resource,
+          );
+        }
+  assert.equal(allKinds.length, count);
+});

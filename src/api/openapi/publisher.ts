@@ -42,7 +42,7 @@ export class OpenApiPublisher {
   #idle: Timer | undefined;
   #paths: readonly string[] | undefined;
 
-  /** `kinds` gives what is served now; call `invalidate` when that changes. `version` is "1.32". */
+  /** `kinds` gives what is served now; call `invalidate` when that changes. `version` is as "1.36". */
   constructor(options: { kinds: () => Iterable<PublishedKind>; version: string; clock: Clock }) {
     this.#clock = options.clock;
     this.#kinds = options.kinds;
