@@ -64,9 +64,10 @@ export async function waitFor<T>(
   what: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const deadlineMs = Date.now() + patienceMs;
+  const startedMs = Date.now();
   let last: unknown;
   for (;;) {
+    const askedMs = Date.now();
     try {
       const value = await condition();
       if (value !== undefined && value !== false) return value;
@@ -74,9 +75,11 @@ export async function waitFor<T>(
     } catch (error) {
       last = error;
     }
-    if (Date.now() > deadlineMs)
+    const nowMs = Date.now();
+    if (nowMs > startedMs + patienceMs)
       throw new Error(`${what}: not within ${patienceMs} ms (last: ${String(last)})`, { cause: last });
-    await delay(100);
+    // A question may start a program. In a long wait it leaves the CPU to what is waited for, and to the other lane.
+    await delay(Math.max(100, Math.min(3 * (nowMs - askedMs), (nowMs - startedMs) / 4, 1_000)));
   }
 }
 

@@ -23,18 +23,19 @@ interface Suite {
 }
 
 const isRoot = process.getuid?.() === 0;
+const compileCache = `NODE_COMPILE_CACHE=${import.meta.dirname}/../node_modules/.cache/tests`;
 
 const unit: Suite = {
   files: "src/**/*.test.ts",
   flags: ["--test-concurrency=4"],
-  environment: ["NODE_COMPILE_CACHE=node_modules/.cache/tests"],
+  environment: [compileCache],
   lanes: 1,
   run: runHere,
 };
 const e2e: Suite = {
   files: "e2e/**/*.test.ts",
   flags: ["--test-concurrency=1", "--test-timeout=1800000"],
-  environment: [`PATH=${commandLines.path("")}:${process.env["PATH"]}`],
+  environment: [compileCache, `PATH=${commandLines.path("")}:${process.env["PATH"]}`],
   // They wait for much of their time. Each lane has a host of its own, and a core's share of the machine.
   lanes: isRoot ? Math.min(2, availableParallelism()) : 1,
   run: isRoot ? runOnTestHosts : runHere,
