@@ -9,6 +9,8 @@ export const launcher = `${root}/trivet`;
 export const isRoot = process.getuid?.() === 0;
 /** For `test(name, { skip: … })`: says why where a test can't run. */
 export const skipUnlessRoot = isRoot ? false : needs.root;
+/** For what needs root and does not fit into the time of `npm test`. */
+export const skipUnlessLong = skipUnlessRoot || (process.env["TRIVET_TESTS"] !== "long" && needs.time);
 
 export interface Outcome {
   code: number;

@@ -3,13 +3,14 @@ import { after, describe, test } from "node:test";
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { needs } from "#base/needs.test-suite.ts";
-import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
+import { hasKubectl, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
 import type { DrillReport } from "#cli/drill.ts";
 import { TestLab } from "./lab.ts";
 import { filesWith } from "./on-disk.ts";
 import { Writer } from "./writer.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
+const long = { skip: skipUnlessLong };
 
 async function roles(lab: TestLab, from: string): Promise<Record<string, string>> {
   const { members } = (await lab.status(from)).highAvailability;
@@ -142,7 +143,7 @@ describe("roles", { skip }, () => {
     await writer.stopAndVerify({ kubeconfig: lab.kubeconfig, endpoint: lab.endpoints()[0] ?? "" });
   });
 
-  test("eight nodes: three voters, three standbys, two spares; a spare serves its own API", async () => {
+  test("eight nodes: three voters, three standbys, two spares that serve their own API", long, async () => {
     const lab = await TestLab.up(8);
     const all = await waitFor("3 voters, 3 standbys, 2 spares", async () => {
       const seen = await roles(lab, "n1");

@@ -4,12 +4,12 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { test } from "node:test";
 import { version } from "#base/version.ts";
 import { contents } from "../../scripts/package/archive-contents.ts";
-import { skipUnlessRoot } from "../harness.ts";
+import { skipUnlessLong } from "../harness.ts";
 import { builtPackage } from "./built.test-suite.ts";
 import { bootCleanRoots } from "./clean-root.test-suite.ts";
 import { assertNothingRuns, serveHostPort } from "./life.test-suite.ts";
 
-test("the archive, offline", { skip: skipUnlessRoot }, async (t) => {
+test("the archive, offline", { skip: skipUnlessLong }, async (t) => {
   const [root] = await bootCleanRoots(t, "fedora-like");
   const file = await root.copy(await builtPackage("archive"));
   const before = root.files();

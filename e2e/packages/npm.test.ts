@@ -4,11 +4,11 @@ import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { must, run, skipUnlessRoot } from "../harness.ts";
+import { must, run, skipUnlessLong } from "../harness.ts";
 import { builtPackage } from "./built.test-suite.ts";
 import { serveNodePackage } from "./npm-registry.test-suite.ts";
 
-test("npm install --global FILE", { skip: skipUnlessRoot }, async (t) => {
+test("npm install --global FILE", { skip: skipUnlessLong }, async (t) => {
   const top = mkdtempSync(join(tmpdir(), "trivet-npm-"));
   const prefix = join(top, "my prefix");
   const [trivet, tree] = [join(prefix, "bin/trivet"), join(prefix, "lib/node_modules/trivet")];

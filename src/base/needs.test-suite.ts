@@ -6,5 +6,6 @@ export const needs = {
   currentKubectl:
     "needs kubectl 1.32 or later: put one on PATH, or micromamba, with which npm test brings it",
   address: "needs an IPv4 address beside loopback: connect the machine to a network",
+  time: "is a long form: sudo npm run test:long has it",
   golden: "needs the recordings of real systems: put them beside the checkout, as ../shared/golden",
 } as const;
