@@ -7,7 +7,7 @@ import { startContainerd } from "#agent/containerd.ts";
 import type { Containerd } from "#agent/containerd.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { buildDemoImage, ensurePauseImage, importArchive, pauseImageName } from "#agent/images/images.ts";
-import { unmountBelow } from "#agent/volumes/mounts.ts";
+import { unmountBelow } from "#volumes/mounts.ts";
 import type { Logger } from "#base/ports.ts";
 import { findProgram } from "#client/host-paths.ts";
 

@@ -9,7 +9,7 @@ import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { sendSignal } from "#client/host-processes.ts";
 import { qosClassOf } from "#kinds/core/pod-requests.ts";
-import { ignoring } from "./files/pinned.ts";
+import { ignoring } from "#files/pinned.ts";
 import type { Pod } from "./types.ts";
 import { claimed } from "./plan/admission.ts";
 import type { Claim } from "./plan/admission.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { removeLog, rotateLogs } from "./container-logs.ts";
-import { scene } from "./files/scene.test-suite.ts";
+import { scene } from "#files/scene.test-suite.ts";
 import { AgentPaths } from "./paths.ts";
 import { instance, sandbox } from "./plan/pod-fixture.test-suite.ts";
 

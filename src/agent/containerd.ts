@@ -18,7 +18,7 @@ import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-process
 import { ShimSweeper } from "./containerd-shims.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
-import { visibleMountsBelow } from "./host-mounts.ts";
+import { visibleMountsBelow } from "#files/host-mounts.ts";
 
 export interface ContainerdOptions extends ContainerdSettings {
   logger: Logger;

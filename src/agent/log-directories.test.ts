@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdir, readFile, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { scene } from "./files/scene.test-suite.ts";
+import { scene } from "#files/scene.test-suite.ts";
 import {
   linkAdoptedLogs,
   linkContainerLog,

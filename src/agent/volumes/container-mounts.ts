@@ -11,7 +11,7 @@ import { expand } from "../plan/expansion.ts";
 import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ImageVolumeError } from "./image-volumes.ts";
-import { bindSubPath, ensureInside, findDirectoryInside } from "./sub-path.ts";
+import { bindSubPath, ensureInside, findDirectoryInside } from "#volumes/sub-path.ts";
 
 type VolumeMount = NonNullable<AnyContainer["volumeMounts"]>[number];
 

@@ -9,8 +9,8 @@ import { dirname, join } from "node:path";
 import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
-import { Pinned, ignoring } from "../files/pinned.ts";
-import { removeTree } from "../files/remove-tree.ts";
+import { Pinned, ignoring } from "#files/pinned.ts";
+import { removeTree } from "#files/remove-tree.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { NodeFacts } from "../plan/field-ref.ts";
 import { quantityBytes } from "../plan/quantity.ts";
@@ -22,10 +22,10 @@ import type { Tokens } from "../tokens.ts";
 import { persistentVolumeClaims, persistentVolumes } from "../types.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
-import { ensureHostPath, pinHostPath } from "./host-path.ts";
+import { ensureHostPath, pinHostPath } from "#volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
-import { isMountPoint, mountTmpfs, unmountBelow } from "./mounts.ts";
-import { giveToGroup } from "./ownership.ts";
+import { isMountPoint, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
+import { giveToGroup } from "#volumes/ownership.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
 

@@ -29,7 +29,7 @@ test("with shared mounts, a bound tree goes without the host's mounts in it", op
 });
 
 test("a hidden mount does not pass for the tmpfs that keeps secrets off the disk", options, () => {
-  const ask = `call 'isMountPoint("lib/memory").then(String).then(console.log)' volumes/mounts`;
+  const ask = `call 'isMountPoint("lib/memory").then(String).then(console.log)' ../volumes/mounts`;
   assert.equal(
     inNamespace(`
     mounted lib/memory; ${ask}

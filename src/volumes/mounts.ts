@@ -3,9 +3,8 @@ import { execFile } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
 import { dirname, relative } from "node:path";
 import { promisify } from "node:util";
-import type { SnapshotMount } from "../cri/messages.ts";
-import { ignoring, Pinned } from "../files/pinned.ts";
-import { mountTable } from "../host-mounts.ts";
+import { ignoring, Pinned } from "#files/pinned.ts";
+import { mountTable } from "#files/host-mounts.ts";
 
 const run = promisify(execFile);
 
@@ -33,7 +32,10 @@ export async function mountTmpfs(path: string, sizeBytes: number | undefined, mo
 }
 
 /** Read-only, and nothing in it acts as a device or runs as its owner. */
-export async function mountSnapshot({ type, source, options }: SnapshotMount, target: string): Promise<void> {
+export async function mountSnapshot(
+  { type, source, options }: { type: string; source: string; options: string[] },
+  target: string,
+): Promise<void> {
   // All options must fit in one page, so layers are named from the directory that has them all (SNAPSHOTS/N/fs).
   const layers = options
     .find((each) => each.startsWith("lowerdir="))
