@@ -4,19 +4,19 @@
  *   node scripts/run-tests.ts unit|e2e|all|machines|packages [--FLAG=OF-NODE ...] [FILE ...]
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { globSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
-import { readIfThere } from "#cluster/files.ts";
+import { basename, join } from "node:path";
 import { commandLines } from "./clients.ts";
 import { runOnTestHosts } from "./test-host.ts";
+import { readReport, reportingTo, sortArguments, sumOf } from "./test-reports.ts";
 
 interface Suite {
   files: string;
   flags: readonly string[];
   /** NAME=VALUE */
   environment: readonly string[];
-  /** Into how many lanes its files are dealt, which run side by side. */
+  /** How many of its files run side by side, each lane taking the next when it is free. */
   lanes: number;
   /** A program for each lane. Gives the worst exit code. */
   run(programs: readonly string[][]): Promise<number> | number;
@@ -24,6 +24,9 @@ interface Suite {
 
 const isRoot = process.getuid?.() === 0;
 const compileCache = `NODE_COMPILE_CACHE=${import.meta.dirname}/../node_modules/.cache/tests`;
+
+/** Lanes take these first, so that none ends long after the others. */
+const longest = ["upgrade", "roles", "golden-outcomes", "workloads", "single-node", "survival", "recovery"];
 
 const unit: Suite = {
   files: "src/**/*.test.ts",
@@ -36,8 +39,8 @@ const e2e: Suite = {
   files: "e2e/**/*.test.ts",
   flags: ["--test-concurrency=1", "--test-timeout=1800000"],
   environment: [compileCache, `PATH=${commandLines.path("")}:${process.env["PATH"]}`],
-  // They wait for much of their time. Each lane has a host of its own, and a core's share of the machine.
-  lanes: isRoot ? Math.min(2, availableParallelism()) : 1,
+  // They wait for much of their time. Each lane has a host of its own.
+  lanes: isRoot ? Math.min(3, availableParallelism() + 1) : 1,
   run: isRoot ? runOnTestHosts : runHere,
 };
 const packages: Suite = { ...e2e, files: "e2e/packages/*.roots.ts", lanes: 1 };
@@ -62,33 +65,21 @@ function runHere(programs: readonly string[][]): number {
   );
 }
 
-/** The first lane reports as it goes, the others when all have ended. */
 async function runSuite(suite: Suite, given: readonly string[], reports: string): Promise<number> {
-  const { flags = [], files = [suite.files] } = Object.groupBy(given, (each) =>
-    each.startsWith("-") ? "flags" : "files",
-  );
-  const count = files.includes(suite.files) ? suite.lanes : Math.min(suite.lanes, files.length);
-  const lanes = Array.from({ length: count }, (_, index) => ({
-    shard: `${index + 1}/${count}`,
-    directory: mkdtempSync(join(reports, "lane-")),
-  }));
-  const code = await suite.run(
-    lanes.map(({ shard, directory }, index) => [
-      "env",
-      ...suite.environment,
-      process.execPath,
-      "--test",
-      ...suite.flags,
-      `--test-shard=${shard}`,
-      "--test-reporter=spec",
-      `--test-reporter-destination=${index === 0 ? "stdout" : join(directory, "report")}`,
-      `--test-reporter=${import.meta.dirname}/skip-reporter.ts`,
-      `--test-reporter-destination=${join(directory, "skipped")}`,
-      ...flags,
-      ...files,
-    ]),
-  );
-  for (const { directory } of lanes) process.stdout.write(readIfThere(join(directory, "report")) ?? "");
+  const { flags: ownFlags, files: named } = sortArguments(given);
+  const flags = [...suite.flags, ...ownFlags];
+  const files = named.length > 0 ? named : globSync(suite.files).toSorted();
+  const node = ["env", ...suite.environment, process.execPath];
+  const lanes = Math.min(suite.lanes, files.length);
+  if (lanes === 1) {
+    const reporting = reportingTo(mkdtempSync(join(reports, "run-")), { isLive: true });
+    return suite.run([[...node, "--test", ...flags, ...reporting, ...files]]);
+  }
+  const isLong = (file: string): number => Number(longest.includes(basename(file, ".test.ts")));
+  const queue = files.toSorted((one, other) => isLong(other) - isLong(one));
+  const lane = [...node, `${import.meta.dirname}/test-lane.ts`, reports, ...flags, ...queue];
+  const code = await suite.run(Array.from({ length: lanes }, () => lane));
+  process.stdout.write(sumOf(files.map((file) => readReport(join(reports, encodeURIComponent(file))))));
   return code;
 }
 
@@ -105,7 +96,7 @@ try {
     if (process.exitCode !== 0) break;
   }
   const skipped = readdirSync(reports)
-    .map((name) => readIfThere(join(reports, name, "skipped")) ?? "")
+    .map((name) => readReport(join(reports, name)).skipped)
     .join("");
   if (skipped !== "") process.stdout.write(`\nSkipped, and what would bring it:\n${skipped}`);
   else if (process.exitCode === 0) console.log("\nNo test was skipped.");

@@ -1,0 +1,51 @@
+/** What a run of `node --test` leaves in a directory, and the sum of several such runs. */
+import { join } from "node:path";
+import { readIfThere } from "#cluster/files.ts";
+
+export interface Report {
+  /** A line for each test. */
+  tests: string;
+  /** By name: tests, pass, fail and so on. */
+  counts: Map<string, number>;
+  /** The errors of those that failed. */
+  failures: string;
+  /** Each reason, with the tests that gave it. */
+  skipped: string;
+}
+
+const countLine = /^ℹ (tests|suites|pass|fail|cancelled|skipped|todo) (\d+)$/gm;
+
+export function sortArguments(given: readonly string[]): { flags: string[]; files: string[] } {
+  const { flags = [], files = [] } = Object.groupBy(given, (each) =>
+    each.startsWith("-") ? "flags" : "files",
+  );
+  return { flags, files };
+}
+
+/** Flags for `node --test`. A live run prints its report as it goes, and leaves only what it skipped. */
+export function reportingTo(directory: string, { isLive }: { isLive: boolean }): string[] {
+  return [
+    "--test-reporter=spec",
+    `--test-reporter-destination=${isLive ? "stdout" : join(directory, "report")}`,
+    `--test-reporter=${import.meta.dirname}/skip-reporter.ts`,
+    `--test-reporter-destination=${join(directory, "skipped")}`,
+  ];
+}
+
+export function readReport(directory: string): Report {
+  const text = readIfThere(join(directory, "report")) ?? "";
+  const [, tests = text, summary = "", failures = ""] =
+    /^(.*?)^(ℹ tests \d+$.*?^ℹ duration_ms \S+$)(.*)/ms.exec(text) ?? [];
+  const counts = new Map([...summary.matchAll(countLine)].map(([, name, count]) => [name!, Number(count)]));
+  return { tests, counts, failures: failures.trim(), skipped: readIfThere(join(directory, "skipped")) ?? "" };
+}
+
+/** The end of a report, as one run of all would have printed it. */
+export function sumOf(reports: readonly Report[]): string {
+  const counts = new Map<string, number>();
+  for (const [name, count] of reports.flatMap((each) => [...each.counts]))
+    counts.set(name, (counts.get(name) ?? 0) + count);
+  const lines = [...counts].map(([name, count]) => `ℹ ${name} ${count}\n`);
+  const failures = reports.filter((each) => each.failures !== "").map((each) => `\n${each.failures}\n`);
+  return ["\n", ...lines, ...failures].join("");
+}
