@@ -1,9 +1,12 @@
 /**
  * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
+import { LiveSettings } from "#agentconfig/settings.ts";
+import type { GivenSettings } from "#agentconfig/settings.ts";
 import { Metrics } from "#base/metrics.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
 import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import type { EventTarget } from "#client/event-recorder.ts";
@@ -83,7 +86,10 @@ export interface AgentOptions {
   staticLabels?: Readonly<Record<string, string>>;
   initialMarks?: RegistrationOptions["initialMarks"];
   registryLogins?: NodeLogins;
-  maxPods?: number;
+  /** What holds in place of the defaults. */
+  settings?: GivenSettings;
+  /** A KubeletConfiguration, which is followed. */
+  settingsFile?: string | undefined;
   /** Memory that pods can't request. Default 100 MiB. */
   reservedMemoryBytes?: number;
   version?: string;
@@ -141,6 +147,7 @@ class NodeAgent implements Agent {
   #server: AgentServer | undefined;
   #imageSharing: ImageSharing | undefined;
   #logTimer: Timer | undefined;
+  #reloader: { close(): void } | undefined;
   #runtimeVersion = "";
   #healthy = false;
   #weighing: Promise<void> | undefined;
@@ -151,6 +158,7 @@ class NodeAgent implements Agent {
     this.#machine = machine;
     const { client, logger } = options;
     const clock = options.clock ?? systemClock;
+    const settings = new LiveSettings(options.settings);
     const meter = new AgentMeter(options.metrics ?? new Metrics(), clock);
     const runtime = new RuntimeClient(options.containerdSocket, meter);
     const references = new References(client, clock, logger);
@@ -183,6 +191,7 @@ class NodeAgent implements Agent {
       clock,
       logger,
       recorder,
+      settings,
       meter,
       runtime,
       cache: new RuntimeCache(runtime, paths, clock, logger, meter),
@@ -270,6 +279,7 @@ class NodeAgent implements Agent {
 
   async start(): Promise<void> {
     const { runtime, cache, volumes } = this.#context;
+    await this.#followSettings();
     const version = await runtime.version();
     this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
     await volumes.start();
@@ -304,6 +314,7 @@ class NodeAgent implements Agent {
     this.#closed = true;
     await this.#options.fencing?.detach();
     this.#logTimer?.cancel();
+    this.#reloader?.close();
     this.#upkeep.close();
     this.#pods.stop();
     this.#services.stop();
@@ -316,6 +327,22 @@ class NodeAgent implements Agent {
     await this.#imageSharing?.close();
     await recorder.flush();
     runtime.close();
+  }
+
+  async #followSettings(): Promise<void> {
+    const { settingsFile: path, nodeName: node, dataDir } = this.#options;
+    if (path === undefined) return;
+    const { settings, clock, logger, recorder } = this.#context;
+    const { followSettings } = await import("#agentconfig/follow.ts");
+    this.#reloader = await followSettings(settings, {
+      path,
+      keptPath: join(dataDir, "kubelet-config.yaml"),
+      clock,
+      logger,
+      node,
+      onEvent: (type, reason, message) => recorder.event(nodeTarget(node), type, reason, message),
+      check: () => undefined,
+    });
   }
 
   async #attachFencing(): Promise<void> {
@@ -369,12 +396,12 @@ class NodeAgent implements Agent {
   }
 
   async #status(old: NodeStatus | undefined): Promise<NodeStatus> {
-    const { nodeName, nodeIPs, maxPods, reservedMemoryBytes, version } = this.#options;
+    const { nodeName, nodeIPs, reservedMemoryBytes, version } = this.#options;
     const facts = {
       nodeName,
       nodeIps: nodeIPs,
       agentPort: this.port,
-      maxPods: maxPods ?? 110,
+      maxPods: this.#context.settings.current.maxPods,
       reservedMemoryBytes: reservedMemoryBytes ?? 100 * mebibyte,
       runtimeVersion: this.#runtimeVersion,
       version: version ?? kubernetesVersion,

@@ -1,4 +1,5 @@
 /** What the parts of one agent share. Everything is injected; nothing is a global. */
+import type { LiveSettings } from "#agentconfig/settings.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
@@ -24,6 +25,7 @@ export interface AgentContext {
   clock: Clock;
   logger: Logger;
   recorder: EventRecorder;
+  settings: LiveSettings;
   meter: AgentMeter;
   runtime: RuntimeClient;
   cache: RuntimeCache;

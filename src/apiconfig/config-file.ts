@@ -65,5 +65,7 @@ export function choiceErrors(field: string, value: unknown, choices: readonly st
 }
 
 function stepsOf(field: string): (string | number)[] {
-  return Array.from(field.matchAll(/\[(\d+)\]|[^.[\]]+/g), ([name, index]) => (index ? Number(index) : name));
+  return Array.from(field.matchAll(/\[(\d+)\]|\[([^\]]+)\]|[^.[\]]+/g), ([name, index, key]) =>
+    index ? Number(index) : (key ?? name),
+  );
 }

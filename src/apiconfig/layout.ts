@@ -13,6 +13,8 @@ interface Scalars {
   integer: number;
   /** Go's notation, decoded to milliseconds. */
   duration: number;
+  /** Of strings, with any keys. */
+  map: Record<string, string>;
   any: unknown;
 }
 
@@ -33,6 +35,12 @@ export function decode(layout: Layout, raw: unknown, field: string, errors: Fiel
   const refuse = (message: string, at = field): undefined =>
     void errors.push({ reason: "FieldValueTypeInvalid", field: at, message });
   if (layout === "any") return raw;
+  if (layout === "map") {
+    if (!isObject(raw)) return refuse("must be a map");
+    return Object.fromEntries(
+      Object.entries(raw).map(([key, each]) => [key, decode("string", each, `${field}[${key}]`, errors)]),
+    );
+  }
   if (typeof layout === "string") {
     const { expected, read } = scalars[layout];
     return (typeof raw === "string" ? read(raw) : undefined) ?? refuse(`must be ${expected}`);

@@ -38,11 +38,13 @@ export class ConfigReloader {
     this.#options = options;
   }
 
-  /** Applies the file now, and rejects where that fails. */
-  async follow(followed: FollowedFile): Promise<void> {
-    const file = readConfigFile(followed.path);
-    await followed.apply(file);
-    this.#followers.push(new Follower(followed, digestOf(file), this.#options));
+  /** Applies the file now, and rejects where that fails, unless the caller has put an earlier content `inForce`. */
+  async follow(followed: FollowedFile, inForce?: ConfigFile): Promise<void> {
+    const file = inForce ?? readConfigFile(followed.path);
+    if (!inForce) await followed.apply(file);
+    const follower = new Follower(followed, digestOf(file), this.#options);
+    this.#followers.push(follower);
+    if (inForce) await follower.look();
     if (this.#timer === undefined) this.#lookLater();
   }
 

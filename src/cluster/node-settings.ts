@@ -13,7 +13,8 @@ export interface NodeSettings {
   tlsSans: string[];
   /** By the registry in an image's name: its mirrors' and its own. */
   registryLogins: Record<string, RegistryLogin[]>;
-  /** Unlike the others, read at the start alone. */
+  /** Unlike the others, these two are read at the start alone. */
+  kubeletConfig?: string | undefined;
   apiServer?: ApiServerFlags;
 }
 

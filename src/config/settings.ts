@@ -48,6 +48,11 @@ export const settings = {
   labels: setting("<labels>", labels, "labels of this node: KEY=VALUE"),
   taints: setting("<taints>", taints, "taints of this node: KEY=VALUE:EFFECT"),
   registries: setting("<yaml>", registries, "mirrors, CAs and logins of image registries, by host"),
+  "kubelet-config": setting(
+    "<file>",
+    value.path,
+    "a KubeletConfiguration: reservations, eviction, shutdown, static pods",
+  ),
 
   join: setting(
     "<hosts>",

@@ -100,6 +100,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clusterDns: [dnsServiceIP],
     clusterDomain: settings.clusterDomain,
     fencing: options.fencing,
+    settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
     staticLabels: options.labels,
     initialMarks: () => readNodeSettings(paths.dataDir),
     registryLogins: (registry) => readNodeSettings(paths.dataDir).registryLogins[registry] ?? [],

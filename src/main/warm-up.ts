@@ -27,6 +27,7 @@ await Promise.all([
   import("./stand-down.ts"),
   import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),
+  import("#agentconfig/follow.ts"),
   import("./images.ts"),
   import("#agent/image-sharing/member.ts"),
   import("#agent/image-sharing/catalogue-route.ts"),

@@ -1,7 +1,9 @@
 /** Settings of this node that change while it runs. A new node finds them in its data directory at its first start. */
+import { readConfigFile } from "#apiconfig/input-file.ts";
 import { changeNodeSettings } from "#cluster/node-settings.ts";
 import type { NodeTaint, TaintChange } from "#cluster/node-taints.ts";
 import { taintId, taintText } from "#cluster/node-taints.ts";
+import { single } from "#config/changes.ts";
 import { digestOf } from "#config/input-files.ts";
 import { registryHosts, requireNoForeignFiles, writeRegistryHosts } from "#config/registry-hosts.ts";
 import { callManagement, callManagementOver } from "../management-client.ts";
@@ -92,4 +94,21 @@ const registries: Group = {
   },
 };
 
-export const nodeGroups = [labels, taints, certificateNames, registries];
+const kubeletConfig: Group = {
+  name: "kubelet-config",
+  keys: ["kubelet-config"],
+  roles: runningPods,
+  prepare: ({ "kubelet-config": path }, { dataDir, warn }) => ({
+    facts: single(path),
+    needsRestart: true,
+    async checkFiles() {
+      if (path === undefined) return;
+      const { parseKubeletConfiguration } = await import("#agentconfig/kubelet-configuration.ts");
+      const { warning } = parseKubeletConfiguration(readConfigFile(path));
+      if (warning !== undefined) warn(warning);
+    },
+    write: () => changeNodeSettings(dataDir, { kubeletConfig: path }),
+  }),
+};
+
+export const nodeGroups = [labels, taints, certificateNames, registries, kubeletConfig];

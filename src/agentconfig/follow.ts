@@ -1,0 +1,54 @@
+/**
+ * Keeps the settings as their file says. The last text that was good is kept, so that a mistake in the file changes
+ * nothing across a reboot either.
+ */
+import { existsSync } from "node:fs";
+import { rename, writeFile } from "node:fs/promises";
+import { ConfigFileError, readConfigFile } from "#apiconfig/input-file.ts";
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import { ConfigReloader } from "#apiconfig/reloader.ts";
+import type { ReloaderOptions } from "#apiconfig/reloader.ts";
+import { parseKubeletConfiguration } from "./kubelet-configuration.ts";
+import type { AgentSettings, LiveSettings } from "./settings.ts";
+import { defaultSettings } from "./settings.ts";
+
+export interface FollowOptions extends ReloaderOptions {
+  path: string;
+  /** Where the last good text is kept. */
+  keptPath: string;
+  /** Throws for settings that are valid, but not on this machine. */
+  check(settings: AgentSettings): void;
+}
+
+/** Rejects with a ConfigFileError only if the file is broken and has never been good. */
+export async function followSettings(live: LiveSettings, options: FollowOptions): Promise<ConfigReloader> {
+  const { path, keptPath, logger } = options;
+  const take = (file: ConfigFile): void => {
+    const { settings, warning } = parseKubeletConfiguration(file);
+    try {
+      options.check({ ...defaultSettings, ...settings });
+    } catch (cause) {
+      throw new ConfigFileError(`${path}: ${(cause as Error).message}`, cause);
+    }
+    live.apply(settings);
+    if (warning === undefined) return;
+    logger.warn(warning);
+    options.onEvent("Warning", "ConfigFieldsIgnored", warning);
+  };
+  const apply = async (file: ConfigFile): Promise<void> => {
+    take(file);
+    await writeFile(`${keptPath}.new`, file.text, { mode: 0o600, flush: true })
+      .then(() => rename(`${keptPath}.new`, keptPath))
+      .catch((error: unknown) => logger.warn("the settings could not be kept", { error: String(error) }));
+  };
+  let kept: ConfigFile | undefined;
+  try {
+    if (existsSync(keptPath)) take((kept = { path, text: readConfigFile(keptPath).text }));
+  } catch (error) {
+    kept = undefined;
+    logger.warn("the settings that were in force last no longer apply", { error: String(error) });
+  }
+  const reloader = new ConfigReloader(options);
+  await reloader.follow({ path, subject: "kubelet", apply }, kept);
+  return reloader;
+}

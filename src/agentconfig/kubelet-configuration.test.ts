@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { systemClock as clock } from "#client/system-clock.ts";
+import { followSettings } from "./follow.ts";
+import { parseKubeletConfiguration } from "./kubelet-configuration.ts";
+import { LiveSettings } from "./settings.ts";
+
+const head = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n";
+const parse = (text: string) => parseKubeletConfiguration({ path: "/etc/k.yaml", text: head + text });
+
+test("what kubeadm writes is read, and its fields that do not apply are named", () => {
+  const { settings, warning } = parse(
+    "cgroupDriver: systemd\nimageMinimumGCAge: 0s\nstaticPodPath: manifests\nlogging: {verbosity: 0}\n" +
+      "memorySwap: {}\nshutdownGracePeriod: 1m\nkubeReserved: {cpu: 1}\nclusterDNS: [10.96.0.10, 'fd00::a']",
+  );
+  assert.deepEqual(settings, {
+    staticPodPath: "/etc/manifests",
+    memorySwap: {},
+    shutdownGracePeriod: 60_000,
+    kubeReserved: { cpu: "1" },
+    clusterDNS: ["10.96.0.10", "fd00::a"],
+  });
+  assert.match(warning ?? "", /are ignored: cgroupDriver, logging$/);
+});
+
+test("a mistake is named with its file and line", () => {
+  const mistakes = {
+    "maxPod: 3": ':3: maxPod: unknown field; did you mean "maxPods"?',
+    "maxPods: many": ":3: maxPods: must be an integer",
+    "evictionHard:\n  nodefs.available: 5%\n  memory.available: lots":
+      ':5: evictionHard[memory.available]: "lots" is no quantity',
+    "evictionHard:\n  memory: 1Gi": ':4: evictionHard[memory]: Unsupported value: "memory"',
+    "evictionHard: [a]": ":3: evictionHard: must be a map",
+    "evictionSoft: {pid.available: 5%}": ":3: evictionSoft[pid.available]: Forbidden: needs a grace period",
+    "kubeReserved: {memory: 5%}": ':3: kubeReserved[memory]: "5%" is no quantity',
+    "enforceNodeAllocatable: [kube-reserved]": ":1: kubeReservedCgroup: Required value",
+    "imageGCLowThresholdPercent: 90": ":3: imageGCLowThresholdPercent: Invalid value: 90: must be less than",
+    "shutdownGracePeriodCriticalPods: 5s": ":3: shutdownGracePeriodCriticalPods: Forbidden",
+    "reservedSystemCPUs: 3-1": ':3: reservedSystemCPUs: Invalid value: "3-1"',
+    "clusterDNS: [10.1]": ':3: clusterDNS[0]: Invalid value: "10.1"',
+    "memorySwap: {swapBehavior: UnlimitedSwap}": ":3: memorySwap.swapBehavior: Unsupported value",
+  };
+  for (const [text, start] of Object.entries(mistakes))
+    assert.throws(
+      () => parse(text),
+      ({ message }: Error) => message.startsWith(`/etc/k.yaml${start}`) || assert.fail(message),
+    );
+});
+
+test("a broken change keeps the settings and says so, also after a restart", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "settings-"));
+  const [path, keptPath] = [join(directory.path, "kubelet.yaml"), join(directory.path, "kept")];
+  const events: string[] = [];
+  const start = async () => {
+    const live = new LiveSettings();
+    const reloader = await followSettings(live, {
+      path,
+      keptPath,
+      clock,
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      node: "n1",
+      onEvent: (_type, reason) => events.push(reason),
+      check: ({ maxPods }) => assert.ok(maxPods < 1000),
+    });
+    reloader.close();
+    return { live, reloader };
+  };
+  await assert.rejects(start(), /does not exist/);
+  writeFileSync(path, `${head}maxPods: 7\npodPidsLimit: 9`);
+  const { live, reloader } = await start();
+  const maxPodsAfter = async (text: string) => {
+    writeFileSync(path, head + text);
+    await reloader.look();
+    return live.current.maxPods;
+  };
+  assert.equal(await maxPodsAfter("maxPods: 8"), 8);
+  assert.equal(live.current.podPidsLimit, -1);
+  assert.equal(await maxPodsAfter("maxPods: 1000"), 8);
+  assert.equal(await maxPodsAfter("maxPods: -1"), 8);
+  assert.equal((await start()).live.current.maxPods, 8);
+  assert.deepEqual(events, ["ConfigReloaded", ...Array(3).fill("ConfigReloadFailed")]);
+});

@@ -1,0 +1,71 @@
+/** Reads a file in the kubelet's own format. A field that the kubelet has and the agent lacks is passed over, and named. */
+import { dirname, resolve } from "node:path";
+import { parseConfig } from "#apiconfig/config-file.ts";
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import type { GivenSettings } from "./settings.ts";
+import { settingsLayout } from "./settings.ts";
+import { validateSettings } from "./validation.ts";
+
+export const kubeletApiVersion = "kubelet.config.k8s.io/v1beta1";
+
+const fieldsPassedOver = `
+  address authentication authorization cgroupDriver cgroupRoot cgroupsPerQOS clusterDomain
+  configMapAndSecretChangeDetectionStrategy containerLogMaxWorkers containerRuntimeEndpoint contentType cpuCFSQuota
+  cpuCFSQuotaPeriod cpuManagerReconcilePeriod enableContentionProfiling enableControllerAttachDetach
+  enableDebugFlagsHandler enableProfilingHandler enableServer eventBurst eventRecordQPS failCgroupV1 failSwapOn
+  featureGates hairpinMode healthzBindAddress healthzPort httpCheckFrequency imagePullCredentialsVerificationPolicy
+  imageServiceEndpoint iptablesDropBit iptablesMasqueradeBit kernelMemcgNotification kubeAPIBurst kubeAPIQPS
+  kubeletCgroups logging makeIPTablesUtilChains maxOpenFiles memoryReservationPolicy memoryThrottlingFactor
+  nodeLeaseDurationSeconds nodeStatusReportFrequency nodeStatusUpdateFrequency podCIDR podLogsDir port
+  preloadedImagesVerificationAllowlist protectKernelDefaults qosReserved readOnlyPort registerNode registerWithTaints
+  rotateCertificates runOnce runtimeRequestTimeout serverTLSBootstrap showHiddenMetricsForVersion singleProcessOOMKill
+  staticPodURL staticPodURLHeader streamingConnectionIdleTimeout syncFrequency systemCgroups tlsCertFile
+  tlsCipherSuites tlsCurvePreferences tlsMinVersion tlsPrivateKeyFile tracing volumePluginDir`
+  .trim()
+  .split(/\s+/);
+
+/** The kubelet takes a zero in these for absent, and kubeadm writes all durations out as 0s. */
+const zeroIsAbsent: readonly string[] = [
+  "maxPods",
+  "evictionPressureTransitionPeriod",
+  "imageMinimumGCAge",
+  "volumeStatsAggPeriod",
+  "fileCheckFrequency",
+  "containerLogMaxSize",
+  "cpuManagerPolicy",
+  "memoryManagerPolicy",
+  "topologyManagerPolicy",
+  "topologyManagerScope",
+  "staticPodPath",
+] satisfies (keyof GivenSettings)[];
+
+export interface KubeletConfiguration {
+  settings: GivenSettings;
+  /** One sentence, if the file has fields that do not apply. */
+  warning: string | undefined;
+}
+
+/** Throws ConfigFileError. Relative paths count from the file's directory. */
+export function parseKubeletConfiguration(file: ConfigFile): KubeletConfiguration {
+  const passedOver = Object.fromEntries(fieldsPassedOver.map((name) => [name, "any"] as const));
+  const fields = parseConfig(file, {
+    kind: "KubeletConfiguration",
+    apiVersions: [kubeletApiVersion],
+    layout: { ...passedOver, ...settingsLayout },
+    validate: (value) => validateSettings(settingsOf(value)),
+  });
+  const settings = settingsOf(fields);
+  for (const field of ["staticPodPath", "resolvConf"] as const)
+    if (settings[field]) settings[field] = resolve(dirname(file.path), settings[field]);
+  const names = Object.keys(fields).filter((name) => fieldsPassedOver.includes(name));
+  const warning = `${file.path}: these fields do not apply to Trivet, and are ignored: ${names.join(", ")}`;
+  return { settings, warning: names.length > 0 ? warning : undefined };
+}
+
+function settingsOf(fields: object): GivenSettings {
+  return Object.fromEntries(
+    Object.entries(fields).filter(
+      ([name, value]) => Object.hasOwn(settingsLayout, name) && (value || !zeroIsAbsent.includes(name)),
+    ),
+  );
+}
