@@ -31,7 +31,8 @@ import { extensionHandler } from "./rest/extension.ts";
 import { patchFormat, patchObject } from "./rest/patch.ts";
 import { getObject, listObjects } from "./rest/read.ts";
 import { watchObjects } from "./rest/watch.ts";
-import { createObject, updateObject } from "./rest/write.ts";
+import { createObject } from "./rest/create.ts";
+import { updateObject } from "./rest/update.ts";
 import {
   internalError,
   methodNotAllowedOnPath,

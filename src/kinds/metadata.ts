@@ -204,8 +204,11 @@ export function validateAnnotations(
   return errors;
 }
 
+const beyondAscii = /[\u0080-\uffff]/;
+
 /** Length of a text in UTF-8. */
 export function byteLength(text: string): number {
+  if (!beyondAscii.test(text)) return text.length;
   let length = 0;
   for (let index = 0; index < text.length; index += 1) {
     const code = text.charCodeAt(index);

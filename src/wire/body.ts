@@ -210,9 +210,11 @@ function throwUnknownConversion(
   givenKind: string,
   expected: ExpectedKind,
 ): void {
-  const schemaName = expected.decode === undefined ? schemaNameOfKind(givenVersion, givenKind) : undefined;
+  // A Status is of every group.
+  const knownVersion = givenKind === "Status" ? "v1" : givenVersion;
+  const schemaName = expected.decode === undefined ? schemaNameOfKind(knownVersion, givenKind) : undefined;
   if (schemaName === undefined || schemeOf(expected.group) !== legacyScheme) return;
-  const given = { ...expected, kind: givenKind, version: givenVersion.split("/").at(-1) ?? "" };
+  const given = { ...expected, kind: givenKind, version: knownVersion.split("/").at(-1) ?? "" };
   // Another version of the same kind can be converted, and yet is not what the path speaks of.
   if (givenKind === expected.kind && givenVersion.split("/").toReversed()[1] === expected.group)
     throw badRequest(

@@ -16,10 +16,8 @@ export function isTextTooDeep(text: Uint8Array): boolean {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const byte = text[at];
-    if (byte === quote) {
-      at++;
-      while (at < text.length && text[at] !== quote) at += text[at] === backslash ? 2 : 1;
-    } else if (byte === 0x7b || byte === 0x5b) {
+    if (byte === quote) at = endOfString(text, at);
+    else if (byte === 0x7b || byte === 0x5b) {
       depth++;
       if (depth > maxDepth) return true;
     } else if (byte === 0x7d || byte === 0x5d) depth--;
@@ -27,7 +25,17 @@ export function isTextTooDeep(text: Uint8Array): boolean {
   return false;
 }
 
-/** Whether a value nests too deep . No recursion. */
+/** Where the string that begins at `start` has its closing quote: the first after an even number of backslashes. */
+function endOfString(text: Uint8Array, start: number): number {
+  for (let at = text.indexOf(quote, start + 1); at >= 0; at = text.indexOf(quote, at + 1)) {
+    let before = at - 1;
+    while (text[before] === backslash) before--;
+    if ((at - before) % 2 === 1) return at;
+  }
+  return text.length;
+}
+
+/** Whether a value nests too deep. No recursion. */
 export function isValueTooDeep(value: unknown): boolean {
   let level = [value];
   for (let depth = 0; level.length > 0; depth++) {

@@ -90,6 +90,7 @@ function checkDryRun(values: readonly string[]): FieldError[] {
 
 function checkFieldManager(manager: string): FieldError[] {
   const errors: FieldError[] = [];
+  if (manager === "") return errors;
   if (Buffer.byteLength(manager) > 128) errors.push(tooLong("fieldManager", 128));
   for (const { 0: character, index } of manager.matchAll(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu)) {
     const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");

@@ -24,7 +24,8 @@ import { decodePatched, noteDuplicates, parseApplied, parsePatch, patchFormat } 
 import type { ParsedPatch } from "../rest/patch.ts";
 import { placeOf } from "#resources/stored.ts";
 import { servedObject, versionsOf } from "#resources/versions.ts";
-import { applyUpdate, checkNames } from "../rest/write.ts";
+import { applyUpdate } from "../rest/update.ts";
+import { checkNames } from "../rest/write.ts";
 import { managerOf, readWriteOptions } from "../rest/write-options.ts";
 import type { WriteOptions } from "../rest/write-options.ts";
 import {
