@@ -12,6 +12,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { auditKey } from "#audit/default-policy.ts";
+import { flowControlKey } from "#base/flow-control.ts";
 import { canHavePrograms } from "../scripts/programs.ts";
 import { startUpstream, upstreamPrograms } from "../scripts/upstream.ts";
 import type { Upstream } from "../scripts/upstream.ts";
@@ -49,6 +51,7 @@ async function oneNode(): Promise<void> {
   process.once("exit", () => server.remove());
   // The first start makes the cluster, its keys among it; the others find it.
   const newMs = await server.start();
+  await server.switchOn(auditKey, flowControlKey);
   const starts: number[] = [];
   for (let round = 0; round < (quick ? 1 : 5); round++) {
     await server.stop();

@@ -33,7 +33,17 @@ const datastore = [
   "memory",
   "footprint",
 ];
-const usual = ["node", "api", "api-scale", "fairness", ...datastore, "scheduling", "takeover", "upgrade"];
+const usual = [
+  "node",
+  "api",
+  "api-scale",
+  "fairness",
+  "protection",
+  ...datastore,
+  "scheduling",
+  "takeover",
+  "upgrade",
+];
 const all = [...usual, "survival", "busy", "install"];
 const aliases = new Map([
   ["datastore", datastore],

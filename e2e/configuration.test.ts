@@ -67,6 +67,7 @@ backup-schedule: 6h
 backup-keep: 3
 backup-to: /var/lib/backups
 undo-history: 30d
+audit-log: off
 tls-sans: [old.test]
 pod-failover: 45s
 addons: {dashboard: true, metrics: true, rebalance: false}
@@ -105,6 +106,8 @@ taints: [gpu=a100:NoSchedule]
     assert.partialDeepStrictEqual(await configMap("trivet-settings"), {
       podFailoverSeconds: "45",
       "undo-history": "30d",
+      "audit-log": "off",
+      "priority-and-fairness": "on",
     });
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
     const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;

@@ -9,10 +9,14 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "#base/free-port.test-suite.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import { credentialsOf } from "../../scripts/kubeconfig.ts";
 import type { Credentials } from "../../scripts/kubeconfig.ts";
 import { untilReady } from "../../scripts/serving.ts";
 import { processorMsOf } from "../datastore/process-time.ts";
+import { Connections } from "./connections.ts";
+import type { Request } from "./connections.ts";
+import { configMaps } from "./load.ts";
 import type { Probe } from "./probe.ts";
 
 const program = new URL("../../src/main/trivet.ts", import.meta.url).pathname;
@@ -53,6 +57,18 @@ export class ApiProcess {
 
   get credentials(): Credentials {
     return credentialsOf(join(this.directory, "kubeconfig"));
+  }
+
+  /** Among the cluster's settings. A server that runs alone does not get those of a new cluster by itself. */
+  async switchOn(...keys: string[]): Promise<void> {
+    const data = Object.fromEntries(keys.map((key) => [key, "on"]));
+    const body = JSON.stringify({ metadata: { name: settingsName }, data });
+    await this.call({ method: "POST", path: configMaps(settingsNamespace), body });
+  }
+
+  async call(request: Request): Promise<void> {
+    const connections = new Connections(this.credentials, 1);
+    await connections.call(request).finally(() => connections.close());
   }
 
   /** Delays are those since the last question. */

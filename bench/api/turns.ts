@@ -27,6 +27,7 @@ export interface Series extends Figure {
 export async function takeTurns(
   contenders: readonly Contender[],
   { objects, rounds }: { objects: number; rounds: number },
+  works: readonly Work[] = apiWork(objects),
 ): Promise<Series[][]> {
   const players = contenders.map(({ credentials, pids }) => ({
     connections: new Connections(credentials),
@@ -34,7 +35,7 @@ export async function takeTurns(
     series: [] as Series[],
   }));
   for (const { connections } of players) await prepare(connections, objects);
-  for (const [index, work] of apiWork(objects).entries()) {
+  for (const [index, work] of works.entries()) {
     note(work.figures[0]!.what);
     using _crowd = crowd(work);
     for (const { series } of players)

@@ -50,6 +50,20 @@ export function apiWork(objects: number): Work[] {
   ];
 }
 
+/** Creations alone: audit and encryption are about Secrets. */
+export function creationWork(count: number): Work[] {
+  const data = { filler: Buffer.alloc(768).toString("base64") };
+  const secret: Requests = (index, turn) => ({
+    method: "POST",
+    path: "/api/v1/namespaces/made/secrets",
+    body: JSON.stringify({ metadata: { name: `${turn}-${index}` }, data }),
+  });
+  return [
+    rate("ConfigMaps, 64 at once", count, (index, turn) => creation("made", `${turn}-${index}`)),
+    rate("Secrets, 64 at once", count, secret),
+  ];
+}
+
 function latency(what: string, count: number, parallel: number, requests: Requests): Work {
   return {
     figures: [{ what: `${what}, p50`, unit: "ms" }],

@@ -98,6 +98,16 @@ export const settings = {
     value.textOrOff,
     'how far undelete and rollback reach: 12h, 30d, or "off"',
   ),
+  "audit-log": setting(
+    "<on|off>",
+    value.yesOrNo,
+    "whether the default audit policy holds on nodes without audit settings of their own",
+  ),
+  "priority-and-fairness": setting(
+    "<on|off>",
+    value.yesOrNo,
+    "whether FlowSchemas and priority levels are enforced",
+  ),
   "release-source": setting(
     "<place>",
     value.pathOrUrl,

@@ -21,7 +21,14 @@ import { managerOf, readWriteOptions, sentOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
 import { newUid } from "#base/uid.ts";
 import { randomSuffix } from "#resources/generated.ts";
-import { ensureNamespace, normalForm, strategyContext, throwIfInvalid, warnOf, withVersionAnnotations } from "./write.ts";
+import {
+  ensureNamespace,
+  normalForm,
+  strategyContext,
+  throwIfInvalid,
+  warnOf,
+  withVersionAnnotations,
+} from "./write.ts";
 
 const generateAttempts = 8;
 const maxGeneratedBase = 58;
@@ -141,7 +148,13 @@ async function storeCandidate(
     const normal = normalForm(resource, candidate);
     const stored = await storedObject(resource, normal);
     try {
-      return await core.store.create(place, stored, { dryRun, fenceTerm, witness: request.audit, companions, writer });
+      return await core.store.create(place, stored, {
+        dryRun,
+        fenceTerm,
+        witness: request.audit,
+        companions,
+        writer,
+      });
     } catch (error) {
       if (!(error instanceof ReservationTaken) || attempt === generateAttempts) throw error;
     }

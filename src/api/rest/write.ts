@@ -13,7 +13,10 @@ import type { WriteOptions } from "./write-options.ts";
 import { newUid } from "#base/uid.ts";
 
 /** The metadata, with annotations for what the object's version alone can't say. Its writer owns them. */
-export function withVersionAnnotations({ kind, conversion }: Resource, object: KubeObject): KubeObject["metadata"] {
+export function withVersionAnnotations(
+  { kind, conversion }: Resource,
+  object: KubeObject,
+): KubeObject["metadata"] {
   if (conversion === undefined || kind.versionAnnotations === undefined) return object.metadata;
   const { annotations } = conversion.fromStorage(conversion.toStorage(structuredClone(object))).metadata;
   return annotations === undefined ? object.metadata : { ...object.metadata, annotations };

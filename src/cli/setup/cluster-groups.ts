@@ -1,4 +1,6 @@
 /** Settings of the whole cluster. Each also has a command; whichever changed it last holds. */
+import { auditKey } from "#audit/default-policy.ts";
+import { flowControlKey } from "#base/flow-control.ts";
 import { podFailoverSeconds } from "#base/pod-failover.ts";
 import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
 import type { SharedTokenChange } from "#cluster/shared-token.ts";
@@ -90,6 +92,21 @@ const undoHistory: Group = {
   },
 };
 
+/** It stays when it leaves the file: its default depends on the release that made the cluster. */
+function switchGroup(key: typeof auditKey | typeof flowControlKey): Group {
+  return {
+    ...ofCluster,
+    name: key,
+    keys: [key],
+    prepare({ [key]: isOn }, { dataDir }) {
+      if (isOn === undefined) return stays;
+      const state = isOn ? "on" : "off";
+      const send = () => withAdminClient(dataDir, (client) => writeSetting(client, key, state));
+      return { facts: single(state), isAtomic: true, send };
+    },
+  };
+}
+
 const addons: Group = {
   ...ofCluster,
   name: "addons",
@@ -111,4 +128,11 @@ const addons: Group = {
   }),
 };
 
-export const clusterGroups = [tokens, voters, podFailover, undoHistory, addons];
+export const clusterGroups = [
+  tokens,
+  voters,
+  podFailover,
+  undoHistory,
+  ...([auditKey, flowControlKey] as const).map(switchGroup),
+  addons,
+];

@@ -1,0 +1,54 @@
+/** Encryption at rest and the audit log on three nodes, while the leader dies. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import test from "node:test";
+import type { EncryptionStatus } from "#encryption/management.ts";
+import { skipUnlessLong, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+
+test(
+  "a rotation outlives the leader, and the audit log goes to the output",
+  { skip: skipUnlessLong },
+  async (t) => {
+    const lab = await TestLab.up(3, 0, 0, ["--audit-log-path", "-"]);
+    t.after(() => TestLab.down());
+    const names = Array.from({ length: 300 }, (_, index) => `secret-${index}`);
+    await lab.kubectl.apply(
+      ...names.map((name) => ({
+        apiVersion: "v1",
+        kind: "Secret",
+        metadata: { name },
+        stringData: { name },
+      })),
+    );
+    assert.match(readFileSync("/var/lib/trivet-lab/logs/n1.log", "utf8"), /^\{"kind":"Event".*"secret-0"/m);
+
+    const leader = await lab.leader();
+    const other = leader === "n1" ? "n2" : "n1";
+    const statusOn = async (node: string): Promise<EncryptionStatus> =>
+      JSON.parse((await lab.exec(node, "encryption", "status", "--format", "json")).stdout);
+    const before = await statusOn(other);
+    lab.talkTo(other);
+    const version = () =>
+      lab.kubectl.ok(["get", "secret", "secret-0", "-o", "jsonpath={.metadata.resourceVersion}"]);
+    const written = await version();
+    const rotation = lab.exec(other, "encryption", "rotate");
+    await waitFor("the first Secret to be written anew", async () => (await version()) !== written);
+    process.kill(lab.node(leader).pid, "SIGKILL");
+    const { code, stderr } = await rotation;
+    assert.equal(code, 0, stderr);
+
+    for (const { name } of lab.nodes) {
+      lab.talkTo(name);
+      const list = ["get", "secrets", "-o", "jsonpath={.items[*].data.name}"];
+      const values = await waitFor(
+        `${name} to serve`,
+        async () => (await lab.kubectl.run(list)).stdout || undefined,
+      );
+      assert.deepEqual(values.split(" ").map(atob), names.toSorted());
+      const { secrets, objects } = await statusOn(name);
+      assert.notEqual(secrets, before.secrets);
+      assert.deepEqual(Object.keys(objects), [secrets]);
+    }
+  },
+);
