@@ -14,6 +14,7 @@ import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { Client, Informer } from "#client/types.ts";
+import { PluginRegistry } from "#plugins/registry.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import { rotateLogs } from "./container-logs.ts";
@@ -63,6 +64,8 @@ export interface AgentOptions {
   containerdSocket: string;
   /** The agent's own directory; pods' files are below it. */
   dataDir: string;
+  /** What plugins know as /var/lib/kubelet. Default: `dataDir`. */
+  kubeletDir?: string;
   logger: Logger;
   clock?: Clock;
   random?: Random;
@@ -119,7 +122,7 @@ export interface Agent {
 
 /** Starts once containerd answers; rejects if it doesn't. The API may come later. */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
-  const paths = new AgentPaths(options.dataDir, options.logDir, options.nodeLogDir);
+  const paths = new AgentPaths(options.dataDir, options.logDir, options.nodeLogDir, options.kubeletDir);
   await mkdir(paths.logDir, { recursive: true, mode: 0o755 });
   await mkdir(paths.dataDir, { recursive: true });
   const agent = new NodeAgent(options, paths, await readMachine(options.dataDir));
@@ -144,6 +147,7 @@ class NodeAgent implements Agent {
   #services: IndexedInformer<Service>;
   #registration: Registration;
   #upkeep: Upkeep;
+  #plugins: PluginRegistry;
   #server: AgentServer | undefined;
   #imageSharing: ImageSharing | undefined;
   #logTimer: Timer | undefined;
@@ -230,6 +234,12 @@ class NodeAgent implements Agent {
       startLimit: new Semaphore(4),
     };
     this.#workers = new PodWorkers(this.#context);
+    this.#plugins = new PluginRegistry({
+      directory: join(paths.kubeletDir, "plugins_registry"),
+      handlers: {},
+      clock,
+      logger,
+    });
     this.#upkeep = new Upkeep(this.#context, {
       intervalMs: options.upkeepIntervalMs ?? 10_000,
       containerdSocket: options.containerdSocket,
@@ -304,6 +314,7 @@ class NodeAgent implements Agent {
     );
     await this.#attachFencing();
     this.#registration.start();
+    this.#plugins.start();
     this.#keepLogsSmall();
     this.#upkeep.start();
     void this.#workers.follow(this.#pods);
@@ -319,6 +330,7 @@ class NodeAgent implements Agent {
     this.#pods.stop();
     this.#services.stop();
     this.#registration.close();
+    this.#plugins.close();
     const { cache, probes, references, runtime, recorder } = this.#context;
     cache.close();
     probes.close();

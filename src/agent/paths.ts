@@ -5,13 +5,19 @@ import type { Pod } from "./types.ts";
 /** The longest name that a file can have. */
 export const nameBytesMax = 255;
 
+/** Where the manifests of drivers and device plugins expect the kubelet's files, whatever the data directory is. */
+export const machineKubeletDir = "/var/lib/kubelet";
+
 export class AgentPaths {
+  /** What is shared with plugins: their sockets, and the volumes that they mount. */
+  readonly kubeletDir: string;
   readonly dataDir: string;
   readonly logDir: string;
   /** The machine's /var/log and the places in it where collectors look. Undefined: logs stay in `logDir`. */
   readonly sharedLogs: { root: string; pods: string; containers: string } | undefined;
 
-  constructor(dataDir: string, logDir: string, nodeLogDir?: string) {
+  constructor(dataDir: string, logDir: string, nodeLogDir?: string, kubeletDir = dataDir) {
+    this.kubeletDir = kubeletDir;
     this.dataDir = dataDir;
     this.logDir = logDir;
     this.sharedLogs =

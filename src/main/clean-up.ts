@@ -12,7 +12,7 @@ import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 import { detachMountsBelow } from "#files/host-mounts.ts";
 import { removeLogsExcept } from "#agent/log-directories.ts";
-import { AgentPaths } from "#agent/paths.ts";
+import { AgentPaths, machineKubeletDir } from "#agent/paths.ts";
 import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
@@ -24,6 +24,8 @@ import { stopPods } from "./stop-pods.ts";
 const sharedDirectories = [
   "/var/log/pods",
   "/var/log/containers",
+  join(machineKubeletDir, "plugins_registry"),
+  machineKubeletDir,
   "/var/lib/cni/results",
   "/var/lib/cni",
   "/opt/containerd/bin",

@@ -7,6 +7,7 @@ import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { readHostDns } from "#agent/host-dns.ts";
 import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
+import { machineKubeletDir } from "#agent/paths.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
@@ -73,6 +74,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     nodeIPs: [identity.address],
     containerdSocket: containerd.socket,
     dataDir: paths.agent,
+    kubeletDir: machineKubeletDir,
     logDir: paths.podLogs,
     nodeLogDir: "/var/log",
     serving: {

@@ -29,6 +29,7 @@ await Promise.all([
   import("./stop-pods.ts"),
   import("#agentconfig/follow.ts"),
   import("./images.ts"),
+  import("#plugins/handshake.ts"),
   import("#agent/image-sharing/member.ts"),
   import("#agent/image-sharing/catalogue-route.ts"),
   import("#addons/registry/registry.ts"),

@@ -4,7 +4,8 @@
  */
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
+import { callService, errorText, openService } from "#client/grpc.ts";
+import type { Service } from "#client/grpc.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import { snapshotter } from "../containerd-config.ts";
 import type {
@@ -24,19 +25,6 @@ import type {
 
 const deadlineMs = 120_000;
 const pullDeadlineMs = 30 * 60_000;
-
-type Call = (
-  request: unknown,
-  metadata: grpc.Metadata,
-  options: { deadline: number },
-  callback: (error: grpc.ServiceError | null, response: never) => void,
-) => grpc.ClientUnaryCall;
-type Service = grpc.Client & Record<string, Call | undefined>;
-type ServiceConstructor = new (
-  address: string,
-  credentials: grpc.ChannelCredentials,
-  options: grpc.ClientOptions,
-) => Service;
 
 export class RuntimeClient {
   #runtime: Service;
@@ -306,8 +294,7 @@ export class RuntimeClient {
   }
 
   #open(file: string, name: string): Service {
-    const Constructor = serviceConstructor(file, name.split("."));
-    return new Constructor(`unix://${this.#socketPath}`, grpc.credentials.createInsecure(), channelOptions);
+    return openService({ file: join(import.meta.dirname, file), name }, this.#socketPath);
   }
 
   #watch(topics: string, onEvent: () => void, onEnd: () => void): () => void {
@@ -355,65 +342,11 @@ export function isDeadlineExceeded(error: unknown): boolean {
   return (error as { code?: number } | undefined)?.code === grpc.status.DEADLINE_EXCEEDED;
 }
 
-/** The error in the words that upstream's events use. */
-export function errorText(error: unknown): string {
-  const { code, details } = error as { code?: number; details?: string };
-  if (code !== undefined && details !== undefined)
-    return `rpc error: code = ${codeNames[code] ?? "Unknown"} desc = ${details}`;
-  return error instanceof Error ? error.message : String(error);
-}
+export { errorText };
 
 /** Only what the runtime itself said, as a container's status shows it. */
 export function errorDetails(error: unknown): string {
   return (error as { details?: string }).details ?? errorText(error);
-}
-
-const codeNames: Record<number, string> = {
-  1: "Canceled",
-  2: "Unknown",
-  3: "InvalidArgument",
-  4: "DeadlineExceeded",
-  5: "NotFound",
-  6: "AlreadyExists",
-  7: "PermissionDenied",
-  8: "ResourceExhausted",
-  9: "FailedPrecondition",
-  10: "Aborted",
-  11: "OutOfRange",
-  12: "Unimplemented",
-  13: "Internal",
-  14: "Unavailable",
-  15: "DataLoss",
-  16: "Unauthenticated",
-};
-
-const channelOptions: grpc.ClientOptions = {
-  "grpc.default_authority": "localhost",
-  "grpc.enable_channelz": 0,
-  "grpc.max_receive_message_length": 64 * 1024 * 1024,
-  "grpc.initial_reconnect_backoff_ms": 100,
-  "grpc.min_reconnect_backoff_ms": 100,
-  "grpc.max_reconnect_backoff_ms": 1000,
-};
-
-const constructors = new Map<string, grpc.GrpcObject>();
-
-function serviceConstructor(file: string, path: string[]): ServiceConstructor {
-  let root = constructors.get(file);
-  if (!root) {
-    const definition = loadSync(join(import.meta.dirname, file), {
-      longs: String,
-      enums: String,
-      defaults: true,
-      arrays: true,
-      objects: true,
-    });
-    root = grpc.loadPackageDefinition(definition);
-    constructors.set(file, root);
-  }
-  let node: unknown = root;
-  for (const step of path) node = (node as Record<string, unknown>)[step];
-  return node as ServiceConstructor;
 }
 
 function inCriNamespace(): grpc.Metadata {
@@ -428,17 +361,8 @@ function call<T>(
   request: unknown,
   limit: number | AbortSignal = deadlineMs,
 ): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const invoke = service[method] as Call;
-    const [deadline, signal] = typeof limit === "number" ? [Date.now() + limit] : [Infinity, limit];
-    const cancel = () => running.cancel();
-    const running = invoke.call(service, request, inCriNamespace(), { deadline }, (error, response) => {
-      signal?.removeEventListener("abort", cancel);
-      if (error) reject(error);
-      else resolve(response as T);
-    });
-    signal?.addEventListener("abort", cancel);
-  });
+  const options = typeof limit === "number" ? { limitMs: limit } : { signal: limit };
+  return callService(service, method, request, { ...options, metadata: inCriNamespace() });
 }
 
 /** For a service whose calls all have one answer. Its methods begin with a capital, those of the client don't. */

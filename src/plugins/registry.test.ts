@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { until } from "#base/until.test-suite.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Plugin, PluginHandler } from "./handshake.ts";
+import { serveRegistrar } from "./plugin-server.test-suite.ts";
+import { PluginRegistry } from "./registry.ts";
+
+test("a plugin is registered while its socket is there, and anew when that is replaced", async (t) => {
+  const { directory, log, registry, serve } = await setUp(t);
+  const early = await serve("early.sock", { name: "early" });
+  registry.start();
+  await until(() => early.verdicts.length === 1, "the verdict");
+  await mkdir(join(directory, "below"));
+  const late = await serve("below/late.sock", { name: "late", endpoint: "/elsewhere" });
+  await until(() => late.verdicts.length === 1, "the verdict");
+  const second = await serve("early.sock", { name: "early" });
+  await until(() => second.verdicts.length === 1, "the verdict");
+  await late.close();
+  await until(() => log.length === 5, "the deregistration");
+  const own = `+early ${directory}/early.sock`;
+  assert.deepEqual(log, [own, "+late /elsewhere", "-early", own, "-late"]);
+  assert.deepEqual([...early.verdicts, ...late.verdicts, ...second.verdicts], ["", "", ""]);
+});
+
+test("who is refused hears why, and holds up nobody", async (t) => {
+  const { directory, log, registry, serve } = await setUp(t);
+  registry.start();
+  await serve("hangs.sock", { name: "hangs" });
+  await serve(".hidden.sock", { name: "hidden" });
+  const refused = [
+    await serve("a.sock", { type: "constructor" }),
+    await serve("b.sock", { supportedVersions: [] }),
+    await serve("c.sock", { name: "fails" }),
+  ];
+  await until(() => refused.every(({ verdicts }) => verdicts.length > 0), "the verdicts");
+  assert.deepEqual(
+    refused.map(({ verdicts }) => verdicts[0]?.replace("RegisterPlugin error -- ", "")),
+    [
+      `no handler registered for plugin type: constructor at socket ${directory}/a.sock`,
+      "plugin validation failed with err: no version",
+      "plugin registration failed with err: broken",
+    ],
+  );
+  assert.ok(!log.some((line) => line.startsWith("+")));
+});
+
+async function setUp(t: TestContext) {
+  const directory = await mkdtemp(join(tmpdir(), "plugins-"));
+  const log: string[] = [];
+  const handler: PluginHandler = {
+    validate: ({ supportedVersions }) => assert.ok(supportedVersions.length > 0, "no version"),
+    async register({ name, endpoint }) {
+      if (name === "hangs") await new Promise(() => undefined);
+      if (name === "fails") throw new Error("broken");
+      log.push(`+${name} ${endpoint}`);
+    },
+    deregister: async ({ name }) => void log.push(`-${name}`),
+  };
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const handlers = { Test: async () => handler };
+  const registry = new PluginRegistry({ directory, handlers, clock: systemClock, logger });
+  t.after(() => registry.close());
+  t.after(() => rm(directory, { recursive: true }));
+  const serve = async (file: string, plugin: Partial<Plugin>) => {
+    const usual = { type: "Test", name: "a", endpoint: "", supportedVersions: ["1"] };
+    const server = await serveRegistrar(join(directory, file), { ...usual, ...plugin });
+    t.after(() => server.close());
+    return server;
+  };
+  return { directory, log, registry, serve };
+}
