@@ -1,6 +1,7 @@
 /** AES-GCM with a random nonce, laid out as upstream's: nonce, ciphertext, tag. */
 import type { CipherGCMTypes } from "node:crypto";
-import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
+import { createCipheriv, createDecipheriv } from "node:crypto";
+import { systemRandom } from "#client/system-clock.ts";
 import type { Provider } from "./provider.ts";
 
 const nonceBytes = 12;
@@ -17,7 +18,7 @@ export function gcmProvider(prefix: string, secret: Uint8Array): Provider {
 
 /** `context` is a byte string that is authenticated and not stored. */
 export function encryptGcm(secret: Uint8Array, plain: Uint8Array, context: string): Buffer {
-  const nonce = randomBytes(nonceBytes);
+  const nonce = systemRandom.bytes(nonceBytes);
   const cipher = createCipheriv(algorithmFor(secret), secret, nonce, { authTagLength });
   cipher.setAAD(Buffer.from(context, "latin1"));
   return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
