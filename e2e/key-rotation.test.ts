@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test from "node:test";
+import { changeNodeSettings } from "#cluster/node-settings.ts";
 import type { EncryptionStatus } from "#encryption/management.ts";
 import { skipUnlessLong, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
@@ -10,9 +11,13 @@ test(
   "a rotation outlives the leader, and the audit log goes to the output",
   { skip: skipUnlessLong },
   async (t) => {
-    const lab = await TestLab.up(3, 0, 0, ["--audit-log-path", "-"]);
+    const lab = await TestLab.up(3);
     t.after(() => TestLab.down());
-    const names = Array.from({ length: 300 }, (_, index) => `secret-${index}`);
+    await lab.do("stop", "n1");
+    changeNodeSettings(lab.node("n1").dataDir, { apiServer: { "audit-log-path": "-" } });
+    await lab.do("start", "n1");
+    await waitFor("n1 to serve", async () => (await lab.kubectl.run(["get", "--raw", "/readyz"])).code === 0);
+    const names = Array.from({ length: 600 }, (_, index) => `secret-${index}`);
     await lab.kubectl.apply(
       ...names.map((name) => ({
         apiVersion: "v1",
@@ -21,7 +26,10 @@ test(
         stringData: { name },
       })),
     );
-    assert.match(readFileSync("/var/lib/trivet-lab/logs/n1.log", "utf8"), /^\{"kind":"Event".*"secret-0"/m);
+    assert.match(
+      readFileSync("/var/lib/trivet-lab/logs/n1-trivet.log", "utf8"),
+      /^\{"kind":"Event".*"secret-0"/m,
+    );
 
     const leader = await lab.leader();
     const other = leader === "n1" ? "n2" : "n1";
@@ -34,9 +42,10 @@ test(
     const written = await version();
     const rotation = lab.exec(other, "encryption", "rotate");
     await waitFor("the first Secret to be written anew", async () => (await version()) !== written);
-    process.kill(lab.node(leader).pid, "SIGKILL");
+    await lab.do("kill", leader);
     const { code, stderr } = await rotation;
     assert.equal(code, 0, stderr);
+    await lab.do("start", leader);
 
     for (const { name } of lab.nodes) {
       lab.talkTo(name);
