@@ -88,6 +88,16 @@ test("a NodePort answers on every node, and keeps the source where the policy sa
   assert.equal(await askFromMachine(lab.host("n1").address, 30081), "");
 });
 
+test("a load balancer's address needs no node port, may be a node's own, and admits its source ranges alone", async () => {
+  const [n1, n2] = [lab.host("n1").address, lab.host("n2").address];
+  await publish({ balancedFor: [`${lab.machineAddress}/32`, "10.42.0.0/16"] });
+  await eventually(async () => assert.equal(await askFromMachine(n2, 80), `b1 ${lab.machineAddress}`));
+  await eventually(async () => assert.equal(await ask("a1", n1, 80), `b1 ${ip("a1")}`));
+  const silent = [askFromMachine(n1, 80), askFromHost("n2", n2, 80), askFromHost("n3", n2, 80)];
+  assert.deepEqual(await Promise.all(silent), ["", "", ""]);
+  await publish();
+});
+
 test("a Service without endpoints refuses at once", async () => {
   const refusals = [
     await inPod("a1", client("10.43.0.101", 80)),
@@ -415,7 +425,7 @@ async function hold(pod: string, address: string, count: number): Promise<void> 
 /** Where the host's connection tracking leads TCP to a Service's address. */
 async function flowsOf(host: string, address: string, isAnswered = true): Promise<Set<string>> {
   const script = `const { deleteFlows } = await import("${source}/../src/network/kernel/flows.ts");
-    await deleteFlows({ protocol: "tcp" }, ({ destination, target, isAnswered }) => {
+    await deleteFlows({ family: "IPv4", protocol: "tcp" }, ({ destination, target, isAnswered }) => {
       if (destination.ip === "${address}" && isAnswered === ${isAnswered}) console.log(target.ip);
       return false;
     });`;
@@ -473,10 +483,18 @@ interface Published {
   policies?: object[];
   /** The pods of one more Service. */
   moving?: string[];
+  /** The source ranges of one more Service, which has the addresses of n1 and n2. */
+  balancedFor?: string[];
 }
 
 /** Gives all nodes the same objects. */
-async function publish({ without = [], policies = [], moving, ranges = [] }: Published = {}): Promise<void> {
+async function publish({
+  without = [],
+  policies = [],
+  moving,
+  ranges = [],
+  balancedFor,
+}: Published = {}): Promise<void> {
   const objects = {
     "/api/v1/nodes": lab.hosts.map(({ name, address, index }) => ({
       metadata: { name },
@@ -507,6 +525,7 @@ async function publish({ without = [], policies = [], moving, ranges = [] }: Pub
       service("self", "10.43.0.102", { type: "NodePort", externalTrafficPolicy: "Local" }, 30081),
       service("sticky", "10.43.0.103", { sessionAffinity: "ClientIP" }),
       ...(ranges.length > 0 ? [service("added", "10.44.0.5", {})] : []),
+      ...(balancedFor ? [balanced(balancedFor)] : []),
       // nft by itself would read the address as 10.43.0.9.
       ...(moving
         ? [service("moving", "10.43.0.011", { type: "NodePort", externalIPs: ["10.66.77.200"] }, 30082)]
@@ -517,6 +536,7 @@ async function publish({ without = [], policies = [], moving, ranges = [] }: Pub
       slice("moving", moving ?? []),
       slice("all", ["a1", "c1"]),
       slice("self", ["b1"]),
+      slice("balanced", ["b1"]),
       slice("added", ["c1"]),
       slice("sticky", ["a1", "a2", "b1", "c1"]),
     ],
@@ -532,6 +552,11 @@ async function publish({ without = [], policies = [], moving, ranges = [] }: Pub
       metadata: { name, namespace: "default" },
       spec: { clusterIP, clusterIPs: [clusterIP], ports, ...spec },
     };
+  }
+  function balanced(loadBalancerSourceRanges: string[]) {
+    const spec = { type: "LoadBalancer", externalTrafficPolicy: "Local", loadBalancerSourceRanges };
+    const ingress = ["n1", "n2"].map((name) => ({ ip: lab.host(name).address, ipMode: "VIP" }));
+    return { ...service("balanced", "10.43.0.104", spec), status: { loadBalancer: { ingress } } };
   }
   function slice(name: string, names: string[]) {
     const present = names

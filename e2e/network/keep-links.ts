@@ -13,7 +13,7 @@ const nodes = [1, 2].map((index) => ({
   spec: { podCIDR: `10.42.${index}.0/24` },
   status: { addresses: [{ type: "InternalIP", address: `192.0.2.${index}` }] },
 }));
-const overlay = compileOverlay(nodes as Node[], { name: "n1", nodeIP: "192.0.2.1" })!;
+const overlay = compileOverlay(nodes as Node[], { name: "n1", nodeIP: "192.0.2.1", families: ["IPv4"] })!;
 let programs = 0;
 const keeper = new LinkKeeper({
   run(...call) {

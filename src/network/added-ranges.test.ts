@@ -3,7 +3,12 @@ import { test } from "node:test";
 import { sortRanges } from "./added-ranges.ts";
 
 test("a range is routed unless that would cut off nodes or pods", () => {
-  const node = { name: "n1", nodeIP: "192.0.2.1", clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  const node = {
+    name: "n1",
+    nodeIPs: ["192.0.2.1"],
+    clusterCidr: "10.42.0.0/16",
+    serviceCidr: "10.43.0.0/16",
+  };
   const clashing = [
     "0.0.0.0/0",
     "10.0.0.0/8",
@@ -21,4 +26,19 @@ test("a range is routed unless that would cut off nodes or pods", () => {
     "2001:db8::/64",
   ].map((cidr) => ({ metadata: {}, spec: { cidrs: [cidr] } }));
   assert.deepEqual(sortRanges(ranges, node, ["198.51.100.2"]), { routed: ["10.44.0.0/24"], clashing });
+});
+
+test("with both families, IPv6 ranges are routed by the same rule", () => {
+  const node = {
+    name: "n1",
+    nodeIPs: ["192.0.2.1", "2001:db8::1"],
+    clusterCidr: "10.42.0.0/16,fd42::/56",
+    serviceCidr: "10.43.0.0/16,fd43::/112",
+  };
+  const clashing = ["2001:db8::/64", "fd42:0:0:7::/64", "fe80::/64"];
+  const ranges = [...clashing, "fd43::/112", "fd44::/112"].map((cidr) => ({
+    metadata: {},
+    spec: { cidrs: [cidr] },
+  }));
+  assert.deepEqual(sortRanges(ranges, node, []), { routed: ["fd44::/112"], clashing });
 });

@@ -6,14 +6,19 @@ import { equalJson } from "#base/json.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { Client, Informer } from "#client/types.ts";
-import { type Cidr, cidrContains, formatCidr, parseCidr } from "#kinds/ip.ts";
+import { blocksIn, familiesIn, hostBlock } from "#kinds/ip-families.ts";
+import { type Cidr, cidrContains, formatCidr, parseCidr, widthOf } from "#kinds/ip.ts";
 import { type ServiceCidr, blocksOf } from "#kinds/networking/service-cidr.ts";
 import { peerAddresses } from "./compile-overlay.ts";
-import type { ProxyNode } from "./compile-rules.ts";
 import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
 
-type Place = Pick<ProxyNode, "serviceCidr" | "clusterCidr"> & { name: string; nodeIP: string };
+interface Place {
+  name: string;
+  nodeIPs: readonly string[];
+  serviceCidr: string;
+  clusterCidr: string;
+}
 
 export interface AddedRangesOptions {
   client: Client;
@@ -74,13 +79,24 @@ export function sortRanges(
   node: Place,
   peerIPs: readonly string[],
 ): SortedRanges {
-  const hosts = [node.nodeIP, ...peerIPs].map((ip) => `${ip}/32`);
-  const inUse = ["127.0.0.0/8", node.clusterCidr, ...hosts].flatMap((each) => parseCidr(each) ?? []);
+  const hosts = [...node.nodeIPs, ...peerIPs].map(hostBlock);
+  const inUse = [
+    "127.0.0.0/8",
+    "::1/128",
+    "fe80::/10",
+    "ff00::/8",
+    ...blocksIn(node.clusterCidr),
+    ...hosts,
+  ].flatMap((each) => parseCidr(each) ?? []);
   const clashes = (block: Cidr): boolean =>
     inUse.some((each) => cidrContains(each, block) || cidrContains(block, each));
   const blocks = ranges
     .flatMap(blocksOf)
-    .filter((block) => block.family === 4 && block.bits < 31 && formatCidr(block) !== node.serviceCidr);
+    .filter(
+      (block) =>
+        familiesIn(node.serviceCidr).includes(`IPv${block.family}`) && block.bits < widthOf(block) - 1,
+    )
+    .filter((block) => !blocksIn(node.serviceCidr).includes(formatCidr(block)));
   const texts = (some: Cidr[]): string[] => [...new Set(some.map(formatCidr))].sort();
   return { routed: texts(blocks.filter((each) => !clashes(each))), clashing: texts(blocks.filter(clashes)) };
 }

@@ -5,11 +5,12 @@
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
+import { familyOf } from "#kinds/ip-families.ts";
 import { overlay } from "./compile-overlay.ts";
+import type { PodBlock } from "./compile-overlay.ts";
 
 export interface CniSettings {
-  podCIDR: string;
-  gatewayIP: string;
+  blocks: readonly PodBlock[];
   mtu: number;
   /** Where host-local remembers which addresses are taken. */
   dataDir: string;
@@ -23,7 +24,7 @@ const portmap = { type: "portmap", capabilities: { portMappings: true }, snat: t
 export const portmapConfig = { ...network, ...portmap };
 
 /** The network configuration list, by the CNI specification 1.0.0. */
-export function cniConflist({ podCIDR, gatewayIP, mtu, dataDir }: CniSettings): object {
+export function cniConflist({ blocks, mtu, dataDir }: CniSettings): object {
   return {
     ...network,
     plugins: [
@@ -32,14 +33,16 @@ export function cniConflist({ podCIDR, gatewayIP, mtu, dataDir }: CniSettings): 
         bridge: overlay.bridge,
         isGateway: true,
         hairpinMode: true,
-        // Pod addresses are to be seen as they are across nodes; compile-rules.ts hides them where they leave the cluster.
+        // Pod addresses are to be seen as they are across nodes; compile-hooks.ts hides them where they leave the cluster.
         ipMasq: false,
         mtu,
         ipam: {
           type: "host-local",
           dataDir,
-          ranges: [[{ subnet: podCIDR, gateway: gatewayIP }]],
-          routes: [{ dst: "0.0.0.0/0" }],
+          ranges: blocks.map(({ podCIDR, gatewayIP, lastPodIP }) => [
+            { subnet: podCIDR, gateway: gatewayIP, rangeEnd: lastPodIP },
+          ]),
+          routes: blocks.map(({ podCIDR }) => ({ dst: familyOf(podCIDR) === "IPv4" ? "0.0.0.0/0" : "::/0" })),
         },
       },
       portmap,

@@ -1,6 +1,6 @@
 /** What the CNI plugins have written down about this node's pods: who has which address, and what each asked for. */
 import { readFile, readdir, rm } from "node:fs/promises";
-import { isIPv4 } from "node:net";
+import { isIP } from "node:net";
 import { join } from "node:path";
 
 import { networkName } from "./cni-config.ts";
@@ -13,7 +13,7 @@ export interface AddressLease {
 
 /** As the CNI library keeps it for the day when the pod's network is taken down. */
 export interface Attachment {
-  capabilityArgs?: { portMappings?: object[] | null };
+  capabilityArgs?: { portMappings?: { HostIP?: string }[] | null };
   result: object;
 }
 
@@ -24,7 +24,7 @@ export async function readLeases(dataDir: string, isWanted = (_ip: string) => tr
   const directory = join(dataDir, networkName);
   const leases: AddressLease[] = [];
   for (const ip of (await readdir(directory).catch(unlessMissing)) ?? []) {
-    if (!isIPv4(ip) || !isWanted(ip)) continue;
+    if (isIP(ip) === 0 || !isWanted(ip)) continue;
     const path = join(directory, ip);
     const sandboxId = (await readFile(path, "utf8").catch(unlessMissing))?.split(/\s/)[0];
     if (sandboxId) leases.push({ ip, sandboxId, path });

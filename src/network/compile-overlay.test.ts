@@ -6,7 +6,7 @@ import type { OverlayState } from "./compile-overlay.ts";
 import type { Node } from "./objects.ts";
 
 const nothing: OverlayState = { routes: [], neighbours: [], forwarding: [] };
-const self = { name: "n1", nodeIP: "10.66.0.11" };
+const self = { name: "n1", nodeIP: "10.66.0.11", families: ["IPv4"] } as const;
 
 test("without a pod CIDR of its own a node has no overlay", () => {
   assert.equal(compileOverlay([node("n2", 2)], self), undefined);
@@ -15,12 +15,43 @@ test("without a pod CIDR of its own a node has no overlay", () => {
 
 test("each peer becomes a forwarding entry, a neighbour and a route", () => {
   const overlay = compileOverlay([node("n1", 1), node("n2", 2)], self)!;
-  assert.equal(overlay.gatewayIP, "10.42.1.1");
+  assert.equal(overlay.blocks[0]!.gatewayIP, "10.42.1.1");
   assert.equal(overlay.mac, "02:74:0a:2a:01:00");
   assert.deepEqual(overlayCommands(overlay, nothing), {
     bridge: ["fdb append 02:74:0a:2a:02:00 dev trivet-vxlan dst 10.66.0.12 self permanent"],
     ip: [
       "neigh replace 10.42.2.0 lladdr 02:74:0a:2a:02:00 dev trivet-vxlan nud permanent",
+      "route replace 10.42.2.0/24 via 10.42.2.0 dev trivet-vxlan onlink",
+    ],
+  });
+});
+
+test("one tunnel in the nodes' family carries both of the pods'", () => {
+  const dual = (index: number): Node => ({
+    metadata: { name: `n${index}` },
+    spec: { podCIDRs: [`fd42:0:0:${index}::/64`, `10.42.${index}.0/24`] },
+    status: {
+      addresses: [`10.66.0.1${index}`, `fd66:0::1${index}`].map((address) => ({
+        type: "InternalIP",
+        address,
+      })),
+    },
+  });
+  const overlay = compileOverlay([dual(1), dual(2)], {
+    name: "n1",
+    nodeIP: "fd66::11",
+    families: ["IPv6", "IPv4"],
+  })!;
+  assert.deepEqual(
+    overlay.blocks.map(({ gatewayIP }) => gatewayIP),
+    ["fd42:0:0:1::1", "10.42.1.1"],
+  );
+  assert.deepEqual(overlayCommands(overlay, nothing), {
+    bridge: ["fdb append 02:74:00:00:00:02 dev trivet-vxlan dst fd66::12 self permanent"],
+    ip: [
+      "neigh replace fe80::74:0:2 lladdr 02:74:00:00:00:02 dev trivet-vxlan nud permanent",
+      "route replace fd42:0:0:2::/64 via fe80::74:0:2 dev trivet-vxlan",
+      "neigh replace 10.42.2.0 lladdr 02:74:00:00:00:02 dev trivet-vxlan nud permanent",
       "route replace 10.42.2.0/24 via 10.42.2.0 dev trivet-vxlan onlink",
     ],
   });

@@ -7,7 +7,7 @@ import { compilePolicies } from "./compile-policies.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
 import { renderChange, renderRuleset } from "./ruleset.ts";
 
-const node = { name: "n1", ownServiceIPs: ["10.43.0.10"] };
+const node = { name: "n1", family: "IPv4", ownServiceIPs: ["10.43.0.10"] } as const;
 const namespaces: Namespace[] = [
   { metadata: { name: "shop", labels: { team: "a" } } },
   { metadata: { name: "ops", labels: { team: "b" } } },
@@ -115,7 +115,7 @@ test("leading zeros in a block are decimal", () => {
     [{ metadata, spec: { podSelector: {}, ingress: [{ from: [{ ipBlock }] }] } }],
     [{ metadata, spec: { nodeName: "n1", containers: [] }, status: { podIP: "10.42.1.2" } }],
     [],
-    { name: "n1", ownServiceIPs: [] },
+    { name: "n1", family: "IPv4", ownServiceIPs: [] },
   );
   assert.deepEqual(chains.get("ingress/shop/web")!.rules, [
     "ip saddr 10.0.0.0/8 ip saddr != 10.11.0.0/16 accept",

@@ -8,7 +8,10 @@
  * own traffic to its pods (probes), a pod to itself, and DNS at this node's own Service addresses.
  */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { type IpFamily, familyOf, ofFamily } from "#kinds/ip-families.ts";
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
+import { overlay } from "./compile-overlay.ts";
+import { type Dialect, dialects, neighbourDiscovery } from "./dialects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
 import { protocolOf } from "./objects.ts";
 import { emptyRuleset } from "./ruleset.ts";
@@ -16,11 +19,14 @@ import type { Ruleset } from "./ruleset.ts";
 
 export interface PolicyNode {
   name: string;
+  family: IpFamily;
   /** Service addresses that this node answers itself. */
   ownServiceIPs: readonly string[];
 }
 
-export const policyTable = "ip trivet-policies";
+export function policyTable(family: IpFamily): string {
+  return `${dialects[family].ip} trivet-policies`;
+}
 
 type Direction = "ingress" | "egress";
 type PolicySpec = NonNullable<NetworkPolicy["spec"]>;
@@ -32,9 +38,12 @@ interface Rule {
   ports: PolicyPort[];
 }
 
+type AddressedPod = Pod & { ip: string };
+
 interface View {
-  /** With an address of their own, on any node, by address. */
-  pods: Pod[];
+  family: IpFamily;
+  /** With an address of their own in that family, on any node, by address. */
+  pods: AddressedPod[];
   namespaces: ReadonlyMap<string, Namespace>;
 }
 
@@ -45,7 +54,8 @@ export function compilePolicies(
   node: PolicyNode,
 ): Ruleset {
   const view: View = {
-    pods: pods.filter(hasOwnAddress).sort((a, b) => (a.status!.podIP! < b.status!.podIP! ? -1 : 1)),
+    family: node.family,
+    pods: pods.flatMap((pod) => withOwnAddress(pod, node.family)).sort((a, b) => (a.ip < b.ip ? -1 : 1)),
     namespaces: new Map(namespaces.map((namespace) => [namespace.metadata.name!, namespace])),
   };
   const local = view.pods.filter((pod) => pod.spec?.nodeName === node.name);
@@ -57,7 +67,7 @@ export function compilePolicies(
       const selected = local.filter((pod) => selects(policy, pod));
       if (selected.length === 0) continue;
       const chain = policyChain(ruleset, policy, direction, selected, view);
-      for (const pod of selected) isolate(ruleset, pod.status!.podIP!, direction, chain);
+      for (const pod of selected) isolate(ruleset, pod.ip, direction, chain);
     }
     for (const [name, { rules }] of ruleset.chains)
       if (name.startsWith(`${direction}-pod/`)) rules.push("drop");
@@ -65,35 +75,46 @@ export function compilePolicies(
   return ruleset;
 }
 
+/** Pods have link-local addresses too, which the API does not know, and by which they would pass all policies. */
+const linkLocalDrops = ["saddr fe80::/10", "daddr fe80::/10", "daddr ff00::/8"].map(
+  (match) => `ip6 ${match} iifname "${overlay.bridge}" drop`,
+);
+
 function skeleton(node: PolicyNode): Ruleset {
-  const ruleset = emptyRuleset(policyTable);
+  const ruleset = emptyRuleset(policyTable(node.family));
+  const { ip, addressType } = dialects[node.family];
   for (const direction of ["egress", "ingress"])
     ruleset.collections.set(`${direction}-pods`, {
       type: "map",
-      declaration: "type ipv4_addr : verdict;",
+      declaration: `type ${addressType} : verdict;`,
       elements: new Map(),
     });
   ruleset.collections.set("selves", {
     type: "set",
-    declaration: "type ipv4_addr . ipv4_addr;",
+    declaration: `type ${addressType} . ${addressType};`,
     elements: new Map(),
   });
-  const free = ["ct state established,related accept", "ip saddr . ip daddr @selves accept"];
-  const own = node.ownServiceIPs.map((ip) => `ip daddr ${ip} accept`);
+  const first = [
+    "ct state established,related accept",
+    `${ip} saddr . ${ip} daddr @selves accept`,
+    ...(node.family === "IPv6" ? [`${neighbourDiscovery} accept`, ...linkLocalDrops] : []),
+  ];
+  const own = ofFamily(node.family, node.ownServiceIPs).map((address) => `${ip} daddr ${address} accept`);
   // Two chains at one hook: what the first accepts the second still sees.
   const chain = (hook: string, priority: number, rules: string[]) => ({
     hook: `type filter hook ${hook} priority ${priority}; policy accept;`,
-    rules: [...free, ...rules],
+    rules: [...first, ...rules],
   });
-  ruleset.chains.set("forward-egress", chain("forward", -20, ["ip saddr vmap @egress-pods"]));
-  ruleset.chains.set("forward-ingress", chain("forward", -10, ["ip daddr vmap @ingress-pods"]));
-  ruleset.chains.set("input-egress", chain("input", -20, [...own, "ip saddr vmap @egress-pods"]));
+  ruleset.chains.set("forward-egress", chain("forward", -20, [`${ip} saddr vmap @egress-pods`]));
+  ruleset.chains.set("forward-ingress", chain("forward", -10, [`${ip} daddr vmap @ingress-pods`]));
+  ruleset.chains.set("input-egress", chain("input", -20, [...own, `${ip} saddr vmap @egress-pods`]));
   return ruleset;
 }
 
 /** The pod may only do what the chains of its policies accept. */
 function isolate(ruleset: Ruleset, podIP: string, direction: Direction, policyChainName: string): void {
-  const name = `${direction}-pod/${podIP}`;
+  // A name can have no colon.
+  const name = `${direction}-pod/${podIP.replaceAll(":", "-")}`;
   const chain = ruleset.chains.get(name) ?? { rules: [] };
   chain.rules.push(`jump ${policyChainName}`);
   ruleset.chains.set(name, chain);
@@ -105,7 +126,7 @@ function policyChain(
   ruleset: Ruleset,
   policy: NetworkPolicy,
   direction: Direction,
-  selected: Pod[],
+  selected: AddressedPod[],
   view: View,
 ): string {
   const name = `${direction}/${policyName(policy)}`;
@@ -114,12 +135,14 @@ function policyChain(
     const peers =
       rule.peers.length === 0
         ? [""]
-        : rule.peers.map((peer, at) =>
+        : rule.peers.flatMap((peer, at) =>
             matchPeer(ruleset, policy, direction, peer, `${name}/${index}/${at}`, view),
           );
     const targets = direction === "ingress" ? selected : view.pods;
     const ports =
-      rule.ports.length === 0 ? [""] : matchPorts(ruleset, rule.ports, targets, `${name}/${index}`);
+      rule.ports.length === 0
+        ? [""]
+        : matchPorts(ruleset, rule.ports, targets, `${name}/${index}`, dialects[view.family]);
     for (const peer of peers)
       for (const port of ports) rules.push([peer, port, "accept"].filter((part) => part !== "").join(" "));
   });
@@ -134,15 +157,15 @@ function matchPeer(
   peer: Peer,
   id: string,
   view: View,
-): string {
-  const address = direction === "ingress" ? "ip saddr" : "ip daddr";
+): string[] {
+  const { ip, addressType } = dialects[view.family];
+  const address = `${ip} ${direction === "ingress" ? "saddr" : "daddr"}`;
   if (peer.ipBlock !== undefined) {
     const cidr = canonicalAddress(peer.ipBlock.cidr);
     const except = (peer.ipBlock.except ?? []).map(canonicalAddress);
     // One match each: in a set they must not overlap.
     const excluded = except.map((part) => ` ${address} != ${part}`).join("");
-    // An IPv6 block means no IPv4 address.
-    return cidr.includes(":") ? `${address} 0.0.0.0` : `${address} ${cidr}${excluded}`;
+    return familyOf(cidr) === view.family ? [`${address} ${cidr}${excluded}`] : [];
   }
   const elements = new Map<string, string>();
   for (const pod of view.pods) {
@@ -153,14 +176,20 @@ function matchPeer(
         : matchesLabelSelector(peer.namespaceSelector, view.namespaces.get(namespace)?.metadata.labels ?? {});
     const podFits =
       peer.podSelector === undefined || matchesLabelSelector(peer.podSelector, pod.metadata.labels ?? {});
-    if (namespaceFits && podFits) elements.set(pod.status!.podIP!, "");
+    if (namespaceFits && podFits) elements.set(pod.ip, "");
   }
-  ruleset.collections.set(`peers/${id}`, { type: "set", declaration: "type ipv4_addr;", elements });
-  return `${address} @peers/${id}`;
+  ruleset.collections.set(`peers/${id}`, { type: "set", declaration: `type ${addressType};`, elements });
+  return [`${address} @peers/${id}`];
 }
 
 /** Any of these matches will do. Names are looked up in the pods that are reached. */
-function matchPorts(ruleset: Ruleset, ports: PolicyPort[], targets: Pod[], id: string): string[] {
+function matchPorts(
+  ruleset: Ruleset,
+  ports: PolicyPort[],
+  targets: AddressedPod[],
+  id: string,
+  { ip, addressType }: Dialect,
+): string[] {
   const matches: string[] = [];
   const named = new Map<string, string>();
   let hasNamed = false;
@@ -172,28 +201,28 @@ function matchPorts(ruleset: Ruleset, ports: PolicyPort[], targets: Pod[], id: s
       matches.push(`${protocol} dport ${range}`);
     } else {
       hasNamed = true;
-      for (const [ip, number] of numbersOf(port, protocol, targets))
-        named.set(`${ip} . ${protocol} . ${number}`, "");
+      for (const [address, number] of numbersOf(port, protocol, targets))
+        named.set(`${address} . ${protocol} . ${number}`, "");
     }
   }
   if (hasNamed) {
     ruleset.collections.set(`ports/${id}`, {
       type: "set",
-      declaration: "type ipv4_addr . inet_proto . inet_service;",
+      declaration: `type ${addressType} . inet_proto . inet_service;`,
       elements: named,
     });
-    matches.push(`ip daddr . meta l4proto . th dport @ports/${id}`);
+    matches.push(`${ip} daddr . meta l4proto . th dport @ports/${id}`);
   }
   return matches;
 }
 
-function numbersOf(portName: string, protocol: string, pods: Pod[]): [ip: string, port: number][] {
+function numbersOf(portName: string, protocol: string, pods: AddressedPod[]): [ip: string, port: number][] {
   const found: [string, number][] = [];
   for (const pod of pods)
     for (const { ports = [] } of pod.spec?.containers ?? [])
       for (const port of ports)
         if (port.name === portName && protocolOf(port.protocol) === protocol)
-          found.push([pod.status!.podIP!, port.containerPort]);
+          found.push([pod.ip, port.containerPort]);
   return found;
 }
 
@@ -217,9 +246,12 @@ function selects(policy: NetworkPolicy, pod: Pod): boolean {
 }
 
 /** A finished pod's address may be another's by now; a host-network pod's is its node's. */
-function hasOwnAddress({ spec, status }: Pod): boolean {
-  const finished = status?.phase === "Succeeded" || status?.phase === "Failed";
-  return !finished && !spec?.hostNetwork && (status?.podIP?.includes(".") ?? false);
+function withOwnAddress(pod: Pod, family: IpFamily): AddressedPod[] {
+  const { spec, status } = pod;
+  if (status?.phase === "Succeeded" || status?.phase === "Failed" || spec?.hostNetwork) return [];
+  const addresses = [...(status?.podIPs ?? []), { ip: status?.podIP }].flatMap(({ ip }) => ip || []);
+  const [ip] = ofFamily(family, addresses.map(canonicalAddress));
+  return ip === undefined ? [] : [{ ...pod, ip }];
 }
 
 /** Unique, and short enough for the name of a chain (255 bytes with what stands around it). */

@@ -3,13 +3,16 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { compileRules } from "./compile-rules.ts";
-import type { ProxyNode } from "./compile-rules.ts";
+import type { ProxyNode } from "./compile-hooks.ts";
 import type { EndpointSlice, Service } from "./objects.ts";
 import { renderChange, renderRuleset } from "./ruleset.ts";
+import type { Ruleset } from "./ruleset.ts";
+import { serviceKeysOf } from "./service-port.ts";
+import { ServiceTable } from "./service-table.ts";
 
 const node: ProxyNode = {
   name: "n1",
+  family: "IPv4",
   clusterCidr: "10.42.0.0/16",
   serviceCidr: "10.43.0.0/16",
   ownServiceIPs: ["10.43.0.10"],
@@ -70,7 +73,7 @@ test("every kind of Service", () => {
   expectGolden("services.nft", renderRuleset(compileRules(services, slices, node)));
 });
 
-test("a new endpoint changes one chain", () => {
+test("a new endpoint changes elements, and the one chain of the node port", () => {
   const more = slice(
     "web",
     [{ name: "http", port: 8080 }],
@@ -123,6 +126,70 @@ test("ready endpoints come first, then terminating ones that still serve", () =>
     renderRuleset(compileRules([web], [draining], node)),
     /refused-ips \{ 10\.43\.0\.100 \. tcp \. 80 : goto refuse/,
   );
+});
+
+test("an endpoint that is not ready gets traffic only if it terminates, and then whatever its hints", () => {
+  const hinted = structuredClone(webSlice);
+  hinted.endpoints.forEach((endpoint, at) => (endpoint.hints = { forZones: [{ name: `zone-${at}` }] }));
+  const rules = (conditions: object) => {
+    for (const endpoint of hinted.endpoints) endpoint.conditions = conditions;
+    return renderRuleset(compileRules([web], [hinted], { ...node, zone: "zone-1" }));
+  };
+  assert.match(rules({ ready: false, terminating: true }), /numgen random mod 2/);
+  assert.doesNotMatch(rules({ ready: false, serving: true }), /numgen/);
+});
+
+test("a usual Service has no chain of its own, and shares those of others", () => {
+  const [one, two] = ["one", "two"].map((name, at) => service(name, `10.43.0.${at + 1}`, {}, [{ port: 80 }]));
+  const slices = ["one", "two"].map((name) => slice(name, [{ port: 8080 }], [["10.42.2.2", "n2"]]));
+  assert.doesNotMatch(change([one!], slices, [one!, two!], slices), /^(?!add element|$)/m);
+  assert.doesNotMatch(change([one!, two!], slices, [two!], slices), /^(?!delete element|$)/m);
+  assert.match(change([one!], slices, [], slices), /delete map ip trivet-services endpoints\/0/);
+});
+
+test("of two Services with one external address, the one that stays has it", () => {
+  const names = ["one", "two"];
+  const both = names.map((name, at) =>
+    service(name, `10.43.0.${at + 1}`, { externalIPs: ["192.0.2.7"] }, [{ port: 80 }]),
+  );
+  const slices = names.map((name) => slice(name, [{ port: 8080 }], [["10.42.2.2", "n2"]]));
+  assert.match(
+    change(both, slices, both.slice(0, 1), slices),
+    /add element .* 192.0.2.7 . tcp . 80 : goto external\/default\/one/,
+  );
+  assert.doesNotMatch(change(both, slices, both.slice(1), slices), /192.0.2.7/);
+});
+
+test("the table of IPv6 has that family's half of each Service", () => {
+  const spec = {
+    type: "LoadBalancer",
+    clusterIPs: ["10.43.0.100", "fd43:0::64"],
+    externalTrafficPolicy: "Local",
+    loadBalancerSourceRanges: ["198.51.100.0/24", "2001:db8::/64"],
+  };
+  const status = {
+    loadBalancer: {
+      ingress: [{ ip: "192.0.2.8" }, { ip: "2001:db8:1::8" }, { ip: "2001:db8:1::9", ipMode: "Proxy" }],
+    },
+  };
+  const services = [
+    { ...service("web", "10.43.0.100", spec, [{ name: "http", port: 80 }]), status },
+    service("sticky", "fd43::65", { sessionAffinity: "ClientIP" }, [{ port: 80 }]),
+    service("old", "10.43.0.101", {}, [{ port: 80 }]),
+  ];
+  const slices = [
+    webSlice,
+    slice("web", [{ name: "http", port: 8080 }], [["fd42:0:0:1::2", "n1"]]),
+    slice("sticky", [{ port: 8080 }], [["fd42:0:0:2::2", "n2"]]),
+  ];
+  const view = {
+    ...node,
+    family: "IPv6",
+    nodeIP: "2001:db8::1",
+    clusterCidr: "fd42::/56",
+    serviceCidr: "fd43::/112",
+  } as const;
+  expectGolden("services-ipv6.nft", renderRuleset(compileRules(services, slices, view)));
 });
 
 test("hints keep traffic in the zone, if every endpoint has one", () => {
@@ -191,7 +258,36 @@ function change(
   nextServices: Service[],
   nextSlices: EndpointSlice[],
 ): string {
-  return renderChange(compileRules(services, slices, node), compileRules(nextServices, nextSlices, node));
+  const table = new ServiceTable(node.family);
+  update(table, services, services, slices, node);
+  const before = table.parts.takeWhole();
+  update(table, [...services, ...nextServices], nextServices, nextSlices, node);
+  const transaction = table.parts.takeChange();
+  const whole = renderChange(before, compileRules(nextServices, nextSlices, node));
+  const words = (text: string) => text.split(/[\s,]+/).sort();
+  assert.deepEqual(words(transaction), words(whole), "the change of the parts is that of the whole");
+  return transaction;
+}
+
+function compileRules(services: Service[], slices: EndpointSlice[], view: ProxyNode): Ruleset {
+  const table = new ServiceTable(view.family);
+  update(table, services, services, slices, view);
+  return table.parts.takeWhole();
+}
+
+function update(
+  table: ServiceTable,
+  touched: Service[],
+  services: Service[],
+  slices: EndpointSlice[],
+  view: ProxyNode,
+): void {
+  const keyOf = ({ metadata }: Service) => `default/${metadata.name}`;
+  const source = {
+    service: (key: string) => services.find((each) => keyOf(each) === key),
+    slicesOf: (key: string) => slices.filter((each) => serviceKeysOf(each).includes(key)),
+  };
+  table.update(touched.map(keyOf), source, view);
 }
 
 function service(name: string, clusterIP: string, spec: object, ports: object[]): Service {
@@ -204,7 +300,7 @@ function service(name: string, clusterIP: string, spec: object, ports: object[])
 function slice(name: string, ports: object[], endpoints: [ip: string, nodeName: string][]): EndpointSlice {
   return {
     metadata: { name: `${name}-x`, namespace: "default", labels: { "kubernetes.io/service-name": name } },
-    addressType: "IPv4",
+    addressType: endpoints[0]?.[0].includes(":") ? "IPv6" : "IPv4",
     ports,
     endpoints: endpoints.map(([ip, nodeName]) => ({
       addresses: [ip],

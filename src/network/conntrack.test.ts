@@ -23,6 +23,12 @@ test("a traffic policy that becomes Local ends the flows to other nodes", () => 
   assert.deepEqual(stale([port("a", "b")], [local]), [toB]);
 });
 
+test("an endpoint that still serves while it terminates keeps its flows until it is gone", () => {
+  const draining = { ...port("b"), drainingEndpoints: port("a").endpoints };
+  assert.deepEqual(stale([port("a", "b")], [draining]), []);
+  assert.deepEqual(stale([draining], [port("b")]), [...toA, toNobody]);
+});
+
 test("a port of another protocol, or one more endpoint, disturbs nobody", () => {
   assert.deepEqual(stale([{ ...port("a"), protocol: "tcp" }], []), []);
   assert.deepEqual(stale([port("a")], [port("a", "b")]), []);
@@ -68,5 +74,6 @@ function port(...endpoints: string[]): ServicePort {
     affinitySeconds: undefined,
     endpoints: endpoints.map((ip) => ({ ip, port: 5353, local: false })),
     localEndpoints: [],
+    drainingEndpoints: [],
   };
 }

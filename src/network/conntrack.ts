@@ -15,11 +15,13 @@ export function targetsOf(ports: readonly ServicePort[], protocol: Protocol): Ta
   const targets = new Map<string, Set<string>>();
   for (const each of ports) {
     if (each.protocol !== protocol) continue;
-    const { port, endpoints, localEndpoints } = each;
-    const inside = each.internalLocal ? localEndpoints : endpoints;
+    const { port, endpoints, localEndpoints, drainingEndpoints } = each;
+    const inside = [...(each.internalLocal ? localEndpoints : endpoints), ...drainingEndpoints];
     targets.set(key({ ip: each.clusterIP, port }), new Set(inside.map(key)));
     // Under the policy Local too, the cluster's own clients are taken anywhere.
-    const outside = new Set([...endpoints, ...(each.externalLocal ? localEndpoints : [])].map(key));
+    const outside = new Set(
+      [...endpoints, ...drainingEndpoints, ...(each.externalLocal ? localEndpoints : [])].map(key),
+    );
     for (const ip of [...each.externalIPs, ...each.loadBalancerIPs]) targets.set(key({ ip, port }), outside);
     if (each.nodePort !== undefined) targets.set(`:${each.nodePort}`, outside);
   }

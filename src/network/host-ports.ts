@@ -3,35 +3,52 @@
  * the plugin write them again, and removes those that a pod left behind, which would hide its successor's.
  */
 import { findCniPlugins } from "#client/host-paths.ts";
+import { type IpFamily, familyOf, ipFamilies } from "#kinds/ip-families.ts";
 import { portmapConfig } from "./cni-config.ts";
 import { readAttachment, readLeases } from "./cni-state.ts";
 import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import { mappedSandboxes, withoutHostPorts, withoutOtherSandboxes } from "./host-port-rules.ts";
-import { readIptables, readTable } from "./iptables-tool.ts";
+import { readIptables } from "./iptables-tool.ts";
 
-export async function reconcileHostPorts(run: RunCommand, cniDataDir: string): Promise<void> {
+export async function reconcileHostPorts(
+  run: RunCommand,
+  cniDataDir: string,
+  families: readonly IpFamily[],
+): Promise<void> {
   // Rules first: a pod has its address before its rules, so one that is just starting is never taken for gone.
-  const tables = await readIptables(run, "nat");
+  const tables = await readIptables(run, "nat", families);
   const living = new Set((await readLeases(cniDataDir)).map(({ sandboxId }) => sandboxId));
-  const mapped = new Set(tables.flatMap(({ listing }) => mappedSandboxes(listing)));
+  const mapped = families.map(
+    (family) =>
+      new Set(tables.flatMap((table) => (table.family === family ? mappedSandboxes(table.listing) : []))),
+  );
   await attemptAll([
     ...tables.map((table) => () => table.change(withoutOtherSandboxes(table.listing, living))),
-    ...[...living].filter((id) => !mapped.has(id)).map((id) => () => mapAgain(run, id)),
+    ...[...living].map(
+      (id) => () =>
+        mapAgain(
+          run,
+          id,
+          families.filter((_, at) => !mapped[at]!.has(id)),
+        ),
+    ),
   ]);
 }
 
 export async function removeHostPorts(run: RunCommand): Promise<void> {
-  for (const table of await readIptables(run, "nat")) await table.change(withoutHostPorts(table.listing));
-  // To delete a chain the plugin first makes it, for IPv6 too. When it is cut off in between, the chain stays.
-  for (const table of await readTable(run, "ip6tables", "nat"))
+  // To delete a chain the plugin first makes it, in both families. When it is cut off in between, the chain stays.
+  for (const table of await readIptables(run, "nat", ipFamilies))
     await table.change(withoutHostPorts(table.listing));
 }
 
-async function mapAgain(run: RunCommand, sandboxId: string): Promise<void> {
+/** Unless the sandbox has no host port in any of the families that lack its rules. */
+async function mapAgain(run: RunCommand, sandboxId: string, lacking: readonly IpFamily[]): Promise<void> {
+  if (lacking.length === 0) return;
   const attachment = await readAttachment(sandboxId);
   const portMappings = attachment?.capabilityArgs?.portMappings;
-  if (!attachment || !portMappings?.length) return;
+  if (!attachment || !portMappings?.some(({ HostIP }) => !HostIP || lacking.includes(familyOf(HostIP))))
+    return;
   const config = { ...portmapConfig, runtimeConfig: { portMappings }, prevResult: attachment.result };
   const plugins = findCniPlugins();
   if (plugins === undefined) throw new Error("the CNI plugins are not installed");

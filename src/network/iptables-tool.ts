@@ -1,11 +1,14 @@
 /** Reads and changes a table of iptables. A host can have each table twice: in nftables, and in the legacy backend. */
+import type { IpFamily } from "#kinds/ip-families.ts";
 import { isNotInstalled } from "./command.ts";
 import type { RunCommand } from "./command.ts";
+import { dialects } from "./dialects.ts";
 import { legacyTables } from "./kernel/legacy-tables.ts";
 import { listTables } from "./kernel/nftables.ts";
 
 export interface IptablesTable {
-  tool: "iptables-nft" | "iptables-legacy" | "ip6tables";
+  family: IpFamily;
+  backend: "nft" | "legacy";
   /** What `iptables -S` prints. */
   listing: string;
   /** In one transaction. */
@@ -15,12 +18,18 @@ export interface IptablesTable {
 const awaitLock = ["--wait", "10"];
 
 /** From the backends that have it; no process is started for the others. */
-export async function readIptables(run: RunCommand, name: "filter" | "nat"): Promise<IptablesTable[]> {
-  const tools: IptablesTable["tool"][] = [];
-  if (listTables().some(({ table }) => table === `ip ${name}`)) tools.push("iptables-nft");
-  if (legacyTables().includes(name)) tools.push("iptables-legacy");
+export async function readIptables(
+  run: RunCommand,
+  name: "filter" | "nat",
+  families: readonly IpFamily[],
+): Promise<IptablesTable[]> {
   const tables: IptablesTable[] = [];
-  for (const tool of tools) tables.push(...(await readTable(run, tool, name)));
+  for (const family of families) {
+    if (listTables().some(({ table }) => table === `${dialects[family].ip} ${name}`))
+      tables.push(...(await readTable(run, { family, backend: "nft" }, name)));
+    if (legacyTables(family).includes(name))
+      tables.push(...(await readTable(run, { family, backend: "legacy" }, name)));
+  }
   return tables;
 }
 
@@ -28,11 +37,12 @@ export async function readIptables(run: RunCommand, name: "filter" | "nat"): Pro
 const notItsTable = /incompatible|Parsing nftables rule failed|can't initialize/;
 
 /** None where the tool or its table is not there. */
-export async function readTable(
+async function readTable(
   run: RunCommand,
-  tool: IptablesTable["tool"],
+  { family, backend }: Pick<IptablesTable, "family" | "backend">,
   name: "filter" | "nat",
 ): Promise<IptablesTable[]> {
+  const tool = `${dialects[family].ip}tables-${backend}`;
   const listing = await run(tool, [...awaitLock, "-t", name, "-S"]).catch((error: unknown) => {
     if (isNotInstalled(error) || notItsTable.test(String(error))) return "";
     throw error;
@@ -41,5 +51,5 @@ export async function readTable(
     if (lines.length > 0)
       await run(`${tool}-restore`, [...awaitLock, "--noflush"], `*${name}\n${lines.join("\n")}\nCOMMIT\n`);
   };
-  return /^-P /m.test(listing) ? [{ tool, listing, change }] : [];
+  return /^-P /m.test(listing) ? [{ family, backend, listing, change }] : [];
 }

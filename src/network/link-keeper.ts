@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 
 import type { Clock } from "#base/ports.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import type { RunCommand } from "./command.ts";
 import { overlay } from "./compile-overlay.ts";
 import type { Overlay } from "./compile-overlay.ts";
@@ -35,7 +36,7 @@ export class LinkKeeper {
   /** Resolves with the pods' MTU. Without `addedRanges`, their routes stay as they are. */
   async reconcile(desired: Overlay, addedRanges?: readonly string[]): Promise<number> {
     const { run, clock, services } = this.#options;
-    const state = JSON.stringify([desired, addedRanges, glance()]);
+    const state = JSON.stringify([desired, addedRanges, glance(desired)]);
     const atMs = clock.monotonicMs();
     if (this.#last?.state === state && atMs - this.#last.atMs < thoroughEveryMs) return this.#last.mtu;
     this.#last = undefined;
@@ -46,20 +47,29 @@ export class LinkKeeper {
     if (addedRanges !== undefined) await reconcileRangeRoutes(run, desired, addedRanges);
     await reconcileVxlan(run, desired, mtu);
     // Only a state that needed no repair is known to be right.
-    if (state === JSON.stringify([desired, addedRanges, glance()])) this.#last = { state, atMs, mtu };
+    if (state === JSON.stringify([desired, addedRanges, glance(desired)])) this.#last = { state, atMs, mtu };
     return mtu;
   }
 }
 
-/** Addresses, routes and the tunnel's neighbours. */
-function glance(): unknown {
+/** Addresses, routes and the tunnel's IPv4 neighbours. */
+function glance({ blocks }: Overlay): unknown {
   const devices = networkInterfaces();
   const lines = (table: string, device: string): string[] =>
     readFileSync(`/proc/net/${table}`, "utf8")
       .split("\n")
       .filter((line) => line.includes(device));
+  // Without the counters, which stand behind destination, source, next hop and metric.
+  const routesOfIPv6 = (device: string): string[] =>
+    blocks.some(({ podCIDR }) => familyOf(podCIDR) === "IPv6")
+      ? lines("ipv6_route", device).map((line) => line.split(" ", 6).join())
+      : [];
   return [
-    [overlay.bridge, overlay.device].map((device) => [devices[device], lines("route", device)]),
+    [overlay.bridge, overlay.device].map((device) => [
+      devices[device],
+      lines("route", device),
+      routesOfIPv6(device),
+    ]),
     lines("arp", overlay.device),
   ];
 }

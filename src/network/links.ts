@@ -2,11 +2,12 @@
  * The node's network devices: pod bridge, VXLAN device and routes. The
  * shell around compile-overlay.ts; every function may be called again at any time.
  */
+import { blocksIn, familyOf, hostBlock, ofFamily } from "#kinds/ip-families.ts";
 import type { RunCommand } from "./command.ts";
 import { overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
 import type { Overlay, OverlayState } from "./compile-overlay.ts";
 import { disableChecksumOffload, hasChecksumOffload } from "./kernel/offload.ts";
-import { disableIPv6 } from "./sysctls.ts";
+import { switchIPv6 } from "./sysctls.ts";
 
 export interface ServiceAddresses {
   serviceCidr: string;
@@ -16,6 +17,8 @@ export interface ServiceAddresses {
 
 /** Tells the routes of added ranges from all others, and lets a route of the host to the same block go first. */
 const rangeMetric = 4043;
+/** The kernel takes IPv6 away from a device with less (RFC 8200). */
+const ipv6MtuMin = 1280;
 
 /** The largest packet pods may send: that of the device which bears the node's address, less the tunnel's headers. */
 export async function podMtu(run: RunCommand, nodeIP: string): Promise<number> {
@@ -25,7 +28,7 @@ export async function podMtu(run: RunCommand, nodeIP: string): Promise<number> {
   }[];
   const underlay = links.find((link) => link.addr_info.some((address) => address.local === nodeIP));
   if (underlay === undefined) throw new Error(`no network device has this node's address ${nodeIP}`);
-  return Math.min(underlay.mtu, 65_535) - vxlanOverheadBytes;
+  return Math.min(underlay.mtu, 65_535) - vxlanOverheadBytes[familyOf(nodeIP)];
 }
 
 /** The pod bridge with the pods' gateway, the route by which this node's own processes reach Services, and the addresses it answers itself. True if the bridge had to be made. */
@@ -36,6 +39,10 @@ export async function reconcileBridge(
   services: ServiceAddresses,
 ): Promise<boolean> {
   const { bridge } = overlay;
+  if (hasIPv6(desired) && mtu < ipv6MtuMin)
+    throw new Error(
+      `IPv6 needs an MTU of ${ipv6MtuMin}, and the device with ${desired.nodeIP} leaves pods ${mtu}`,
+    );
   const links = await listLinks(run);
   const lines: string[] = [];
   const missing = !links.some(({ ifname }) => ifname === bridge);
@@ -43,21 +50,22 @@ export async function reconcileBridge(
     // A hardware address of its own: otherwise it would change with the pods that come and go.
     await run("ip", ["link", "add", "name", bridge, "address", desired.gatewayMac, "type", "bridge"]);
   }
-  // By its link-local address pods would reach the node past all rules, which are for IPv4.
-  disableIPv6(bridge);
+  // Without rules for IPv6, pods would reach the node past all others by its link-local address.
+  switchIPv6(bridge, hasIPv6(desired));
   const wanted = [
-    `${desired.gatewayIP}/${desired.prefixLength}`,
-    ...services.ownServiceIPs.map((ip) => `${ip}/32`),
+    ...desired.blocks.map(({ gatewayIP, prefixLength }) => `${gatewayIP}/${prefixLength}`),
+    ...services.ownServiceIPs.map(hostBlock),
   ];
   const present = links.find(({ ifname }) => ifname === bridge)?.addresses ?? [];
-  // The bridge plugin refuses every pod unless the gateway is the bridge's first address.
-  const kept = present[0] === wanted[0] ? present.filter((address) => wanted.includes(address)) : [];
+  // The bridge plugin refuses every pod unless the gateway is the bridge's first IPv4 address.
+  const isInOrder = ofFamily("IPv4", present)[0] === ofFamily("IPv4", wanted)[0];
+  const kept = isInOrder ? present.filter((address) => wanted.includes(address)) : [];
   for (const address of present.toReversed())
     if (!kept.includes(address)) lines.push(`addr del ${address} dev ${bridge}`);
-  for (const address of wanted) if (!kept.includes(address)) lines.push(`addr add ${address} dev ${bridge}`);
   lines.push(`link set dev ${bridge} mtu ${mtu} up`);
+  for (const address of wanted) if (!kept.includes(address)) lines.push(addAddress(address, bridge));
   // The source is one that pods anywhere can answer through the overlay.
-  lines.push(`route replace ${services.serviceCidr} dev ${bridge} src ${desired.gatewayIP}`);
+  lines.push(...blocksIn(services.serviceCidr).flatMap((range) => routeToBridge(range, desired)));
   await run("ip", ["-batch", "-"], `${lines.join("\n")}\n`);
   return missing;
 }
@@ -65,16 +73,22 @@ export async function reconcileBridge(
 /** The routes by which this node's own processes reach Services in added ranges. */
 export async function reconcileRangeRoutes(
   run: RunCommand,
-  { gatewayIP }: Overlay,
+  desired: Overlay,
   ranges: readonly string[],
 ): Promise<void> {
   const way = `dev ${overlay.bridge} metric ${rangeMetric}`;
-  const routes = await run("ip", ["-json", "-4", "route", "show", "dev", overlay.bridge]);
+  const routes = await show<{ dst: string; metric?: number }>(
+    run,
+    desired,
+    `route show dev ${overlay.bridge}`,
+  );
   const lines = [
-    ...parseList<{ dst: string; metric?: number }>(routes)
+    ...routes
       .filter(({ dst, metric }) => metric === rangeMetric && !ranges.includes(dst))
       .map(({ dst }) => `route del ${dst} ${way}`),
-    ...ranges.map((range) => `route replace ${range} ${way} src ${gatewayIP}`),
+    ...ranges
+      .flatMap((range) => routeToBridge(range, desired))
+      .map((line) => `${line} metric ${rangeMetric}`),
   ];
   if (lines.length > 0) await run("ip", ["-batch", "-"], `${lines.join("\n")}\n`);
 }
@@ -86,7 +100,8 @@ export async function reconcileVxlan(run: RunCommand, desired: Overlay, mtu: num
   const fits =
     existing !== undefined &&
     existing.mac === desired.mac &&
-    existing.vxlan?.local === desired.nodeIP &&
+    existing.vxlan !== undefined &&
+    (existing.vxlan.local ?? existing.vxlan.local6) === desired.nodeIP &&
     existing.vxlan.id === vni &&
     existing.vxlan.port === port;
   if (existing !== undefined && !fits) await run("ip", ["link", "del", "dev", device]);
@@ -99,12 +114,17 @@ export async function reconcileVxlan(run: RunCommand, desired: Overlay, mtu: num
   // Some drivers (vmxnet3 is known for it) spoil checksums inside of a tunnel: pings pass, TCP and UDP don't. The
   // sender can't tell, so the kernel computes them everywhere.
   if (hasChecksumOffload(device)) disableChecksumOffload(device);
-  const address = `${desired.tunnelIP}/32`;
-  const lines = fits && existing.addresses.includes(address) ? [] : [`addr replace ${address} dev ${device}`];
-  lines.push(`link set dev ${device} mtu ${mtu} up`);
+  if (hasIPv6(desired)) switchIPv6(device, true);
+  const present = fits ? existing.addresses : [];
+  const wanted = desired.blocks.map(({ tunnelIP }) => hostBlock(tunnelIP));
+  const lines = [
+    `link set dev ${device} mtu ${mtu} up`,
+    ...present.filter((each) => !wanted.includes(each)).map((each) => `addr del ${each} dev ${device}`),
+    ...wanted.filter((each) => !present.includes(each)).map((each) => addAddress(each, device)),
+  ];
   await run("ip", ["-batch", "-"], `${lines.join("\n")}\n`);
 
-  const commands = overlayCommands(desired, await readOverlayState(run));
+  const commands = overlayCommands(desired, await readOverlayState(run, desired));
   if (commands.bridge.length > 0) await run("bridge", ["-batch", "-"], `${commands.bridge.join("\n")}\n`);
   if (commands.ip.length > 0) await run("ip", ["-batch", "-"], `${commands.ip.join("\n")}\n`);
 }
@@ -117,43 +137,69 @@ export async function removeLinks(run: RunCommand): Promise<void> {
   }
 }
 
+function hasIPv6({ blocks }: Overlay): boolean {
+  return blocks.some(({ podCIDR }) => familyOf(podCIDR) === "IPv6");
+}
+
+/** Nobody else has it, and an IPv6 address that waits for the proof can't be listened on. */
+function addAddress(address: string, device: string): string {
+  return `addr replace ${address} dev ${device}${familyOf(address) === "IPv6" ? " nodad" : ""}`;
+}
+
+function routeToBridge(range: string, { blocks }: Overlay): string[] {
+  const gateways = ofFamily(
+    familyOf(range),
+    blocks.map(({ gatewayIP }) => gatewayIP),
+  );
+  return gateways.map((source) => `route replace ${range} dev ${overlay.bridge} src ${source}`);
+}
+
+interface Vxlan {
+  id: number;
+  local?: string;
+  local6?: string;
+  port: number;
+}
+
 interface Link {
   ifname: string;
   mac: string;
   addresses: string[];
-  vxlan: { id: number; local?: string; port: number } | undefined;
+  vxlan: Vxlan | undefined;
 }
 
 async function listLinks(run: RunCommand): Promise<Link[]> {
   const links = JSON.parse(await run("ip", ["-json", "-details", "addr", "show"])) as {
     ifname: string;
     address: string;
-    addr_info: { family: string; local: string; prefixlen: number }[];
-    linkinfo?: { info_kind?: string; info_data?: { id: number; local?: string; port: number } };
+    addr_info: { family: string; local: string; prefixlen: number; scope: string }[];
+    linkinfo?: { info_kind?: string; info_data?: Vxlan };
   }[];
   return links.map((link) => ({
     ifname: link.ifname,
     mac: link.address,
     addresses: link.addr_info
-      .filter(({ family }) => family === "inet")
+      .filter(({ family, scope }) => family === "inet" || scope === "global")
       .map(({ local, prefixlen }) => `${local}/${prefixlen}`),
     vxlan: link.linkinfo?.info_kind === "vxlan" ? link.linkinfo.info_data : undefined,
   }));
 }
 
-async function readOverlayState(run: RunCommand): Promise<OverlayState> {
+async function readOverlayState(run: RunCommand, desired: Overlay): Promise<OverlayState> {
   const { device } = overlay;
   const [routes, neighbours, forwarding] = await Promise.all([
-    run("ip", ["-json", "-4", "route", "show", "dev", device]),
-    run("ip", ["-json", "-4", "neigh", "show", "dev", device, "nud", "permanent"]),
+    show<{ dst: string; gateway?: string; protocol?: string }>(run, desired, `route show dev ${device}`),
+    show<{ dst: string; lladdr?: string }>(run, desired, `neigh show dev ${device} nud permanent`),
     run("bridge", ["-json", "fdb", "show", "dev", device]),
   ]);
   return {
-    routes: parseList<{ dst: string; gateway?: string }>(routes).map(({ dst, gateway }) => ({
-      dst,
-      gateway,
-    })),
-    neighbours: parseList<{ dst: string; lladdr?: string }>(neighbours).map(({ dst, lladdr }) => ({
+    routes: routes
+      .filter(({ protocol }) => protocol !== "kernel")
+      .map(({ dst, gateway }) => ({
+        dst,
+        gateway,
+      })),
+    neighbours: neighbours.map(({ dst, lladdr }) => ({
       ip: dst,
       mac: lladdr ?? "",
     })),
@@ -161,6 +207,13 @@ async function readOverlayState(run: RunCommand): Promise<OverlayState> {
       .filter(({ dst }) => dst !== undefined)
       .map(({ mac, dst }) => ({ mac, nodeIP: dst! })),
   };
+}
+
+/** What `ip` lists in each family that this node has pods of. */
+async function show<T>(run: RunCommand, { blocks }: Overlay, command: string): Promise<T[]> {
+  const flags = blocks.map(({ podCIDR }) => (familyOf(podCIDR) === "IPv4" ? "-4" : "-6"));
+  const lists = await Promise.all(flags.map((flag) => run("ip", ["-json", flag, ...command.split(" ")])));
+  return lists.flatMap((list) => parseList<T>(list));
 }
 
 function parseList<T>(text: string): T[] {

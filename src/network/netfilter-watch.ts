@@ -5,6 +5,8 @@
 import { crc32 } from "node:zlib";
 
 import type { Clock, Logger } from "#base/ports.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
+import { familiesSeenBy } from "./dialects.ts";
 import { legacyChecksum, legacyTables } from "./kernel/legacy-tables.ts";
 import { generation, listFilterChains, listTables, ruleHandles } from "./kernel/nftables.ts";
 import { isOwnTable } from "./ruleset.ts";
@@ -12,6 +14,7 @@ import { isOwnTable } from "./ruleset.ts";
 export interface NetfilterWatchOptions {
   clock: Clock;
   logger: Logger;
+  families: readonly IpFamily[];
   /** Someone, perhaps this node, has changed nftables. */
   onTransaction(): void;
   /** Rules or policies in the tables of others have changed. Elements of sets, which ban lists change all day, don't count. */
@@ -31,17 +34,20 @@ const intervalMs = 2_000;
 const unknown = { generation: -1, foreign: -1, legacy: "" };
 
 export function watchNetfilter(options: NetfilterWatchOptions): NetfilterWatch {
-  const { clock, logger } = options;
+  const { clock, logger, families } = options;
   let seen = unknown;
   let timer = clock.setTimer(0, look);
 
   function look(): void {
     timer = clock.setTimer(intervalMs, look);
     try {
-      const now = { ...seen, generation: generation(), legacy: legacyTables().map(legacyChecksum).join() };
+      const legacy = families.flatMap((family) =>
+        legacyTables(family).map((table) => legacyChecksum(family, table)),
+      );
+      const now = { ...seen, generation: generation(), legacy: legacy.join() };
       if (now.generation !== seen.generation) {
         options.onTransaction();
-        now.foreign = foreignChecksum();
+        now.foreign = foreignChecksum(families);
       }
       if (now.foreign !== seen.foreign || now.legacy !== seen.legacy) options.onForeignChange();
       seen = now;
@@ -59,9 +65,11 @@ export function watchNetfilter(options: NetfilterWatchOptions): NetfilterWatch {
   };
 }
 
-function foreignChecksum(): number {
-  const tables = listTables().filter(({ table }) => !isOwnTable(table));
+function foreignChecksum(families: readonly IpFamily[]): number {
+  const isWatched = ({ table }: { table: string }) =>
+    !isOwnTable(table) && familiesSeenBy(table, families).length > 0;
+  const tables = listTables().filter(isWatched);
   if (tables.length === 0) return 0;
   const rules = tables.map(({ table, handle }) => `${handle}:${ruleHandles(table).join()}`);
-  return crc32(JSON.stringify([rules, listFilterChains().filter(({ table }) => !isOwnTable(table))]));
+  return crc32(JSON.stringify([rules, listFilterChains().filter(isWatched)]));
 }

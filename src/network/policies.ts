@@ -6,7 +6,7 @@ import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
-import { canonicalAddress } from "#kinds/canonical-address.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
 import type { RunCommand } from "./command.ts";
 import { compilePolicies, policyTable } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
@@ -17,7 +17,7 @@ import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
 
 export interface PoliciesOptions {
   client: Client;
-  node: PolicyNode;
+  node: Omit<PolicyNode, "family"> & { families: readonly IpFamily[] };
   clock: Clock;
   logger: Logger;
   run: RunCommand;
@@ -26,7 +26,7 @@ export interface PoliciesOptions {
 /** `repair` writes the rules again if someone has taken them away. */
 export function startPolicies(options: PoliciesOptions): { repair(): void; close(): Promise<void> } {
   const { client, clock, logger, node, run } = options;
-  const applier = new RulesetApplier(run, logger);
+  const tables = node.families.map((family) => ({ family, applier: new RulesetApplier(run, logger) }));
   const policies = createInformer<NetworkPolicy>({
     client,
     clock,
@@ -41,12 +41,16 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
       if (!policies.synced) return;
       if (subjects === undefined) {
         // The last policy was deleted while this node did not run.
-        if (listTables().some(({ table }) => table === policyTable)) await removeTable(run, policyTable);
+        const own = node.families.map(policyTable);
+        for (const { table } of listTables()) if (own.includes(table)) await removeTable(run, table);
         return;
       }
       const { pods, namespaces } = subjects;
       if (!pods.synced || !namespaces.synced) return;
-      await applier.apply(compilePolicies(policies.list(), pods.list(), namespaces.list(), node));
+      for (const { family, applier } of tables)
+        await applier.apply(
+          compilePolicies(policies.list(), pods.list(), namespaces.list(), { ...node, family }),
+        );
     },
   );
   const trigger = () => reconciler.trigger();
@@ -73,7 +77,7 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
 
   return {
     repair() {
-      if (applier.isLost()) trigger();
+      if (tables.some(({ applier }) => applier.isLost())) trigger();
     },
     async close() {
       policies.stop();
@@ -85,7 +89,7 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
 }
 
 function essence({ metadata, spec, status }: Pod): unknown[] {
-  return [metadata.labels, spec?.nodeName, status?.phase, status?.podIP];
+  return [metadata.labels, spec?.nodeName, status?.phase, status?.podIP, status?.podIPs];
 }
 
 function essentialPod({ metadata, spec, status }: Pod): Pod {
@@ -97,6 +101,6 @@ function essentialPod({ metadata, spec, status }: Pod): Pod {
       hostNetwork: spec?.hostNetwork,
       containers: (spec?.containers ?? []).map((each) => ({ name: each.name, ports: each.ports })),
     },
-    status: { phase: status?.phase, podIP: status?.podIP && canonicalAddress(status.podIP) },
+    status: { phase: status?.phase, podIP: status?.podIP, podIPs: status?.podIPs },
   } as Pod;
 }

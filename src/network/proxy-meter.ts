@@ -3,6 +3,7 @@ import { exponentialBounds } from "#base/exposition.ts";
 import { stopwatch } from "#base/metrics.ts";
 import type { Metrics } from "#base/metrics.ts";
 import type { Clock } from "#base/ports.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
 import type { KubeObject } from "#kinds/object.ts";
 
 const triggerAnnotation = "endpoints.kubernetes.io/last-change-trigger-time";
@@ -13,12 +14,14 @@ const triggersMax = 1_000;
 export class ProxyMeter {
   readonly #metrics: Metrics;
   readonly #clock: Clock;
+  readonly #families: readonly IpFamily[];
   #triggersMs: number[] = [];
   #syncedAtMs = 0;
 
-  constructor(metrics: Metrics, clock: Clock) {
+  constructor(metrics: Metrics, clock: Clock, families: readonly IpFamily[]) {
     this.#metrics = metrics;
     this.#clock = clock;
+    this.#families = families;
     metrics.gauge(
       "kubeproxy_sync_proxy_rules_last_timestamp_seconds",
       "When the rules were last found or made right.",
@@ -40,12 +43,18 @@ export class ProxyMeter {
     const count = this.#triggersMs.length;
     return () => {
       this.#syncedAtMs = this.#clock.nowMs();
-      const time = (name: string, help: string, bounds: number[]) =>
-        this.#metrics.histogram(`kubeproxy_${name}_duration_seconds`, help, bounds)({ ip_family: "IPv4" });
-      time("sync_proxy_rules", "Making the rules.", exponentialBounds(0.001, 2, 15)).observe(seconds());
-      const programming = time("network_programming", "From a pod's change to its rules.", programmingBounds);
-      for (const each of this.#triggersMs.splice(0, count))
-        programming.observe(Math.max(0, this.#syncedAtMs - each) / 1000);
+      const triggersMs = this.#triggersMs.splice(0, count);
+      for (const family of this.#families) {
+        const time = (name: string, help: string, bounds: number[]) =>
+          this.#metrics.histogram(`kubeproxy_${name}_duration_seconds`, help, bounds)({ ip_family: family });
+        time("sync_proxy_rules", "Making the rules.", exponentialBounds(0.001, 2, 15)).observe(seconds());
+        const programming = time(
+          "network_programming",
+          "From a pod's change to its rules.",
+          programmingBounds,
+        );
+        for (const each of triggersMs) programming.observe(Math.max(0, this.#syncedAtMs - each) / 1000);
+      }
     };
   }
 }

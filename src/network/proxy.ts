@@ -7,10 +7,12 @@ import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
+import { anyAddress, blocksIn, familiesIn, ofFamily } from "#kinds/ip-families.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
 import type { AddedRanges } from "./added-ranges.ts";
+import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
-import { compileServicePorts } from "./compile-rules.ts";
-import type { ProxyNode } from "./compile-rules.ts";
+import type { ProxyNode } from "./compile-hooks.ts";
 import { serveWhenFree } from "./health-server.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
@@ -18,12 +20,13 @@ import type { EndpointSlice, Node, Service } from "./objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
 import { ProxyMeter } from "./proxy-meter.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
-import { servicePorts } from "./service-port.ts";
+import { serviceKeysOf } from "./service-port.ts";
+import { ServiceTable } from "./service-table.ts";
 import { StaleFlows } from "./stale-flows.ts";
 
 export interface ProxyOptions {
   client: Client;
-  node: Omit<ProxyNode, "zone">;
+  node: ProxiedNode;
   nodes: Informer<Node>;
   ranges: AddedRanges;
   machines: KnownMachines;
@@ -31,6 +34,14 @@ export interface ProxyOptions {
   logger: Logger;
   run: RunCommand;
   metrics?: Metrics | undefined;
+}
+
+/** With the ranges and addresses of all of the cluster's families. */
+interface ProxiedNode extends Pick<
+  ProxyNode,
+  "name" | "clusterCidr" | "serviceCidr" | "ownServiceIPs" | "localhostNodePorts"
+> {
+  nodeIPs: readonly string[];
 }
 
 export interface ServiceProxy {
@@ -42,7 +53,7 @@ export interface ServiceProxy {
 }
 
 /** kube-proxy's, where load balancers and tools look. */
-const healthAddress = { host: "0.0.0.0", port: 10_256 };
+const healthPort = 10_256;
 const metricsAddress = { host: "127.0.0.1", port: 10_249 };
 
 export function startProxy({
@@ -57,17 +68,35 @@ export function startProxy({
   metrics = new Metrics(),
 }: ProxyOptions): ServiceProxy {
   const services = createInformer<Service>({ client, clock, logger, resource: resources.services });
-  const slices = createInformer<EndpointSlice>({ client, clock, logger, resource: resources.endpointSlices });
+  const slices = createInformer<EndpointSlice>({
+    client,
+    clock,
+    logger,
+    resource: resources.endpointSlices,
+    indexes: { service: serviceKeysOf },
+  });
   const informers = [nodes, services, slices];
   const ready = Promise.withResolvers<void>();
-  const applier = new RulesetApplier(run, logger);
   const health = new ProxyHealth(clock, () => nodes.get(node.name), metrics);
-  const meter = new ProxyMeter(metrics, clock);
+  const meter = new ProxyMeter(metrics, clock, familiesIn(node.serviceCidr));
+  const healthAddress = { host: anyAddress(node.serviceCidr), port: healthPort };
   const servers = [
     serveWhenFree(healthAddress, (path) => health.answerHealthPort(path), clock, logger),
     serveWhenFree(metricsAddress, (path) => health.answerMetricsPort(path), clock, logger),
   ];
-  const staleFlows = [new StaleFlows("tcp"), new StaleFlows("udp"), new StaleFlows("sctp")];
+  const families = familiesIn(node.serviceCidr).map((family) => {
+    const table = new ServiceTable(family);
+    const flows = (["tcp", "udp", "sctp"] as const).map(
+      (protocol) => new StaleFlows(family, protocol, table),
+    );
+    return { family, table, flows, applier: new RulesetApplier(run, logger) };
+  });
+  const source = {
+    service: (key: string) => services.get(key),
+    slicesOf: (key: string) => slices.byIndex("service", key),
+  };
+  /** Keys of the Services that are to be compiled again. */
+  const changed = new Set<string>();
 
   const reconciler = new Reconciler(
     { name: "service proxy", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -77,21 +106,23 @@ export function startProxy({
       const endSync = meter.beginSync();
       const zone = zoneOf(nodes.get(node.name));
       const { avoidance } = machines;
-      const view = {
-        ...node,
-        addedRanges: ranges.current,
-        avoids: avoidance.covers,
-        ...(zone === undefined ? {} : { zone }),
-      };
-      const ports = servicePorts(services.list(), slices.list(), view);
-      const outcome = await applier.apply(compileServicePorts(ports, view));
+      for (const { family, table, flows } of families) {
+        const view = { ...viewOf(node, family, ranges.current), zone, avoids: avoidance.covers };
+        const change = table.update(changed, source, view);
+        for (const each of flows) each.note(change);
+      }
+      changed.clear();
+      await attemptAll(
+        families.map(({ applier, table, flows }) => async () => {
+          if ((await applier.applyParts(table.parts)) === "replaced")
+            for (const each of flows) each.doubtAll();
+        }),
+      );
       health.endUpdate();
       endSync();
       ready.resolve();
-      const proxied = ports.filter(({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP));
-      if (outcome === "replaced") for (const each of staleFlows) each.doubtAll();
       try {
-        for (const each of staleFlows) await each.forget(proxied, avoidance);
+        for (const each of families.flatMap(({ flows }) => flows)) await each.forget(avoidance);
       } catch (error) {
         // No failure of the run, whose back-off would hold up the rules. The next one tries again.
         logger.warn("stale flows can't be deleted", { error: String(error) });
@@ -99,22 +130,27 @@ export function startProxy({
     },
   );
   const trigger = () => reconciler.trigger();
-  const unsubscribe = machines.onAvoidance(trigger);
-  services.onChange(trigger);
+  const touch = (keys: readonly string[]): void => {
+    for (const key of keys) changed.add(key);
+    trigger();
+  };
+  const touchAll = () => touch(services.list().map(keyOf));
+  const unsubscribe = machines.onAvoidance(touchAll);
+  services.onChange((service, old) => touch([keyOf((service ?? old)!)]));
   slices.onChange((slice, old) => {
     meter.sliceChanged(slice, old);
-    trigger();
+    touch([slice, old].flatMap((each) => (each ? serviceKeysOf(each) : [])));
   });
   ranges.onChange(trigger);
   nodes.onChange((now, old) => {
-    if (zoneOf(now) !== zoneOf(old)) trigger();
+    if ((now ?? old)?.metadata.name === node.name && zoneOf(now) !== zoneOf(old)) touchAll();
   });
   Promise.all(informers.map((informer) => informer.whenSynced())).then(trigger, ready.reject);
 
   return {
     ready: ready.promise,
     repair() {
-      if (applier.isLost()) trigger();
+      if (families.some(({ applier }) => applier.isLost())) trigger();
     },
     async close() {
       unsubscribe();
@@ -123,6 +159,21 @@ export function startProxy({
       await Promise.all([reconciler, ...servers].map((each) => each.close()));
     },
   };
+}
+
+function viewOf(node: ProxiedNode, family: IpFamily, addedRanges: readonly string[] = []): ProxyNode {
+  return {
+    ...node,
+    family,
+    nodeIP: ofFamily(family, node.nodeIPs)[0],
+    clusterCidr: ofFamily(family, blocksIn(node.clusterCidr))[0]!,
+    serviceCidr: ofFamily(family, blocksIn(node.serviceCidr))[0]!,
+    addedRanges: ofFamily(family, addedRanges),
+  };
+}
+
+function keyOf({ metadata }: Service): string {
+  return `${metadata.namespace}/${metadata.name}`;
 }
 
 function zoneOf(node: Node | undefined): string | undefined {

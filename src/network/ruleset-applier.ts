@@ -5,7 +5,8 @@
  */
 import type { Logger } from "#base/ports.ts";
 import type { RunCommand } from "./command.ts";
-import { filledTableHandle } from "./kernel/nftables.ts";
+import { filledTableHandle, listTables } from "./kernel/nftables.ts";
+import type { RulesetParts } from "./ruleset-parts.ts";
 import { renderChange, renderRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
 
@@ -13,8 +14,9 @@ export class RulesetApplier {
   readonly #run: RunCommand;
   readonly #logger: Logger;
   readonly #readHandle: typeof filledTableHandle;
-  #applied: Ruleset | undefined;
-  #handle: bigint | undefined;
+  #last: Ruleset | undefined;
+  /** Undefined while the kernel's state is not known. `chain` has rules unless the table was emptied. */
+  #applied: { table: string; chain: string; handle: bigint | undefined } | undefined;
 
   constructor(run: RunCommand, logger: Logger, readHandle = filledTableHandle) {
     this.#run = run;
@@ -25,32 +27,46 @@ export class RulesetApplier {
   /** The kernel no longer holds the table that was applied. */
   isLost(): boolean {
     if (this.#applied === undefined) return false;
-    return this.#handle === undefined || this.#handleOf(this.#applied) !== this.#handle;
+    const { table, chain, handle } = this.#applied;
+    return handle === undefined || this.#readHandle(table, chain) !== handle;
   }
 
   /** The ruleset's first chain must have rules: by them an emptied table is told. */
-  async apply(desired: Ruleset): Promise<"replaced" | "changed"> {
+  apply(desired: Ruleset): Promise<"replaced" | "changed"> {
+    const before = this.#last ?? desired;
+    this.#last = desired;
+    return this.applyParts({ takeWhole: () => desired, takeChange: () => renderChange(before, desired) });
+  }
+
+  /** As `apply`, for a table that knows its changes. */
+  async applyParts(parts: Pick<RulesetParts, "takeWhole" | "takeChange">): Promise<"replaced" | "changed"> {
     if (this.isLost()) {
-      this.#logger.warn("nftables table was removed by someone else, restoring it", { table: desired.table });
+      this.#logger.warn("nftables table was removed by someone else, restoring it", {
+        table: this.#applied?.table,
+      });
       this.#applied = undefined;
     }
     const before = this.#applied;
     this.#applied = undefined;
-    const transaction = before === undefined ? renderRuleset(desired) : renderChange(before, desired);
-    if (transaction !== "") await this.#run("nft", ["-f", "-"], transaction);
-    if (before === undefined) this.#handle = this.#handleOf(desired);
-    this.#applied = desired;
+    if (before === undefined) {
+      const whole = parts.takeWhole();
+      await this.#run("nft", ["-f", "-"], renderRuleset(whole));
+      const [table, chain] = [whole.table, whole.chains.keys().next().value!];
+      this.#applied = { table, chain, handle: this.#readHandle(table, chain) };
+    } else {
+      const transaction = parts.takeChange();
+      if (transaction !== "") await this.#run("nft", ["-f", "-"], transaction);
+      this.#applied = before;
+    }
     // While nft ran, `isLost` had nothing to compare, and whoever asked it will not ask again.
-    if (this.isLost()) throw new Error(`table ${desired.table} was removed while it was written`);
+    if (this.isLost()) throw new Error(`table ${this.#applied.table} was removed while it was written`);
     return before === undefined ? "replaced" : "changed";
-  }
-
-  #handleOf({ table, chains }: Ruleset): bigint | undefined {
-    return this.#readHandle(table, chains.keys().next().value!);
   }
 }
 
 /** Whether it is there or not. */
 export async function removeTable(run: RunCommand, table: string): Promise<void> {
+  // A kernel without IPv6 would refuse even to add it.
+  if (table.startsWith("ip6 ") && !listTables().some((each) => each.table === table)) return;
   await run("nft", ["-f", "-"], `add table ${table}\ndelete table ${table}\n`);
 }

@@ -3,6 +3,7 @@
  * Joins Services and EndpointSlices; the rules themselves are made in compile-rules.ts. Pure.
  */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { protocolOf } from "./objects.ts";
 import type { EndpointSlice, Protocol, Service } from "./objects.ts";
 
@@ -32,42 +33,49 @@ export interface ServicePort {
   endpoints: ServiceEndpoint[];
   /** Usable endpoints on this node: with a Local traffic policy a terminating one here beats a ready one elsewhere. */
   localEndpoints: ServiceEndpoint[];
+  /** They terminate and still serve: the flows that they have are left to them. */
+  drainingEndpoints: ServiceEndpoint[];
 }
 
 export interface NodeView {
   name: string;
+  /** Addresses of the other family are left out. */
+  family: IpFamily;
   /** Label topology.kubernetes.io/zone. */
-  zone?: string;
+  zone?: string | undefined;
   /** The address is on a machine that does not answer this node. */
   avoids?: (ip: string) => boolean;
 }
 
 interface Candidate extends ServiceEndpoint {
   ready: boolean;
-  serving: boolean;
+  /** It terminates and still serves. */
+  draining: boolean;
   /** Whose traffic it is meant for. */
   nodes: string[];
   zones: string[];
 }
 
-/** Sorted by id, so that equal inputs in any order compile to equal rules. Only IPv4. */
+/** `slices`: the Service's own. Equal inputs in any order give equal ports. */
 export function servicePorts(
-  services: readonly Service[],
+  service: Service,
   slices: readonly EndpointSlice[],
   node: NodeView,
 ): ServicePort[] {
-  const slicesOf = groupByService(slices.filter(isProxied));
-  const ports: ServicePort[] = [];
-  for (const service of services.filter(isProxied)) {
-    const clusterIP = ipv4ClusterIP(service);
-    if (clusterIP === undefined) continue;
-    const namespacedName = `${service.metadata.namespace}/${service.metadata.name}`;
-    for (const port of service.spec?.ports ?? []) {
-      const candidates = endpointsOf(slicesOf.get(namespacedName) ?? [], port.name, port.protocol, node);
-      ports.push(servicePort(service, namespacedName, clusterIP, port, candidates, node));
-    }
-  }
-  return ports.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+  const { spec } = service;
+  if (spec === undefined || spec.type === "ExternalName" || !isProxied(service)) return [];
+  const [clusterIP] = addressesOf(node, [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""]);
+  if (clusterIP === undefined) return [];
+  const proxied = slices.filter(isProxied);
+  return (spec.ports ?? []).map((port) =>
+    servicePort(service, clusterIP, port, endpointsOf(proxied, port.name, port.protocol, node), node),
+  );
+}
+
+/** "namespace/name" of the slice's Service, if it names one: an informer's index. */
+export function serviceKeysOf({ metadata }: EndpointSlice): string[] {
+  const name = metadata.labels?.["kubernetes.io/service-name"];
+  return name === undefined ? [] : [`${metadata.namespace}/${name}`];
 }
 
 /** Either label, whatever its value, hides a Service or an EndpointSlice from kube-proxy. */
@@ -82,7 +90,6 @@ type Port = NonNullable<NonNullable<Service["spec"]>["ports"]>[number];
 
 function servicePort(
   service: Service,
-  namespacedName: string,
   clusterIP: string,
   port: Port,
   candidates: Candidate[],
@@ -91,45 +98,41 @@ function servicePort(
   const spec = service.spec!;
   const protocol = protocolOf(port.protocol);
   const externallyReachable = spec.type === "NodePort" || spec.type === "LoadBalancer";
-  const loadBalancerIPs =
-    spec.type === "LoadBalancer"
-      ? (service.status?.loadBalancer?.ingress ?? [])
-          .filter((ingress) => ingress.ip !== undefined && ingress.ipMode !== "Proxy")
-          .map((ingress) => canonicalAddress(ingress.ip!))
-          .filter(isIPv4)
-      : [];
+  const ingress = spec.type === "LoadBalancer" ? (service.status?.loadBalancer?.ingress ?? []) : [];
+  const answering = candidates.filter(({ ip }) => !node.avoids?.(ip));
+  // Suspicion alone never takes the last endpoint away.
+  const reachable = usable(answering).length > 0 ? answering : candidates;
   return {
-    id: `${namespacedName}/${protocol}/${port.name || port.port}`,
+    id: `${service.metadata.namespace}/${service.metadata.name}/${protocol}/${port.name || port.port}`,
     protocol,
     port: port.port,
     clusterIP,
-    externalIPs: (spec.externalIPs ?? []).map(canonicalAddress).filter(isIPv4),
+    externalIPs: addressesOf(node, spec.externalIPs ?? []),
     nodePort: externallyReachable && port.nodePort ? port.nodePort : undefined,
-    sourceRanges: (spec.loadBalancerSourceRanges ?? [])
-      .map((range) => canonicalAddress(range.trim()))
-      .filter(isIPv4),
-    loadBalancerIPs,
+    sourceRanges: addressesOf(
+      node,
+      (spec.loadBalancerSourceRanges ?? []).map((range) => range.trim()),
+    ),
+    loadBalancerIPs: addressesOf(
+      node,
+      ingress.flatMap(({ ip, ipMode }) => (ipMode === "Proxy" ? [] : (ip ?? []))),
+    ),
     internalLocal: spec.internalTrafficPolicy === "Local",
     externalLocal: spec.externalTrafficPolicy === "Local",
     affinitySeconds:
       spec.sessionAffinity === "ClientIP"
         ? (spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 10_800)
         : undefined,
-    endpoints: nearest(usableFrom(node, candidates), node).map(bare),
+    endpoints: usable(reachable, (ready) => nearest(ready, node)).map(bare),
     localEndpoints: usable(candidates.filter((candidate) => candidate.local)).map(bare),
+    drainingEndpoints: reachable.filter(({ draining }) => draining).map(bare),
   };
 }
 
-/** Suspicion alone never takes the last endpoint away. */
-function usableFrom({ avoids }: NodeView, candidates: Candidate[]): Candidate[] {
-  const answering = usable(candidates.filter(({ ip }) => !avoids?.(ip)));
-  return answering.length > 0 ? answering : usable(candidates);
-}
-
-/** Ready ones; if there are none, those that still serve while they terminate. */
-function usable(candidates: Candidate[]): Candidate[] {
+/** Ready ones; if there are none, all that still serve while they terminate, whatever their hints. */
+function usable(candidates: Candidate[], narrow = (ready: Candidate[]) => ready): Candidate[] {
   const ready = candidates.filter((candidate) => candidate.ready);
-  return ready.length > 0 ? ready : candidates.filter((candidate) => candidate.serving);
+  return ready.length > 0 ? narrow(ready) : candidates.filter((candidate) => candidate.draining);
 }
 
 /** Hints for nodes go before those for zones. Each sort counts only if every endpoint has it and one names this place. */
@@ -158,17 +161,18 @@ function endpointsOf(
         (candidate.name ?? "") === (portName ?? "") &&
         protocolOf(candidate.protocol) === protocolOf(protocol),
     )?.port;
-    if (port === undefined || slice.addressType !== "IPv4") continue;
+    if (port === undefined || slice.addressType !== node.family) continue;
     for (const endpoint of slice.endpoints ?? []) {
-      const ip = canonicalAddress(endpoint.addresses[0] ?? "");
-      if (!isIPv4(ip)) continue;
+      const [ip] = addressesOf(node, endpoint.addresses.slice(0, 1));
+      if (ip === undefined) continue;
       const ready = endpoint.conditions?.ready ?? true;
       const candidate: Candidate = {
         ip,
         port,
         local: endpoint.nodeName === node.name,
         ready,
-        serving: endpoint.conditions?.serving ?? ready,
+        draining:
+          !ready && (endpoint.conditions?.serving ?? true) && endpoint.conditions?.terminating === true,
         nodes: (endpoint.hints?.forNodes ?? []).map((hint) => hint.name),
         zones: (endpoint.hints?.forZones ?? []).map((hint) => hint.name),
       };
@@ -180,26 +184,9 @@ function endpointsOf(
   return [...found.values()].sort((a, b) => (a.ip < b.ip ? -1 : a.ip > b.ip ? 1 : a.port - b.port));
 }
 
-function groupByService(slices: readonly EndpointSlice[]): Map<string, EndpointSlice[]> {
-  const groups = new Map<string, EndpointSlice[]>();
-  for (const slice of slices) {
-    const service = slice.metadata.labels?.["kubernetes.io/service-name"];
-    if (service === undefined) continue;
-    const key = `${slice.metadata.namespace}/${service}`;
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [slice]);
-    else group.push(slice);
-  }
-  return groups;
-}
-
-/** Undefined for headless Services, ExternalName, and those without an IPv4 address. */
-function ipv4ClusterIP(service: Service): string | undefined {
-  const spec = service.spec;
-  if (spec === undefined || spec.type === "ExternalName") return undefined;
-  return [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""].map(canonicalAddress).find(isIPv4);
-}
-
-function isIPv4(address: string): boolean {
-  return /^\d+\.\d+\.\d+\.\d+(\/\d+)?$/.test(address);
+/** In their usual spelling, and nothing that is no address or block: the text goes into rules. */
+function addressesOf({ family }: NodeView, texts: readonly string[]): string[] {
+  return texts
+    .map(canonicalAddress)
+    .filter((text) => /^[\da-f.:]+(\/\d+)?$/.test(text) && familyOf(text) === family);
 }

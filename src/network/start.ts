@@ -5,12 +5,14 @@
  */
 import { rm } from "node:fs/promises";
 
+import { equalJson } from "#base/json.ts";
 import type { Metrics } from "#base/metrics.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
+import { familiesIn, ipFamilies } from "#kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
 import { AddedRanges } from "./added-ranges.ts";
 import { writeCniConfig } from "./cni-config.ts";
@@ -18,7 +20,8 @@ import { readLeases } from "./cni-state.ts";
 import { attemptAll, runCommand } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import { compileOverlay, peerAddresses } from "./compile-overlay.ts";
-import { serviceTable } from "./compile-rules.ts";
+import type { PodBlock } from "./compile-overlay.ts";
+import { serviceTable } from "./compile-hooks.ts";
 import { policyTable } from "./compile-policies.ts";
 import { reconcileFirewalls } from "./firewall/firewalls.ts";
 import { reconcileHostPorts, removeHostPorts } from "./host-ports.ts";
@@ -33,15 +36,20 @@ import type { Node } from "./objects.ts";
 import { startPolicies } from "./policies.ts";
 import { startProxy } from "./proxy.ts";
 import { removeTable } from "./ruleset-applier.ts";
-import { loadBridgeFilter, restoreSysctls, setSysctls } from "./sysctls.ts";
+import { loadBridgeFilter, restoreSysctls, routeLocalnet, setSysctls } from "./sysctls.ts";
 
 export interface NetworkOptions {
   client: Client;
   nodeName: string;
   /** The address by which the other nodes reach this one. */
   nodeIP: string;
+  /** Its address in the other family, where the cluster has both. */
+  secondIP?: string | undefined;
+  /** One block, or one of each family: see kinds/ip-families.ts. */
   clusterCidr: string;
   serviceCidr: string;
+  /** Node ports answer at 127.0.0.1 too. */
+  localhostNodePorts?: boolean | undefined;
   /** Service addresses that the node answers itself, such as the DNS Service's: they stand on the pod bridge. */
   ownServiceIPs?: readonly string[];
   /** TCP ports of this node that the host's firewall must let pods and other nodes reach. */
@@ -63,6 +71,7 @@ export interface NetworkOptions {
 }
 
 export interface NodeNetwork {
+  /** Of the primary family, as is the gateway. */
   podCIDR: string;
   /** The node's own address towards its pods. */
   gatewayIP: string;
@@ -84,11 +93,24 @@ const watchedResyncMs = 600_000;
 export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const { client, clock, logger, nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs = [] } = options;
   const run = options.run ?? runCommand;
+  const { secondIP, localhostNodePorts = false } = options;
+  const families = familiesIn(clusterCidr);
   await loadBridgeFilter(run, logger);
-  setSysctls();
+  if (!localhostNodePorts) routeLocalnet(false);
+  setSysctls(families);
 
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
-  const node = { name: nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs };
+  const nodeIPs = secondIP === undefined ? [nodeIP] : [nodeIP, secondIP];
+  const node = {
+    name: nodeName,
+    nodeIP,
+    nodeIPs,
+    families,
+    clusterCidr,
+    serviceCidr,
+    ownServiceIPs,
+    localhostNodePorts,
+  };
   const ranges = new AddedRanges({ client, clock, logger, node, nodes });
   const proxy = startProxy({
     client,
@@ -112,7 +134,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   let rulesStand = false;
   let firewallTried = false;
   let machineWatch: MachineWatch | undefined;
-  let current: NodeNetwork | undefined;
+  let current: readonly PodBlock[] | undefined;
 
   const linkKeeper = new LinkKeeper({
     run,
@@ -124,7 +146,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const links = reconciler("overlay", 60_000, async () => {
     const overlay = nodes.synced ? compileOverlay(nodes.list(), node) : undefined;
     if (overlay === undefined) return;
-    setSysctls();
+    setSysctls(families);
     const mtu = await linkKeeper.reconcile(overlay, ranges.current);
     if (machineWatch?.tunnelIP !== overlay.tunnelIP) {
       const earlier = machineWatch;
@@ -133,10 +155,12 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     }
     machineWatch.follow(overlay.peers);
     if (!rulesStand || !firewallTried) return; // each triggers again
-    const network = { podCIDR: overlay.podCIDR, gatewayIP: overlay.gatewayIP, mtu };
-    await writeCniConfig(options.cniConfDir, { ...network, dataDir: options.cniDataDir });
-    if (current?.podCIDR === network.podCIDR) return;
-    current = network;
+    if (localhostNodePorts) routeLocalnet(true);
+    const { blocks } = overlay;
+    await writeCniConfig(options.cniConfDir, { blocks, mtu, dataDir: options.cniDataDir });
+    if (equalJson(current, blocks)) return;
+    current = blocks;
+    const network = { podCIDR: blocks[0]!.podCIDR, gatewayIP: blocks[0]!.gatewayIP, mtu };
     ready.resolve(network);
     options.onPodCIDR?.(network);
     sandboxes.trigger();
@@ -153,7 +177,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const firewall = reconciler("opening the host's firewall", watchedResyncMs, async () => {
     if (!nodes.synced) return;
     try {
-      setSysctls();
+      setSysctls(families);
       const peerIPs = peerAddresses(nodes.list(), node);
       await reconcileFirewalls(runWatched, {
         clusterCidr,
@@ -174,13 +198,17 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   const sandboxes = reconciler("repairing the networks of pods", watchedResyncMs, async () => {
     if (current === undefined) return;
-    await stopStranded(current.podCIDR, options);
-    await reconcileHostPorts(runWatched, options.cniDataDir);
+    await stopStranded(
+      current.map(({ podCIDR }) => podCIDR),
+      options,
+    );
+    await reconcileHostPorts(runWatched, options.cniDataDir, families);
   });
 
   const watch = watchNetfilter({
     clock,
     logger,
+    families,
     onTransaction() {
       proxy.repair();
       policies.repair();
@@ -229,25 +257,37 @@ export async function removeNetwork(run: RunCommand = runCommand): Promise<void>
   await attemptAll([
     () => reconcileFirewalls(run, undefined),
     () => removeHostPorts(run),
-    () => removeTable(run, serviceTable),
-    () => removeTable(run, policyTable),
+    async () => routeLocalnet(false),
+    ...[...ipFamilies.map(serviceTable), ...ipFamilies.map(policyTable)].map(
+      (table) => () => removeTable(run, table),
+    ),
     () => removeLinks(run),
     () => restoreSysctls(run),
   ]);
 }
 
-async function stopStranded(podCIDR: string, options: NetworkOptions): Promise<void> {
-  const block = parseCidr(podCIDR)!;
-  const stranded = await readLeases(options.cniDataDir, (ip) => !cidrContains(block, parseIp(ip)!));
+async function stopStranded(podCIDRs: readonly string[], options: NetworkOptions): Promise<void> {
+  const blocks = podCIDRs.map((each) => parseCidr(each)!);
+  const stranded = await readLeases(
+    options.cniDataDir,
+    (ip) => !blocks.some((block) => cidrContains(block, parseIp(ip)!)),
+  );
   if (stranded.length === 0) return;
+  const sandboxIds = [...new Set(stranded.map(({ sandboxId }) => sandboxId))];
   options.logger.warn("the node has another pod CIDR: pods with earlier addresses are restarted", {
-    podCIDR,
-    pods: stranded.length,
+    podCIDR: podCIDRs.join(),
+    pods: sandboxIds.length,
   });
-  await options.stopSandboxes?.(stranded.map(({ sandboxId }) => sandboxId));
+  await options.stopSandboxes?.(sandboxIds);
   for (const { path } of stranded) await rm(path, { force: true });
 }
 
 function overlayPart(node: Node | undefined): unknown {
-  return node && [node.spec?.podCIDR, node.status?.addresses?.filter(({ type }) => type === "InternalIP")];
+  return (
+    node && [
+      node.spec?.podCIDR,
+      node.spec?.podCIDRs,
+      node.status?.addresses?.filter(({ type }) => type === "InternalIP"),
+    ]
+  );
 }

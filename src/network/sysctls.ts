@@ -2,9 +2,10 @@
  * The kernel switches that pods need, and what they were before. That is noted below /run, since it holds for this boot
  * only, as the switches do.
  */
-import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 
 import type { Logger } from "#base/ports.ts";
+import { type IpFamily, ipFamilies } from "#kinds/ip-families.ts";
 import type { RunCommand } from "./command.ts";
 import { readIptables } from "./iptables-tool.ts";
 
@@ -12,14 +13,19 @@ const forwarding = "/proc/sys/net/ipv4/ip_forward";
 /** The kernel overwrites this one whenever forwarding is switched. */
 const redirects = "/proc/sys/net/ipv4/conf/all/accept_redirects";
 /** Shows bridged packets to the rules: answers between pods of one bridge must be rewritten too. */
-const bridged = "/proc/sys/net/bridge/bridge-nf-call-iptables";
+const bridged = {
+  IPv4: "/proc/sys/net/bridge/bridge-nf-call-iptables",
+  IPv6: "/proc/sys/net/bridge/bridge-nf-call-ip6tables",
+};
+const localnet = "/proc/sys/net/ipv4/conf/all/route_localnet";
+const ipv6Devices = "/proc/sys/net/ipv6/conf";
 
 export async function loadBridgeFilter(run: RunCommand, logger: Logger): Promise<void> {
-  if (existsSync(bridged)) return;
+  if (existsSync(bridged.IPv4)) return;
   try {
     await run("modprobe", ["br_netfilter"]);
     // The module comes switched on.
-    note({ [bridged]: "0" });
+    note({ [bridged.IPv4]: "0", [bridged.IPv6]: "0" });
   } catch (error) {
     logger.error("the kernel lacks br_netfilter: pods can't reach Services whose pods are on the same node", {
       error: String(error),
@@ -28,21 +34,54 @@ export async function loadBridgeFilter(run: RunCommand, logger: Logger): Promise
 }
 
 /** May be called again at any time: firewalls apply sysctls of their own when they reload. */
-export function setSysctls(): void {
-  if (read(forwarding) === "0") {
+export function setSysctls(families: readonly IpFamily[]): void {
+  if (families.includes("IPv4") && read(forwarding) === "0") {
     note({ [forwarding]: "0", [redirects]: read(redirects) });
     writeFileSync(forwarding, "1");
   }
-  if (existsSync(bridged) && read(bridged) === "0") {
-    note({ [bridged]: "0" });
-    writeFileSync(bridged, "1");
+  if (families.includes("IPv6")) forwardIPv6();
+  for (const family of families) if (existsSync(bridged[family])) switchOn(bridged[family]);
+}
+
+/** Switch it on only while the rules that shield the loopback addresses stand, and off before they go. */
+export function routeLocalnet(isWanted: boolean): void {
+  if (isWanted) return switchOn(localnet);
+  const { [localnet]: earlier, ...others } = noted();
+  if (earlier === undefined) return;
+  writeFileSync(localnet, earlier);
+  writeNote(others);
+}
+
+/** Of a device of the cluster's own, so there is nothing to restore. No pod may tell the node its routes. */
+export function switchIPv6(device: string, isOn: boolean): void {
+  const values = isOn ? { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" } : { disable_ipv6: "1" };
+  for (const [name, value] of Object.entries(values)) {
+    const path = `${ipv6Devices}/${device}/${name}`;
+    if (existsSync(path) && read(path) !== value) writeFileSync(path, value);
   }
 }
 
-/** Of a device of the cluster's own, so there is nothing to restore. */
-export function disableIPv6(device: string): void {
-  const path = `/proc/sys/net/ipv6/conf/${device}/disable_ipv6`;
-  if (existsSync(path) && read(path) === "0") writeFileSync(path, "1");
+/**
+ * A kernel that forwards drops the routes that routers have advertised, and hears no more of them, unless `accept_ra`
+ * is 2: the machine would lose its way out. Where its owner had switched forwarding on, that is as they want it.
+ */
+function forwardIPv6(): void {
+  const path = `${ipv6Devices}/all/forwarding`;
+  if (!existsSync(path)) throw new Error("the cluster has IPv6 ranges, and this kernel runs without IPv6");
+  if (read(path) !== "0" && noted()[path] === undefined) return;
+  for (const device of readdirSync(ipv6Devices)) {
+    const accepts = `${ipv6Devices}/${device}/accept_ra`;
+    if (/^(all$|default$|lo$|veth|trivet)/.test(device) || read(accepts) !== "1") continue;
+    note({ [accepts]: "1" });
+    writeFileSync(accepts, "2");
+  }
+  switchOn(path);
+}
+
+function switchOn(path: string): void {
+  if (read(path) !== "0") return;
+  note({ [path]: "0" });
+  writeFileSync(path, "1");
 }
 
 /** Call it when the cluster's own devices and rules are gone. */
@@ -57,13 +96,17 @@ export async function restoreSysctls(run: RunCommand): Promise<void> {
 async function routesForOthers(run: RunCommand): Promise<boolean> {
   const bridges = await run("ip", ["-brief", "link", "show", "type", "bridge"]);
   if (/^(docker|br-|podman|cni|virbr|lx[cd]br|incusbr)/m.test(bridges)) return true;
-  const tables = await readIptables(run, "nat");
+  const tables = await readIptables(run, "nat", ipFamilies);
   if (tables.some(({ listing }) => /-j (MASQUERADE|SNAT)\b|^-N DOCKER$/m.test(listing))) return true;
   return /\b(masquerade|snat)\b/.test(await run("nft", ["--terse", "list", "ruleset"]));
 }
 
 function note(values: Record<string, string>): void {
-  writeFileSync(`${notePath()}.new`, JSON.stringify({ ...values, ...noted() }));
+  writeNote({ ...values, ...noted() });
+}
+
+function writeNote(values: Record<string, string>): void {
+  writeFileSync(`${notePath()}.new`, JSON.stringify(values));
   renameSync(`${notePath()}.new`, notePath());
 }
 

@@ -6,6 +6,7 @@
  * administrator's runtime rules. So the pods' devices join the zone `trusted`, which forwards, and rich rules close the
  * node itself to pods but for what they need. What is sent to Services and host ports firewalld accepts by itself.
  */
+import { blocksIn, familiesIn, familyOf, ofFamily } from "#kinds/ip-families.ts";
 import { notes, podDevices, portsForPeers, portsForPods } from "./openings.ts";
 import type { FirewallNeeds, Ports } from "./openings.ts";
 
@@ -38,9 +39,12 @@ export function firewalldChanges(state: FirewalldState, needs: FirewallNeeds | u
   const ownDevices = podDevices.filter((device) => !state.permanentDevices.includes(device));
   const wantedIn = ({ name, sources }: Zone): string[] => {
     if (needs === undefined) return [];
-    const arePodsTrusted = ownDevices.length < podDevices.length || sources.includes(needs.clusterCidr);
+    const areDevicesTrusted = ownDevices.length < podDevices.length;
+    const limited = blocksIn(needs.clusterCidr).filter(
+      (block) => !areDevicesTrusted && !sources.includes(block),
+    );
     return [
-      ...(name === podZone && !arePodsTrusted ? podRules(needs) : []),
+      ...(name === podZone ? limited.flatMap((block) => podRules(needs, block)) : []),
       ...(name === (zoneOf(state.nodeDevice) ?? state.defaultZone) ? peerRules(needs) : []),
     ];
   };
@@ -69,16 +73,23 @@ function call(zone: string, option: string, values: string[]): string[][] {
   return values.length === 0 ? [] : [[`--zone=${zone}`, ...values.map((value) => `--${option}=${value}`)]];
 }
 
-function podRules(needs: FirewallNeeds): string[] {
+function podRules(needs: FirewallNeeds, block: string): string[] {
+  const isIPv4 = familyOf(block) === "IPv4";
+  const limit = (source: string): string[] => [
+    `${accepting} ${from(source)} protocol value="${isIPv4 ? "icmp" : "ipv6-icmp"}" accept`,
+    `${rejecting} ${from(source)} reject`,
+  ];
+  // In IPv6 a pod has a link-local address too.
   return [
-    ...accept(needs.clusterCidr, [...portsForPods(needs), notes]),
-    `${accepting} ${from(needs.clusterCidr)} protocol value="icmp" accept`,
-    `${rejecting} ${from(needs.clusterCidr)} reject`,
+    ...accept(block, [...portsForPods(needs), notes]),
+    ...limit(block),
+    ...(isIPv4 ? [] : limit("fe80::/10")),
   ];
 }
 
 function peerRules(needs: FirewallNeeds): string[] {
-  return needs.peerIPs.flatMap((ip) => accept(ip, portsForPeers(needs)));
+  const peerIPs = familiesIn(needs.clusterCidr).flatMap((family) => ofFamily(family, needs.peerIPs));
+  return peerIPs.flatMap((ip) => accept(ip, portsForPeers(needs)));
 }
 
 function accept(source: string, all: Ports[]): string[] {
@@ -88,7 +99,7 @@ function accept(source: string, all: Ports[]): string[] {
 }
 
 function from(source: string): string {
-  return `family="ipv4" source address="${source}"`;
+  return `family="${familyOf(source).toLowerCase()}" source address="${source}"`;
 }
 
 function parseZones(listing: string): Zone[] {

@@ -4,8 +4,10 @@
  */
 import { networkInterfaces } from "node:os";
 
+import { type IpFamily, familiesIn, ipFamilies } from "#kinds/ip-families.ts";
 import { attemptAll, exitCodeOf, isNotInstalled } from "../command.ts";
 import type { RunCommand } from "../command.ts";
+import { dialects, familiesSeenBy } from "../dialects.ts";
 import { readIptables } from "../iptables-tool.ts";
 import { listFilterChains, listTables } from "../kernel/nftables.ts";
 import type { FilterChain } from "../kernel/nftables.ts";
@@ -18,27 +20,37 @@ import type { FirewallNeeds, Openings } from "./openings.ts";
 
 const firewalldTable = "inet firewalld";
 /** firewalld's panic mode and reload are meant to stop everything; iptables' other tables must stay readable to it. */
-const untouchable = /^inet firewalld_|^ip (mangle|raw|security)$/;
+const untouchable = /^inet firewalld_|^ip6? (mangle|raw|security)$/;
 /** NOT_RUNNING and DBUS_ERROR of firewall-cmd(1). */
 const withoutDaemon = new Set<unknown>([252, 36]);
 
 /** Without needs, all openings are taken away. A firewall that fails does not keep the others closed. */
 export async function reconcileFirewalls(run: RunCommand, needs: FirewallNeeds | undefined): Promise<void> {
-  const openings = needs && compileOpenings(needs);
-  const iptables = await readIptables(run, "filter");
+  const families = needs === undefined ? ipFamilies : familiesIn(needs.clusterCidr);
+  const openingsIn = (seen: readonly IpFamily[]) => needs && compileOpenings(needs, seen);
+  const iptables = await readIptables(run, "filter", families);
   const isOfIptables = ({ table, name, hook }: FilterChain) =>
-    table === "ip filter" &&
     name === hook.toUpperCase() &&
-    iptables.some(({ tool }) => tool === "iptables-nft");
+    iptables.some(({ family, backend }) => backend === "nft" && table === `${dialects[family].ip} filter`);
   const chains = listFilterChains().filter((chain) => !isOfIptables(chain));
-  const tables = listTables().filter(({ table }) => !isOwnTable(table) && !untouchable.test(table));
+  const tables = listTables().filter(
+    ({ table }) =>
+      !isOwnTable(table) && !untouchable.test(table) && familiesSeenBy(table, families).length > 0,
+  );
   await attemptAll([
-    ...iptables.map((table) => () => table.change(iptablesChanges(table.listing, openings))),
+    ...iptables.map(
+      (table) => () => table.change(iptablesChanges(table.listing, openingsIn([table.family]))),
+    ),
     ...tables.map(({ table, isOwned }) => async () => {
       const isServed = table === firewalldTable && (await reconcileFirewalld(run, needs));
       const bases = chains.filter((chain) => chain.table === table);
       if (!isOwned && bases.length > 0)
-        await reconcileTable(run, table, bases, isServed ? undefined : openings);
+        await reconcileTable(
+          run,
+          table,
+          bases,
+          isServed ? undefined : openingsIn(familiesSeenBy(table, families)),
+        );
       else if (table === firewalldTable && !isServed)
         throw new Error("firewalld does not answer firewall-cmd");
     }),

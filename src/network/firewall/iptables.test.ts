@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { iptablesChanges } from "./iptables.ts";
 
-const openings = { input: [], forward: [{ inDevice: "trivet0" }], output: [] };
+const openings = { input: [], forward: [{ family: "IPv4" as const, inDevice: "trivet0" }], output: [] };
 
 const places: [what: string, policy: string, rules: string[], place: number | undefined][] = [
   ["a chain that lets all pass", "ACCEPT", [], undefined],

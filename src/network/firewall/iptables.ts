@@ -2,7 +2,7 @@
  * The openings in the language of iptables, which Docker and ufw speak: from what `iptables -S` prints of the table
  * `filter` to a transaction for `iptables-restore --noflush`. Pure.
  */
-import { masqueradeMark } from "../compile-rules.ts";
+import { masqueradeMark } from "../compile-hooks.ts";
 import type { Opening, Openings } from "./openings.ts";
 import { planEdit } from "./placement.ts";
 import type { ForeignRule } from "./placement.ts";
@@ -22,7 +22,12 @@ export function iptablesChanges(listing: string, openings: Openings | undefined)
     const chain = hook.toUpperCase();
     const ownChain = `TRIVET-${chain}`;
     const dropsByDefault = listing.split("\n").includes(`-P ${chain} DROP`);
-    const edit = planEdit(chains, { chain, dropsByDefault, ownChain, rules: openings?.[hook].map(render) });
+    const edit = planEdit(chains, {
+      chain,
+      dropsByDefault,
+      ownChain,
+      rules: openings?.[hook].flatMap(render),
+    });
     if (edit === undefined) return [];
     // By their text, since a number may be another rule's by now. To declare a chain makes or empties it.
     const cleared = [
@@ -58,6 +63,8 @@ function parseChains(listing: string): Map<string, Rule[]> {
 }
 
 function render({
+  family,
+  discovery,
   inDevice,
   outDevice,
   source,
@@ -67,19 +74,23 @@ function render({
   established,
   rewritten,
   marked,
-}: Opening): string {
-  return [
-    inDevice && `-i ${inDevice}`,
-    outDevice && `-o ${outDevice}`,
-    source && `-s ${source}`,
-    destination && `-d ${destination}`,
-    to && `-p ${to.protocol} -m multiport --dports ${to.ports.join(",")}`,
-    ping && "-p icmp -m icmp --icmp-type 8",
-    established && "-m conntrack --ctstate RELATED,ESTABLISHED",
-    rewritten && "-m conntrack --ctstate DNAT",
-    marked && `-m mark --mark ${masqueradeMark}/${masqueradeMark}`,
-    "-j ACCEPT",
-  ]
-    .filter(Boolean)
-    .join(" ");
+}: Opening): string[] {
+  const rule = (icmp: string | undefined): string =>
+    [
+      inDevice && `-i ${inDevice}`,
+      outDevice && `-o ${outDevice}`,
+      source && `-s ${source}`,
+      destination && `-d ${destination}`,
+      to && `-p ${to.protocol} -m multiport --dports ${to.ports.join(",")}`,
+      icmp,
+      established && "-m conntrack --ctstate RELATED,ESTABLISHED",
+      rewritten && "-m conntrack --ctstate DNAT",
+      marked && `-m mark --mark ${masqueradeMark}/${masqueradeMark}`,
+      "-j ACCEPT",
+    ]
+      .filter(Boolean)
+      .join(" ");
+  const icmpv6 = (type: number) => `-p ipv6-icmp -m icmp6 --icmpv6-type ${type}`;
+  if (discovery) return [rule(icmpv6(135)), rule(icmpv6(136))];
+  return [rule(ping && (family === "IPv4" ? "-p icmp -m icmp --icmp-type 8" : icmpv6(128)))];
 }

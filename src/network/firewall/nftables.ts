@@ -2,7 +2,8 @@
  * The openings in the language of nftables: from what `nft --json list table` prints (libnftables-json(5)) to a
  * transaction for `nft -f`. Pure.
  */
-import { masqueradeMark } from "../compile-rules.ts";
+import { masqueradeMark } from "../compile-hooks.ts";
+import { dialects, neighbourDiscovery } from "../dialects.ts";
 import type { FilterChain } from "../kernel/nftables.ts";
 import type { Opening, Openings } from "./openings.ts";
 import { planEdit } from "./placement.ts";
@@ -94,12 +95,14 @@ function isGeneral(statement: Statement): boolean {
   const key = match.left.meta?.key ?? match.left.ct?.key ?? match.left.payload?.field ?? "";
   if (match.op === "!=") return /^[io]if(name)?$/.test(key);
   return (
-    /^(state|l4proto|protocol|nfproto|pkttype)$/.test(key) &&
-    /"(new|tcp|udp|ip|ipv4|host)"/.test(JSON.stringify(match.right))
+    /^(state|l4proto|protocol|nexthdr|nfproto|pkttype)$/.test(key) &&
+    /"(new|tcp|udp|ip|ip6|ipv4|ipv6|host)"/.test(JSON.stringify(match.right))
   );
 }
 
 function render({
+  family,
+  discovery,
   inDevice,
   outDevice,
   source,
@@ -110,14 +113,16 @@ function render({
   rewritten,
   marked,
 }: Opening): string {
+  const { ip, icmp } = dialects[family];
   return [
-    // A table of the family inet sees IPv6 too, for which nothing is to be opened.
-    source ? `ip saddr ${source}` : "ip version 4",
-    destination && `ip daddr ${destination}`,
+    // A table of the family inet sees both families.
+    source ? `${ip} saddr ${source}` : `${ip} version ${family.at(-1)}`,
+    destination && `${ip} daddr ${destination}`,
     inDevice && `iifname "${inDevice}"`,
     outDevice && `oifname "${outDevice}"`,
     to && `${to.protocol} dport { ${to.ports.join(", ")} }`,
-    ping && "icmp type echo-request",
+    ping && `${icmp} type echo-request`,
+    discovery && neighbourDiscovery,
     established && "ct state established,related",
     rewritten && "ct status dnat",
     marked && `meta mark & ${masqueradeMark} == ${masqueradeMark}`,

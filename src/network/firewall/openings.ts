@@ -3,6 +3,7 @@
  * table at a hook: so Trivet's own tables can't accept it for a firewall, and what is accepted here still has to
  * pass the network policies.
  */
+import { type IpFamily, familiesIn, ofFamily } from "#kinds/ip-families.ts";
 import { overlay } from "../compile-overlay.ts";
 
 export type Hook = "input" | "forward" | "output";
@@ -18,6 +19,7 @@ export interface FirewallNeeds {
 
 /** Packets of which all of this is true. */
 export interface Opening {
+  family: IpFamily;
   inDevice?: string;
   outDevice?: string;
   source?: string;
@@ -25,6 +27,8 @@ export interface Opening {
   to?: Ports;
   /** An ICMP echo request. */
   ping?: true;
+  /** IPv6's neighbour discovery. */
+  discovery?: true;
   /** Of a connection that was let through before. */
   established?: true;
   /** Sent to a Service or a host port. */
@@ -45,28 +49,40 @@ const tunnel: Ports = { protocol: "udp", ports: [overlay.port] };
 export const notes: Ports = { protocol: "udp", ports: [overlay.notesPort] };
 const dnsPort = 53;
 
-export function compileOpenings(needs: FirewallNeeds): Openings {
+type Match = Omit<Opening, "family">;
+
+/** For a firewall that sees these families; none in those that the cluster does not have. */
+export function compileOpenings(needs: FirewallNeeds, seen: readonly IpFamily[]): Openings {
+  const families = familiesIn(needs.clusterCidr).filter((family) => seen.includes(family));
+  const at = (hook: Hook): Opening[] =>
+    families.flatMap((family) => matchesOf(needs, family)[hook].map((match) => ({ family, ...match })));
+  return { input: at("input"), forward: at("forward"), output: at("output") };
+}
+
+function matchesOf(needs: FirewallNeeds, family: IpFamily): Record<Hook, Match[]> {
+  const peerIPs = ofFamily(family, needs.peerIPs);
   // From outside to a Service whose endpoint is no pod's address.
-  const proxied: Opening[] = [
+  const proxied: Match[] = [
     { rewritten: true, established: true },
     { rewritten: true, marked: true },
   ];
   return {
     input: [
-      ...podDevices.flatMap((inDevice): Opening[] => [
+      ...podDevices.flatMap((inDevice): Match[] => [
         { inDevice, established: true },
         { inDevice, rewritten: true },
         ...portsForPods(needs).map((to) => ({ inDevice, to })),
       ]),
+      ...(family === "IPv6" ? [{ inDevice: overlay.bridge, discovery: true } as const] : []),
       { inDevice: overlay.device, ping: true },
       { inDevice: overlay.device, to: notes },
       ...proxied,
-      ...portsForPeers(needs).flatMap((to) => needs.peerIPs.map((source) => ({ source, to }))),
+      ...portsForPeers(needs).flatMap((to) => peerIPs.map((source) => ({ source, to }))),
     ],
     forward: [
       { inDevice: overlay.bridge },
       { inDevice: overlay.device, outDevice: overlay.bridge },
-      ...podDevices.flatMap((outDevice): Opening[] => [
+      ...podDevices.flatMap((outDevice): Match[] => [
         { outDevice, established: true },
         { outDevice, rewritten: true },
       ]),
@@ -74,7 +90,7 @@ export function compileOpenings(needs: FirewallNeeds): Openings {
     ],
     output: [
       ...podDevices.map((outDevice) => ({ outDevice })),
-      ...needs.peerIPs.map((destination) => ({ destination, to: tunnel })),
+      ...peerIPs.map((destination) => ({ destination, to: tunnel })),
     ],
   };
 }

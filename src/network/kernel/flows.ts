@@ -4,6 +4,8 @@
  */
 import { setImmediate } from "node:timers/promises";
 
+import type { IpFamily } from "#kinds/ip-families.ts";
+import { addressText } from "./addresses.ts";
 import { ask, attribute, attributesOf, nested } from "./netlink.ts";
 import type { Attributes } from "./netlink.ts";
 import { KernelSocket } from "./socket.ts";
@@ -24,6 +26,7 @@ export interface Flow {
 
 /** Spares the caller most of a large table. Older kernels send more than was asked for. */
 export interface FlowFilter {
+  family: IpFamily;
   protocol: keyof typeof protocols;
   onlyUnanswered: boolean;
 }
@@ -33,9 +36,9 @@ const ofEntry = { original: 1, reply: 2, status: 3, id: 12, zone: 18, filter: 25
 const ofTuple = { ip: 1, protocol: 2 };
 const ofProtocol = { number: 1 };
 const ofFilter = { originalFlags: 1 };
-const ends = { source: { ip: 1, port: 2 }, destination: { ip: 2, port: 3 } };
+const ends = { source: { IPv4: 1, IPv6: 3, port: 2 }, destination: { IPv4: 2, IPv6: 4, port: 3 } };
 const filterByProtocol = 1 << 3;
-const ipv4 = 2;
+const families = { IPv4: 2, IPv6: 10 };
 const protocols = { tcp: 6, udp: 17, sctp: 132 };
 /** IPS_SEEN_REPLY */
 const answered = 1 << 1;
@@ -46,12 +49,14 @@ export async function deleteFlows(filter: FlowFilter, isStale: (flow: Flow) => b
   using listing = new KernelSocket("netfilter");
   using deleting = new KernelSocket("netfilter");
   let count = 0;
-  const request = { type: messages.get, family: ipv4, dump: true, attributes: encodeFilter(filter) };
+  const family = families[filter.family];
+  const request = { type: messages.get, family, dump: true, attributes: encodeFilter(filter) };
   for (const { attributes: entry } of ask(listing, request)) {
     const destination = addressOf(filter, entry.get(ofEntry.original)!, "destination");
     const target = addressOf(filter, entry.get(ofEntry.reply)!, "source");
     const isAnswered = (entry.get(ofEntry.status)!.readUInt32BE() & answered) !== 0;
-    if (destination && target && isStale({ destination, target, isAnswered })) deleteEntry(deleting, entry);
+    if (destination && target && isStale({ destination, target, isAnswered }))
+      deleteEntry(deleting, family, entry);
     if (++count % entriesPerTurn === 0) await setImmediate();
   }
 }
@@ -77,17 +82,17 @@ function addressOf(filter: FlowFilter, tuple: Buffer, end: keyof typeof ends): A
   const protocol = attributesOf(parts.get(ofTuple.protocol)!);
   if (protocol.get(ofProtocol.number)![0] !== protocols[filter.protocol]) return undefined;
   return {
-    ip: attributesOf(parts.get(ofTuple.ip)!).get(ends[end].ip)!.join("."),
+    ip: addressText(attributesOf(parts.get(ofTuple.ip)!).get(ends[end][filter.family])!),
     port: protocol.get(ends[end].port)!.readUInt16BE(),
   };
 }
 
-function deleteEntry(socket: KernelSocket, entry: Attributes): void {
+function deleteEntry(socket: KernelSocket, family: number, entry: Attributes): void {
   const attributes = [attribute(nested | ofEntry.original, entry.get(ofEntry.original)!)];
   for (const type of [ofEntry.id, ofEntry.zone])
     if (entry.has(type)) attributes.push(attribute(type, entry.get(type)!));
   try {
-    Array.from(ask(socket, { type: messages.delete, family: ipv4, attributes }));
+    Array.from(ask(socket, { type: messages.delete, family, attributes }));
   } catch (error) {
     // It has timed out since it was listed.
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;

@@ -1,5 +1,5 @@
 /**
- * Cheap looks at what nftables holds for IPv4, without a process: enough to tell whether something has changed, and
+ * Cheap looks at what nftables holds for IP, without a process: enough to tell whether something has changed, and
  * where. Never writes. The numbers are those of linux/netfilter/nf_tables.h.
  */
 import { ask, attribute, attributesOf } from "./netlink.ts";
@@ -29,7 +29,11 @@ const ofRule = { table: 1, chain: 2, handle: 3 };
 const ofHook = { number: 1 };
 const ofGeneration = { id: 1 };
 const ownerFlag = 0x2;
-const families = [undefined, "inet", "ip"];
+const families = new Map([
+  [1, "inet"],
+  [2, "ip"],
+  [10, "ip6"],
+]);
 const hooks = [undefined, "input", "forward", "output"] as const;
 
 /** Kept open: closing one makes the kernel wait for nftables' transactions. */
@@ -42,7 +46,7 @@ export function generation(): number {
 
 export function listTables(): Table[] {
   return dump({ type: get.table }).map(({ family, attributes }) => ({
-    table: `${families[family]} ${text(attributes.get(ofTable.name)!)}`,
+    table: `${families.get(family)} ${text(attributes.get(ofTable.name)!)}`,
     handle: attributes.get(ofTable.handle)!.readBigUInt64BE(),
     isOwned: (attributes.get(ofTable.flags)!.readUInt32BE() & ownerFlag) !== 0,
   }));
@@ -55,7 +59,7 @@ export function listFilterChains(): FilterChain[] {
     const hook = hooked && hooks[attributesOf(hooked).get(ofHook.number)!.readUInt32BE()];
     if (hook === undefined || text(attributes.get(ofChain.type)!) !== "filter") return [];
     return {
-      table: `${families[family]} ${text(attributes.get(ofChain.table)!)}`,
+      table: `${families.get(family)} ${text(attributes.get(ofChain.table)!)}`,
       name: text(attributes.get(ofChain.name)!),
       hook,
       dropsByDefault: attributes.get(ofChain.policy)!.readUInt32BE() === 0,
@@ -68,7 +72,8 @@ export function ruleHandles(table: string, chain?: string): bigint[] {
   const [family, name] = table.split(" ");
   const attributes = [attribute(ofRule.table, Buffer.from(`${name}\0`))];
   if (chain !== undefined) attributes.push(attribute(ofRule.chain, Buffer.from(`${chain}\0`)));
-  return dump({ type: get.rule, family: families.indexOf(family), attributes }).map((rule) =>
+  const number = families.keys().find((each) => families.get(each) === family)!;
+  return dump({ type: get.rule, family: number, attributes }).map((rule) =>
     rule.attributes.get(ofRule.handle)!.readBigUInt64BE(),
   );
 }
@@ -80,7 +85,7 @@ export function filledTableHandle(table: string, chain: string): bigint | undefi
 }
 
 function dump(request: Request): Answer[] {
-  return answers({ ...request, dump: true }).filter(({ family }) => families[family] !== undefined);
+  return answers({ ...request, dump: true }).filter(({ family }) => families.has(family));
 }
 
 function answers(request: Request): Answer[] {

@@ -13,9 +13,10 @@ const { functions: libc } = dlopen(null, {
   getsockopt: { arguments: ["int32", "int32", "int32", "buffer", "buffer"], return: "int32" },
   setsockopt: { arguments: ["int32", "int32", "int32", "buffer", "uint32"], return: "int32" },
   sendto: { arguments: ["int32", "buffer", "uint64", "int32", "buffer", "uint32"], return: "int64" },
-  recv: { arguments: ["int32", "buffer", "uint64", "int32"], return: "int64" },
+  recvfrom: { arguments: ["int32", "buffer", "uint64", "int32", "buffer", "buffer"], return: "int64" },
   __errno_location: { arguments: [], return: "pointer" },
 });
+const addressLength = Buffer.from(new ArrayBuffer(4));
 const errnoAddress = libc.__errno_location();
 
 const kinds = {
@@ -25,6 +26,9 @@ const kinds = {
   ip: [2, 3, 255],
   /** AF_INET, SOCK_RAW, IPPROTO_ICMP */
   icmp: [2, 3, 1],
+  /** The same two with AF_INET6. */
+  ip6: [10, 3, 255],
+  icmp6: [10, 3, 58],
 } as const;
 /** SOCK_CLOEXEC and SOCK_NONBLOCK: no call may hold up the thread. */
 const socketFlags = 0x80000 | 0x800;
@@ -41,11 +45,11 @@ export class KernelSocket implements Disposable {
     checked("ioctl", libc.ioctl(this.descriptor, request, argument));
   }
 
-  /** An option of the level IP. `value` holds the question, and afterwards the answer. */
-  readOption(option: number, value: Buffer): void {
+  /** `value` holds the question, and afterwards the answer. */
+  readOption(level: number, option: number, value: Buffer): void {
     const length = Buffer.alloc(4);
     length.writeUInt32LE(value.length);
-    checked("getsockopt", libc.getsockopt(this.descriptor, 0, option, value, length));
+    checked("getsockopt", libc.getsockopt(this.descriptor, level, option, value, length));
   }
 
   /** An option of the level SOL_SOCKET. */
@@ -58,9 +62,10 @@ export class KernelSocket implements Disposable {
     libc.sendto(this.descriptor, datagram, BigInt(datagram.length), 0, address, address.length);
   }
 
-  /** Reads a datagram; false if none is there, which `readSync` would tell by a costly exception. */
-  take(into: Buffer): boolean {
-    return libc.recv(this.descriptor, into, BigInt(into.length), 0) > 0n;
+  /** Reads a datagram and its sender; false if none is there, which `readSync` would tell by a costly exception. */
+  take(into: Buffer, sender: Buffer): boolean {
+    addressLength.writeUInt32LE(sender.length);
+    return libc.recvfrom(this.descriptor, into, BigInt(into.length), 0, sender, addressLength) > 0n;
   }
 
   [Symbol.dispose](): void {

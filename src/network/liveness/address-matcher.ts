@@ -1,21 +1,17 @@
-/** Tells whether an IPv4 address lies in one of many CIDRs, with one lookup for each prefix length among them. Pure. */
+/** Tells whether an address lies in one of many CIDRs, with one lookup for each prefix length among them. Pure. */
+import { parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 
 export function addressMatcher(cidrs: readonly string[]): (ip: string) => boolean {
-  const prefixesByLength = new Map<number, Set<number>>();
-  for (const cidr of cidrs) {
-    const [ip, suffix] = cidr.split("/") as [string, string];
-    const length = Number(suffix);
-    prefixesByLength.set(
-      length,
-      (prefixesByLength.get(length) ?? new Set<number>()).add(prefixOf(ip, length)),
+  const blocks = cidrs.flatMap((cidr) => parseCidr(cidr) ?? []);
+  const groups = [...Map.groupBy(blocks, ({ family, bits }) => `${family}/${bits}`).values()].map((group) => {
+    const first = group[0]!;
+    const shift = BigInt(widthOf(first) - first.bits);
+    return { family: first.family, shift, prefixes: new Set(group.map(({ value }) => value >> shift)) };
+  });
+  return (text) => {
+    const ip = parseIp(text);
+    return groups.some(
+      ({ family, shift, prefixes }) => family === ip?.family && prefixes.has(ip.value >> shift),
     );
-  }
-  const groups = [...prefixesByLength];
-  return (ip) => groups.some(([length, prefixes]) => prefixes.has(prefixOf(ip, length)));
-}
-
-function prefixOf(ip: string, length: number): number {
-  return Math.floor(
-    ip.split(".").reduce((value, byte) => value * 256 + Number(byte), 0) / 2 ** (32 - length),
-  );
+  };
 }

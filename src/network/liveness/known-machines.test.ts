@@ -61,7 +61,14 @@ function cluster() {
   const note = (index: number, reach: Reach) => {
     const tunnelIP = `10.42.${index}.0`;
     machines.note(
-      { name: `n${index}`, nodeIP: `192.0.2.${index}`, podCIDR: `${tunnelIP}/24`, tunnelIP, mac: "" },
+      {
+        name: `n${index}`,
+        nodeIP: `192.0.2.${index}`,
+        hostIPs: [`192.0.2.${index}`],
+        routes: [{ podCIDR: `${tunnelIP}/24`, nextHop: tunnelIP }],
+        tunnelIP,
+        mac: "",
+      },
       reach,
     );
   };

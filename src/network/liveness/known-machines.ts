@@ -4,6 +4,7 @@
  */
 import type { Machines, Reach } from "#base/machines.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
+import { hostBlock } from "#kinds/ip-families.ts";
 import type { Peer } from "../compile-overlay.ts";
 import { addressMatcher } from "./address-matcher.ts";
 
@@ -116,7 +117,12 @@ export class KnownMachines implements Machines {
       avoided.length === 0
         ? noAvoidance
         : {
-            covers: addressMatcher(avoided.flatMap(({ peer }) => [peer.podCIDR, `${peer.nodeIP}/32`])),
+            covers: addressMatcher(
+              avoided.flatMap(({ peer }) => [
+                ...peer.routes.map(({ podCIDR }) => podCIDR),
+                ...peer.hostIPs.map(hostBlock),
+              ]),
+            ),
             endsConnections: !isNetworkAtFault && avoided.some(({ reach }) => reach !== "direct"),
           };
     for (const listener of this.#avoidanceListeners) listener();

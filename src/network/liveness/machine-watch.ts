@@ -4,6 +4,7 @@
  */
 import type { Clock, Logger } from "#base/ports.ts";
 import { systemRandom } from "#client/system-clock.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import type { Peer } from "../compile-overlay.ts";
 import { PingSocket } from "../kernel/ping.ts";
 import { Detector } from "./detector.ts";
@@ -22,7 +23,7 @@ export function watchMachines(
   { machines, clock, logger }: { machines: KnownMachines; clock: Clock; logger: Logger },
 ): MachineWatch {
   let peers = new Map<string, Peer>();
-  const pings = new PingSocket();
+  const pings = new PingSocket(familyOf(tunnelIP));
   const notes = openNoteSocket(tunnelIP, (from, note) => detector.receive(from, note), logger);
   const detector: Detector = new Detector({
     self: tunnelIP,

@@ -2,6 +2,7 @@
 import { createSocket } from "node:dgram";
 
 import type { Logger } from "#base/ports.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import { overlay } from "../compile-overlay.ts";
 import type { Note } from "./detector.ts";
 
@@ -10,7 +11,7 @@ export interface NoteSocket {
   close(): void;
 }
 
-const format = /^(ask|heard|warn) ([\d.]{7,15}) ([\da-f]{16})$/;
+const format = /^(ask|heard|warn) ([\da-f.:]{3,39}) ([\da-f]{16})$/;
 const queuedNotesMax = 4096;
 
 /** If the port is taken, that is logged, and this node judges by its own pings alone. */
@@ -19,7 +20,7 @@ export function openNoteSocket(
   receive: (from: string, note: Note) => void,
   logger: Logger,
 ): NoteSocket {
-  const socket = createSocket("udp4");
+  const socket = createSocket(familyOf(ownAddress) === "IPv4" ? "udp4" : "udp6");
   let isBound = false;
   socket.on("error", (error) =>
     logger.warn("other nodes can't be asked about silent machines", { error: String(error) }),

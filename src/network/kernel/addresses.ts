@@ -1,0 +1,13 @@
+/** IP addresses as the kernel has them: 4 or 16 bytes, the highest first. */
+import { formatIp, parseIp, widthOf } from "#kinds/ip.ts";
+
+export function addressText(bytes: Buffer): string {
+  return bytes.length === 4
+    ? bytes.join(".")
+    : formatIp({ family: 6, value: BigInt(`0x${bytes.toString("hex")}`) });
+}
+
+export function addressBytes(address: string): Buffer {
+  const ip = parseIp(address)!;
+  return Buffer.from(ip.value.toString(16).padStart(widthOf(ip) / 4, "0"), "hex");
+}
