@@ -4,6 +4,7 @@
  */
 import { assert } from "#base/assert.ts";
 import { exposition } from "#base/exposition.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { HttpHandler, HttpRoute } from "#base/http.ts";
 import { kubernetesLevel } from "#base/version.ts";
 import type { ExtensionResource } from "#kinds/extension.ts";
@@ -155,7 +156,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     tokens,
     address: () => {
       const known = address();
-      return known === undefined ? "" : `${known.address}:${known.port}`;
+      return known === undefined ? "" : joinHostPort(known.address, known.port);
     },
     metrics: async () => {
       const { inFlight } = gate;

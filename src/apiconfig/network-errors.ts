@@ -1,4 +1,5 @@
 /** What goes wrong between two ends, in the words of Go's network library: clients and users know these. */
+import { joinHostPort } from "#base/host-port.ts";
 
 export const tooLate = "context deadline exceeded";
 
@@ -9,7 +10,7 @@ export function goNetworkError(error: unknown): string {
     address?: string;
     port?: number;
   };
-  const dialled = `dial tcp ${address ?? ""}:${port ?? ""}`;
+  const dialled = `dial tcp ${joinHostPort(address ?? "", port ?? "")}`;
   switch (code) {
     case "ECONNREFUSED":
       return `${dialled}: connect: connection refused`;

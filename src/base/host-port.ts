@@ -10,7 +10,7 @@ export function splitHostPort(text: string): { host: string; port: number } {
   return { host: unbracketed(host), port: Number(port) };
 }
 
-export function bracketed(host: string): string {
+function bracketed(host: string): string {
   return host.includes(":") && !host.startsWith("[") ? `[${host}]` : host;
 }
 

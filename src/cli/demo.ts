@@ -1,6 +1,7 @@
 /** `trivet demo`: a small web application, made on this machine, that needs no image registry. */
 import { setTimeout as delay } from "node:timers/promises";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import { createClient } from "#client/client.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
@@ -157,7 +158,7 @@ async function findUrl(client: Client): Promise<string> {
   >(nodes);
   const address =
     list.items[0]?.status.addresses?.find((each) => each.type === "InternalIP")?.address ?? "127.0.0.1";
-  return `http://${address}:${found.spec.ports[0]?.nodePort ?? 0}/`;
+  return `http://${joinHostPort(address, found.spec.ports[0]?.nodePort ?? 0)}/`;
 }
 
 /** A new connection per request, so that the service proxy chooses anew. */

@@ -2,6 +2,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { existsSync } from "node:fs";
 import { StatusError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { RecoveryPlan, Survey } from "#cluster/recovery.ts";
 import { planRecovery, recoverStoppedNode, surveyStoppedNode } from "#cluster/recovery.ts";
@@ -136,8 +137,8 @@ async function askOther(dataDir: string, member: Member): Promise<Survey | strin
 
 /** Whether anything listens on the datastore's port there. */
 function answers(address: string): Promise<boolean> {
-  const at = address.lastIndexOf(":");
-  return listens(address.slice(0, at), Number(address.slice(at + 1)), askTimeoutMs);
+  const { host, port } = splitHostPort(address);
+  return listens(host, port, askTimeoutMs);
 }
 
 async function waitUntilReady(

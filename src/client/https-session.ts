@@ -3,6 +3,7 @@ import type * as http2 from "node:http2";
 import { connect as connectTcp, isIP } from "node:net";
 import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
+import { unbracketed } from "#base/host-port.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 
 /** Error codes of RFC 9113, section 7. */
@@ -67,7 +68,7 @@ export function connect(endpoint: string, options: SessionOptions, signal: Abort
 }
 
 function openSocket({ protocol, hostname, port }: URL, options: SessionOptions): Socket {
-  const host = hostname.replace(/^\[|\]$/g, "");
+  const host = unbracketed(hostname);
   if (protocol === "http:") return connectTcp({ host, port: Number(port || 80) });
   return process.getBuiltinModule("node:tls").connect({
     host,

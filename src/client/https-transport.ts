@@ -5,6 +5,7 @@
  */
 import type { AvoidedAddresses } from "#base/avoided-addresses.ts";
 import { StatusError } from "#base/errors.ts";
+import { unbracketed } from "#base/host-port.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import { connect, NotSentError, urlOf } from "./https-session.ts";
 import type { Session, SessionOptions } from "./https-session.ts";
@@ -197,6 +198,6 @@ class EndpointPool {
   }
 
   #isAvoided(endpoint: string): boolean {
-    return this.#options.machines?.avoidance.covers(urlOf(endpoint).hostname) === true;
+    return this.#options.machines?.avoidance.covers(unbracketed(urlOf(endpoint).hostname)) === true;
   }
 }

@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import type { Backend } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { JoinGrant } from "#replica/types.ts";
 import { signAgent } from "./agent-certificates.ts";
 import type { ClusterSettings } from "./identity.ts";
@@ -121,8 +122,8 @@ export async function admit(options: AdmissionOptions, request: JoinRequest): Pr
       : undefined;
   const grant = await options.membership.add({
     name,
-    address: `${address}:${request.peerPort}`,
-    apiAddress: request.role === "witness" ? "" : `${address}:${request.apiPort}`,
+    address: joinHostPort(address, request.peerPort),
+    apiAddress: request.role === "witness" ? "" : joinHostPort(address, request.apiPort),
     failureDomain: request.failureDomain,
     witness: request.role === "witness",
   });

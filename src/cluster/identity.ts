@@ -102,13 +102,6 @@ export function writeIdentity(dataDir: string, identity: NodeIdentity): void {
   writePrivateFile(identityPath(dataDir), JSON.stringify(identity, undefined, 2) + "\n");
 }
 
-/** The n-th address of an IPv4 block: serviceAddress("10.43.0.0/16", 10) is "10.43.0.10". */
-export function addressInBlock(cidr: string, index: number): string {
-  const [base = ""] = cidr.split("/");
-  const number = base.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0) + index;
-  return [24, 16, 8, 0].map((shift) => (number >>> shift) & 255).join(".");
-}
-
 function broken(path: string, why: string, cause?: unknown): FatalError {
   return new FatalError(
     "badDataDir",

@@ -7,6 +7,7 @@ import type { PeerCertificate } from "node:tls";
 import { connect as tlsConnect } from "node:tls";
 import type { StatusReason } from "#base/errors.ts";
 import { StatusError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import { isObject } from "#base/json.ts";
 import { fingerprint } from "./certificates.ts";
 import { apiServerName } from "./pki.ts";
@@ -18,11 +19,11 @@ const answerLengthMax = 1024 * 1024;
 
 /** The authority's certificate that the endpoint presents, checked against the invitation's fingerprint. */
 export async function fetchAuthority(invitation: Invitation): Promise<string> {
-  const [host = "", port = ""] = splitEndpoint(invitation.endpoint);
+  const { host, port } = splitHostPort(invitation.endpoint);
   return new Promise((resolve, reject) => {
     const socket = tlsConnect({
       host,
-      port: Number(port),
+      port,
       rejectUnauthorized: false,
       timeout: connectTimeoutMs,
     });
@@ -51,14 +52,14 @@ export async function fetchAuthority(invitation: Invitation): Promise<string> {
 
 /** Posts to the management API. Without `ca` anybody may be listening and answering. */
 export async function askCluster<T>(endpoint: string, path: string, body: unknown, ca?: string): Promise<T> {
-  const [host = "", port = ""] = splitEndpoint(endpoint);
+  const { host, port } = splitHostPort(endpoint);
   const timeoutMs = ca === undefined ? connectTimeoutMs : answerTimeoutMs;
   const signal = AbortSignal.timeout(timeoutMs);
   let answer: { code: number; value: unknown };
   try {
     const request = httpsRequest({
       host,
-      port: Number(port),
+      port,
       path: `/trivet/v1/${path}`,
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -121,9 +122,4 @@ function unreachable(endpoint: string, reason: string, cause: unknown): StatusEr
     `the cluster can't be reached at ${endpoint}: ${reason}; check the address and that its node runs`,
     { cause },
   );
-}
-
-function splitEndpoint(endpoint: string): string[] {
-  const colon = endpoint.lastIndexOf(":");
-  return [endpoint.slice(0, colon).replace(/^\[|\]$/g, ""), endpoint.slice(colon + 1)];
 }

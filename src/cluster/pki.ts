@@ -6,10 +6,10 @@
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
+import { addressInBlock } from "#kinds/ip-families.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 import type { NodeIdentity } from "./identity.ts";
-import { addressInBlock } from "./identity.ts";
 import { readNodeSettings } from "./node-settings.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 

@@ -5,6 +5,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import { readBackup } from "#replica/backup/backup-file.ts";
 import type { Restored } from "#replica/backup/restore.ts";
 import { restoreReplica } from "#replica/backup/restore.ts";
@@ -44,8 +45,8 @@ export async function prepareRestore(restore: NodeRestore): Promise<Restored> {
     const restored = await restoreReplica(join(directory, "replica"), source, {
       member: {
         name: node.name,
-        address: `${node.address}:${node.ports.peer}`,
-        apiAddress: `${node.address}:${node.ports.api}`,
+        address: joinHostPort(node.address, node.ports.peer),
+        apiAddress: joinHostPort(node.address, node.ports.api),
         failureDomain: node.failureDomain,
         witness: false,
       },

@@ -2,6 +2,7 @@
 import { connect } from "node:tls";
 import type { AgentDialer } from "#api/options.ts";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 
 const connectTimeoutMs = 5_000;
 /** A followed log or an idle shell would never learn that its machine is gone. */
@@ -22,7 +23,7 @@ export function tlsAgentDialer(tls: () => { ca: string; cert: string; key: strin
         });
         const fail = (reason: string, cause?: unknown): void => {
           socket.destroy();
-          const message = `error dialing backend: dial tcp ${address}:${port}: ${reason}`;
+          const message = `error dialing backend: dial tcp ${joinHostPort(address, port)}: ${reason}`;
           reject(new StatusError("InternalError", message, { cause }));
         };
         const timer = setTimeout(() => fail("i/o timeout"), connectTimeoutMs);

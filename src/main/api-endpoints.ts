@@ -1,5 +1,6 @@
 /** A worker's list of API servers follows the Service `kubernetes`, so that it outlives the nodes that it joined. */
 import type { EndpointSlice } from "kubernetes-types/discovery/v1.js";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
@@ -49,5 +50,7 @@ export function withServing(known: readonly string[], serving: readonly string[]
 function serversIn({ endpoints, ports }: Partial<EndpointSlice>): string[] {
   const port = ports?.[0]?.port;
   if (typeof port !== "number") return [];
-  return (endpoints ?? []).flatMap(({ addresses }) => addresses.map((address) => `${address}:${port}`));
+  return (endpoints ?? []).flatMap(({ addresses }) =>
+    addresses.map((address) => joinHostPort(address, port)),
+  );
 }

@@ -4,6 +4,7 @@
  */
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { exposition } from "#base/exposition.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { controlPlaneNodeUser } from "#base/node-users.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
@@ -25,6 +26,7 @@ import { readNodeSettings } from "#cluster/node-settings.ts";
 import { noteApiNames } from "#cluster/taken-hosts.ts";
 import type { Encryption } from "#encryption/encryption.ts";
 import { allKinds } from "#kinds/all.ts";
+import { anyAddress } from "#kinds/ip-families.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { probePort } from "#manager/probe-port.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
@@ -106,7 +108,7 @@ export async function startControlPlane(
         api.handler({ ...request, user });
     const as = (user: HttpUser): ApiClient => clientOver(handlerFor(user));
     // From here on the node says what it waits for: a joined node for its copy, a restarted one for a leader.
-    const apiUrl = `https://${options.apiOnly ? "127.0.0.1" : identity.address}:${api.port}`;
+    const apiUrl = `https://${joinHostPort(options.apiOnly ? "127.0.0.1" : identity.address, api.port)}`;
     const renewal: NodeRenewalOptions = {
       dataDir,
       identity,
@@ -278,7 +280,7 @@ async function startApi(
   });
   serving.warnings = () => encryptionWarnings(encryption, server.registry);
   const listening = await server.listen({
-    host: options.apiOnly ? "127.0.0.1" : "0.0.0.0",
+    host: options.apiOnly ? "127.0.0.1" : anyAddress(identity.settings.serviceCidr),
     port: options.apiPort ?? ports.api,
     cert: apiChain(pki),
     key: pki.apiServer.key,

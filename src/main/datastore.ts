@@ -2,12 +2,14 @@
  * The datastore of a control-plane node: its replica in a thread, or one that it was given. It is opened first, and this
  * file needs little, so that the thread starts while the main one still loads the rest of the node.
  */
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import { readPeerAddresses } from "#cluster/peer-addresses.ts";
 import { ensureNodePki } from "#cluster/pki.ts";
 import type { NodePki } from "#cluster/pki.ts";
+import { anyAddress } from "#kinds/ip-families.ts";
 import { startReplica } from "#replica/start-replica.ts";
 import type { ReplicaHandle, ReplicaOptions } from "#replica/types.ts";
 import type { NodePaths } from "./paths.ts";
@@ -52,12 +54,12 @@ function replicaOptions(
   const { name, address, failureDomain, ports } = identity;
   return {
     dataDir: paths.replica,
-    listen: { host: apiOnly ? "127.0.0.1" : "0.0.0.0", port: ports.peer },
+    listen: { host: apiOnly ? "127.0.0.1" : anyAddress(identity.settings.serviceCidr), port: ports.peer },
     ...(apiOnly
       ? {}
       : {
-          advertise: `${address}:${ports.peer}`,
-          apiAddress: `${address}:${ports.api}`,
+          advertise: joinHostPort(address, ports.peer),
+          apiAddress: joinHostPort(address, ports.api),
           peerAddresses: readPeerAddresses(paths.dataDir),
         }),
     tls: peerTls(pki),
@@ -66,7 +68,10 @@ function replicaOptions(
       identity.state === "ready"
         ? { type: "restart" }
         : identity.grant === undefined
-          ? { type: "bootstrap", member: { name, apiAddress: `${address}:${ports.api}`, failureDomain } }
+          ? {
+              type: "bootstrap",
+              member: { name, apiAddress: joinHostPort(address, ports.api), failureDomain },
+            }
           : { type: "join", grant: identity.grant },
     ...(identity.settings.voters === undefined ? {} : { targets: { voters: identity.settings.voters } }),
     ...slowRequests(),

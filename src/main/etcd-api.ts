@@ -2,12 +2,14 @@
 import { join } from "node:path";
 import { processFamilies } from "#api/metrics/process.ts";
 import { exposition } from "#base/exposition.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { EtcdPki } from "#cluster/etcd-pki.ts";
 import { ensureEtcdPki } from "#cluster/etcd-pki.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import type { BackupOptions } from "#cluster/backup.ts";
+import { anyAddress } from "#kinds/ip-families.ts";
 import { writeBackup } from "#replica/backup/backup-file.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import type { Running } from "./serve.ts";
@@ -24,7 +26,7 @@ export interface NodeEtcdApiOptions {
 /** Where `trivet status` says that it is; undefined when it is not served. */
 export function etcdEndpoint(identity: NodeIdentity): string | undefined {
   const { etcdApiPort } = identity.settings;
-  return etcdApiPort === undefined ? undefined : `https://${identity.address}:${etcdApiPort}`;
+  return etcdApiPort === undefined ? undefined : `https://${joinHostPort(identity.address, etcdApiPort)}`;
 }
 
 export interface NodeEtcdApi extends Running {
@@ -61,7 +63,7 @@ async function listen(options: NodeEtcdApiOptions, port: number, pki: EtcdPki): 
   const { startEtcdApi } = await import("#etcd/server.ts");
   return startEtcdApi({
     backend: replica.backend,
-    host: address === "127.0.0.1" ? address : "0.0.0.0",
+    host: address === "127.0.0.1" ? address : anyAddress(identity.settings.serviceCidr),
     port,
     tls: { ca: pki.authorityCertificate, cert: pki.server.certificate, key: pki.server.key },
     clusterId: clusterNumber(replica.clusterId),

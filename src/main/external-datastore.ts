@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import type { NodePki } from "#cluster/pki.ts";
@@ -38,7 +39,7 @@ export async function openExternalDatastore(
     member: {
       id: memberId,
       name: identity.name,
-      apiAddress: `${identity.address}:${identity.ports.api}`,
+      apiAddress: joinHostPort(identity.address, identity.ports.api),
       failureDomain: identity.failureDomain,
     },
     logger,

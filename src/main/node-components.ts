@@ -12,9 +12,9 @@ import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
-import { addressInBlock } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { startDns } from "#dns/start.ts";
+import { addressInBlock, anyAddress } from "#kinds/ip-families.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
@@ -78,7 +78,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     logDir: paths.podLogs,
     nodeLogDir: "/var/log",
     serving: {
-      host: "0.0.0.0",
+      host: anyAddress(settings.serviceCidr),
       port: identity.ports.agent,
       cert: options.agentCertificate.certificate,
       key: options.agentCertificate.key,

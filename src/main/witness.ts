@@ -3,6 +3,7 @@
  * status.
  */
 import { rmSync } from "node:fs";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { renewalSignal } from "#cli/process-control.ts";
@@ -11,6 +12,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { writeIdentity } from "#cluster/identity.ts";
 import type { WitnessPki } from "#cluster/pki.ts";
 import { readWitnessPki, writeWitnessPki } from "#cluster/pki.ts";
+import { anyAddress } from "#kinds/ip-families.ts";
 import type { ReplicaSettings } from "#replica/open-replica.ts";
 import { openInterruptible } from "#replica/open-interruptible.ts";
 import type { PeerTls } from "#replica/types.ts";
@@ -34,8 +36,8 @@ export async function startWitness(
   const { address, ports, grant, settings } = identity;
   const replicaSettings = {
     dataDir: nodePaths(dataDir).replica,
-    listen: { host: "0.0.0.0", port: ports.peer },
-    advertise: `${address}:${ports.peer}`,
+    listen: { host: anyAddress(identity.settings.serviceCidr), port: ports.peer },
+    advertise: joinHostPort(address, ports.peer),
     tls: tlsOf(pki),
     formatHold: nodePaths(dataDir).previousRelease,
     // The server name has said all that the request would.

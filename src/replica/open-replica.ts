@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from "node:path";
 import type { Backend } from "#base/backend.ts";
 import { FatalError, StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { FileStateDirectory } from "#store/state-directory.ts";
 import { AddressBook } from "./peers/address-book.ts";
@@ -144,7 +145,7 @@ async function open(
     },
   });
   try {
-    const address = settings.advertise ?? `${listen.host}:${transport.port}`;
+    const address = settings.advertise ?? joinHostPort(listen.host, transport.port);
     const state = new FileStateDirectory(dataDir);
     // The identity is written last: without it the directory counts as empty, and is made anew.
     if (isNew && mode.type === "bootstrap") {

@@ -2,6 +2,7 @@
 import { request } from "node:https";
 import type { Duplex } from "node:stream";
 import { checkServerIdentity } from "node:tls";
+import { joinHostPort } from "#base/host-port.ts";
 import { issue } from "#cluster/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorCaller, doorProtocol } from "./door.ts";
@@ -69,7 +70,7 @@ export function knock({ name, host, port }: DoorAddress, key: DoorKey): Promise<
       else
         reject(
           new Error(
-            `${name} does not answer at ${host}:${port} (${code ?? message}): start it, or remove it with "trivet remove-node ${name}"`,
+            `${name} does not answer at ${joinHostPort(host, port)} (${code ?? message}): start it, or remove it with "trivet remove-node ${name}"`,
           ),
         );
     });

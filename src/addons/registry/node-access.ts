@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { registryPort } from "#base/registry.ts";
 import { Reconciler } from "#client/reconciler.ts";
@@ -58,7 +59,7 @@ async function writeHosts(
     JSON.stringify(join(pkiDir, each)),
   );
   const settings = `capabilities = ["pull", "resolve"]\nca = ${ca}\nclient = [[${cert}, ${key}]]\n`;
-  const urls = [...new Set(addresses)].map((each) => `"https://${each}:${registryPort}"`);
+  const urls = [...new Set(addresses)].map((each) => `"https://${joinHostPort(each, registryPort)}"`);
   // Without a `server`, containerd's last resort would be whatever listens on localhost, unverified.
   const text = [`server = ${urls[0]}`, ...urls.map((each) => `[host.${each}]`)]
     .map((head) => `${head}\n${settings}`)

@@ -1,4 +1,5 @@
 /** Which nodes keep the images, where pulls go, and how that is told to the administrator. Pure. */
+import { joinHostPort } from "#base/host-port.ts";
 import { registryHost, registryPort } from "#base/registry.ts";
 
 /** The data of the registry's ConfigMap. Each of the two nodes writes its own state. */
@@ -62,7 +63,7 @@ export function describe(placement: Placement, nodes: Nodes): { trouble: string;
   return {
     trouble: primaryState === serving ? "" : `on ${primary}: ${primaryState}`,
     notes: [
-      `${registryHost}, kept on ${primary} (${node.address}:${registryPort})`,
+      `${registryHost}, kept on ${primary} (${joinHostPort(node.address, registryPort)})`,
       ifPrimaryFails(placement, nodes),
       ...(lost === undefined
         ? []

@@ -1,5 +1,6 @@
 /** What only the primary does: the operations that control-plane nodes ask of it, and the collection of garbage. */
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import { registryPort } from "#base/registry.ts";
 import type { CollectedGarbage } from "#base/registry.ts";
 import type { RegistryContext } from "./context.ts";
@@ -41,7 +42,7 @@ export function requirePrimary({ records, nodeName }: Primary): void {
   const address = records.nodes().get(primary)?.address ?? primary;
   throw new StatusError(
     "Forbidden",
-    `${nodeName} has a read-only copy of the registry: push to ${primary} (${address}:${registryPort}), or see 'trivet status' if that is down`,
+    `${nodeName} has a read-only copy of the registry: push to ${primary} (${joinHostPort(address, registryPort)}), or see 'trivet status' if that is down`,
   );
 }
 

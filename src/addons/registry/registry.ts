@@ -4,6 +4,7 @@ import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 import { registryPath, registryPort } from "#base/registry.ts";
 import type { RegistryAccess } from "#base/registry.ts";
@@ -81,7 +82,7 @@ export class Registry {
     const node = records.nodes().get(primary);
     if (node === undefined) throw new Error('the registry has no primary yet: see "trivet status"');
     const { ca } = this.#context.serverCertificates();
-    return { primary, address: `${node.address}:${registryPort}`, ca, passwords: records.passwords() };
+    return { primary, address: joinHostPort(node.address, registryPort), ca, passwords: records.passwords() };
   }
 
   /** Resolves with whether this node had anything. The directory stays: it may be a disk of its own. */

@@ -2,7 +2,7 @@
  * The registry's Service keeps its port from being given out as a NodePort, and tells the nodes where the registry is:
  * they all watch Services anyway. No traffic passes through it.
  */
-import { isIPv4 } from "node:net";
+import { isIP } from "node:net";
 import { addressesAnnotation, registryObject, registryPort } from "#base/registry.ts";
 import type { KubeObject } from "#kinds/object.ts";
 
@@ -17,5 +17,7 @@ export const registryService: KubeObject = {
 
 /** Nothing but addresses: they end up in containerd's configuration. */
 export function addressesIn(service: KubeObject | undefined): string[] {
-  return (service?.metadata.annotations?.[addressesAnnotation] ?? "").split(",").filter(isIPv4);
+  return (service?.metadata.annotations?.[addressesAnnotation] ?? "")
+    .split(",")
+    .filter((each) => isIP(each) !== 0);
 }

@@ -5,6 +5,7 @@
  */
 import https from "node:https";
 import type { IncomingMessage } from "node:http";
+import { unbracketed } from "#base/host-port.ts";
 import { maxHeadBytes } from "#base/request-heads.ts";
 import type { WebhookTarget } from "#kinds/webhook-target.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
@@ -94,7 +95,7 @@ export class WebhookClient {
 
   #locate({ service }: WebhookTarget, url: URL): Endpoint[] {
     if (service !== undefined) return locateService(this.#registry, service);
-    return [{ host: url.hostname.replace(/^\[|\]$/g, ""), port: Number(url.port || 443) }];
+    return [{ host: unbracketed(url.hostname), port: Number(url.port || 443) }];
   }
 }
 

@@ -7,9 +7,11 @@
  */
 import type { Backend, BackendStatus, MemberStatus } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { deepEqual } from "#kinds/equality.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
 import { objectKey } from "#resources/registry.ts";
@@ -245,13 +247,13 @@ function sliceOf(servers: readonly ApiAddress[]): KubeObject {
       namespace: "default",
       labels: { "kubernetes.io/service-name": "kubernetes" },
     },
-    addressType: "IPv4",
+    addressType: familyOf(shown[0]?.address ?? ""),
     endpoints: shown.map((each) => ({ addresses: [each.address], conditions: { ready: true } })),
     ports: [{ name: "https", protocol: "TCP", port }],
   };
 }
 
 function parseAddress(text: string): ApiAddress {
-  const colon = text.lastIndexOf(":");
-  return { address: text.slice(0, colon), port: Number(text.slice(colon + 1)) };
+  const { host, port } = splitHostPort(text);
+  return { address: host, port };
 }

@@ -1,4 +1,5 @@
 /** Who is at the other end of a connection, as far as its certificate and its address tell. */
+import { unmapped } from "#base/host-port.ts";
 import { trivetNodesGroup } from "#base/node-users.ts";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
@@ -20,7 +21,7 @@ function readPeer(socket: TLSSocket): Peer {
   const user = certificate && certificateUser(certificate);
   return {
     certificateUser: user,
-    address: socket.remoteAddress ?? "",
+    address: unmapped(socket.remoteAddress ?? ""),
     ...(user && { certificateEndMs: Date.parse(certificate.valid_to) }),
   };
 }

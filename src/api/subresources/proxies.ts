@@ -2,6 +2,7 @@
 import type { IncomingMessage } from "node:http";
 import net from "node:net";
 import tls from "node:tls";
+import { joinHostPort } from "#base/host-port.ts";
 import type { HttpResponse } from "#base/http.ts";
 import { StatusError } from "#base/errors.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
@@ -174,7 +175,7 @@ function unavailable(message: string): StatusError {
 function dial(scheme: string, place: Endpoint, request: ApiRequest): NextHop {
   const socket =
     scheme === "https" ? tls.connect({ ...place, rejectUnauthorized: false }) : net.connect(place);
-  return { socket, host: `${place.host}:${place.port}`, target: targetOf(request) };
+  return { socket, host: joinHostPort(place.host, place.port), target: targetOf(request) };
 }
 
 async function fetchFrom(next: NextHop, request: ResourceRequest): Promise<HttpResponse> {

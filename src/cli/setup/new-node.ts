@@ -1,5 +1,6 @@
 /** How a machine without a node gets one: it makes a cluster, or joins one by an invitation or a pre-shared token. */
 import { setTimeout as delay } from "node:timers/promises";
+import { joinHostPort } from "#base/host-port.ts";
 import type { ClusterSettings } from "#cluster/identity.ts";
 import { defaultSettings } from "#cluster/identity.ts";
 import type { NewNode } from "#cluster/join.ts";
@@ -48,7 +49,7 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
     return { node, role, endpoints: [], make: () => createCluster(node, clusterSettings(all), initial) };
   }
   const endpoints = join.filter(
-    (each) => ![node.address, node.name].some((host) => each === `${host}:${node.ports.api}`),
+    (each) => ![node.address, node.name].some((host) => each === joinHostPort(host, node.ports.api)),
   );
   if (endpoints.length === 0)
     throw new Error(`${originOf("join")} names only this machine: a cluster's first node has no "join"`);

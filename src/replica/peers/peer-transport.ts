@@ -8,6 +8,7 @@
 
 import { createServer, connect, createSecureContext } from "node:tls";
 import type { Server, TLSSocket } from "node:tls";
+import { joinHostPort, splitHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { FatalError } from "#base/errors.ts";
 import type { NodeId } from "#raft/types.ts";
@@ -107,7 +108,10 @@ export class TlsTransport implements PeerTransport {
         const taken = error.code === "EADDRINUSE";
         const reason = taken ? "is taken by another program" : `can't be listened on: ${error.message}`;
         reject(
-          new FatalError(taken ? "portTaken" : "unsupported", `the replica's port ${host}:${port} ${reason}`),
+          new FatalError(
+            taken ? "portTaken" : "unsupported",
+            `the replica's port ${joinHostPort(host, port)} ${reason}`,
+          ),
         );
       });
       transport.#server.listen(port, host, resolve);
@@ -184,7 +188,7 @@ export class TlsTransport implements PeerTransport {
     line.timer = undefined;
     if (line.closed || this.#closed) return;
     line.address = this.#addresses.current(line.peer);
-    const { host, port } = splitAddress(line.address);
+    const { host, port } = splitHostPort(line.address);
     const socket = connect({
       host,
       port,
@@ -376,7 +380,7 @@ export class TlsTransport implements PeerTransport {
   #greeting(channel: Channel): Greeting {
     const moved = this.#addresses.moved(this.#peers);
     const { clusterId, id, listen } = this.#options;
-    const address = this.#options.address ?? `${listen.host}:${this.port}`;
+    const address = this.#options.address ?? joinHostPort(listen.host, this.port);
     return {
       version: protocolVersion,
       clusterId,
@@ -391,9 +395,4 @@ export class TlsTransport implements PeerTransport {
 
 function secure(tls: PeerTls) {
   return { ca: tls.ca, cert: tls.cert, key: tls.key, minVersion: "TLSv1.3" as const };
-}
-
-function splitAddress(address: string): { host: string; port: number } {
-  const at = address.lastIndexOf(":");
-  return { host: address.slice(0, at).replace(/^\[|\]$/g, ""), port: Number(address.slice(at + 1)) };
 }

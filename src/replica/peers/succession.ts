@@ -7,6 +7,7 @@
 
 import { connect } from "node:tls";
 import { FatalError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import type { Random } from "#base/ports.ts";
 import type { ConfState, NodeId } from "#raft/types.ts";
 import { supportedFormats } from "#store/format.ts";
@@ -94,13 +95,10 @@ function askOne(
   tls: PeerTls,
   signal: AbortSignal,
 ): Promise<Succession | undefined> {
-  const at = address.lastIndexOf(":");
-  const host = address.slice(0, at).replace(/^\[|\]$/g, "");
   const { ca, cert, key } = tls;
   return new Promise((resolve) => {
     const socket = connect({
-      host,
-      port: Number(address.slice(at + 1)),
+      ...splitHostPort(address),
       ca,
       cert,
       key,

@@ -4,6 +4,7 @@
  */
 import { assert } from "#base/assert.ts";
 import type { AvoidedAddresses } from "#base/avoided-addresses.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Endpoint } from "./endpoints.ts";
 
 /** A request or a connection. */
@@ -39,7 +40,9 @@ export class Balancer {
       const stop = this.#machines?.onAvoidance(() => {
         if (this.#isReachable(chosen) || !endpoints.some((each) => this.#isReachable(each))) return;
         isLost = true;
-        carrier.destroy(new Error(`read tcp ${chosen.host}:${chosen.port}: read: no route to host`));
+        carrier.destroy(
+          new Error(`read tcp ${joinHostPort(chosen.host, chosen.port)}: read: no route to host`),
+        );
       });
       if (stop) carrier.once("close", stop);
     };
