@@ -111,7 +111,7 @@ taints: [gpu=a100:NoSchedule]
     });
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
     const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;
-    assert.deepEqual(enabled, ["dashboard", "image-collection", "image-sharing", "metrics"]);
+    assert.deepEqual(enabled, ["dashboard", "eviction", "image-collection", "image-sharing", "metrics"]);
     assert.deepEqual(new Set([...enabled, ...disabled]), new Set(builtInAddons));
     assert.ok(await answersAs("old.test"));
   });
@@ -143,7 +143,11 @@ taints: [gpu=a100:NoSchedule]
     await Promise.all([trivet("n1", "disable", "metrics"), trivet("n2", "token", "revoke", "worker")]);
     edit("n1", /tls-sans.*dashboard: true, /s, "tls-sans: ['*.new.test']\nvoters: 5\naddons: {");
     await trivet("n1", "up");
-    assert.deepEqual(Object.keys(await configMap("trivet-addons")), ["image-collection", "image-sharing"]);
+    assert.deepEqual(Object.keys(await configMap("trivet-addons")), [
+      "eviction",
+      "image-collection",
+      "image-sharing",
+    ]);
     assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "off", ...backups });
     assert.match(await trivet("n1", "voters"), /^5 voters are wanted/);

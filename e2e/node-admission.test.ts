@@ -341,7 +341,12 @@ describe("a node", { skip: missingContainers }, () => {
     });
     const presentAfter = async (hours: number) => {
       nowMs = hours * 3_600_000;
-      await collector.collect({ imageHighPercent: 100, imageLowPercent: 100, imageMaximumAgeMs: 86_400_000 });
+      await collector.collect({
+        imageHighPercent: 100,
+        imageLowPercent: 100,
+        imageMinimumAgeMs: 120_000,
+        imageMaximumAgeMs: 86_400_000,
+      });
       return arePresent(...names, demoImageName);
     };
     assert.deepEqual(await presentAfter(0), [true, true, true, true, true]);
@@ -373,7 +378,7 @@ describe("a node", { skip: missingContainers }, () => {
     assert.deepEqual([modest.phase, modest.reason], ["Failed", "Evicted"]);
     assert.match(
       wasteful.message ?? "",
-      /^The node was low on resource: ephemeral-storage\. Threshold quantity: 1Pi, .* was using 2\d{3}Ki, request is 0,/,
+      /^The node was low on resource: ephemeral-storage\. Threshold quantity: 1Pi, available: \d+\w*\. /,
     );
     assert.ok(wasteful.conditions?.some(({ type }) => type === "DisruptionTarget"));
     const [first, second] = [(await get("wasteful")).metadata, (await get("modest")).metadata];

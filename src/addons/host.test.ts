@@ -185,7 +185,7 @@ test("metrics: nodes and pods under metrics.k8s.io, only while enabled", async (
   });
   let uid = "";
   const agent = createServer((request, response) => {
-    assert.equal(request.url, "/stats/summary");
+    assert.equal(request.url, "/stats/summary?only_cpu_and_memory=true");
     cpuSeconds += 1;
     const podRef = { name: "web", namespace: "default", uid };
     response.end(JSON.stringify({ node: stats("n1"), pods: [{ podRef, containers: [stats("main")] }] }));

@@ -20,7 +20,8 @@ export const imageCollectionAddon = defineAddon({
 export const evictionAddon = defineAddon({
   ...nothingToRun,
   name: evictionAddonName,
-  description: "Ends pods on a node that runs out of memory, disk or process ids",
+  description:
+    "Ends pods on a node that runs out of memory, disk or process ids, and those beyond their storage limits",
   nextSteps: () => [
     "To set thresholds: kubectl annotate node NAME trivet.dev/eviction-hard='memory.available<500Mi'",
   ],

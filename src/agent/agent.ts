@@ -7,9 +7,8 @@ import { Metrics } from "#base/metrics.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock, Logger, Random, Timer } from "#base/ports.ts";
+import type { Clock, Logger, Random } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
-import type { EventTarget } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
@@ -17,7 +16,6 @@ import type { Client, Informer } from "#client/types.ts";
 import { PluginRegistry } from "#plugins/registry.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
-import { rotateLogs } from "./container-logs.ts";
 import type { AgentContext } from "./context.ts";
 import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
@@ -28,13 +26,14 @@ import type { NodeLogins } from "./image-puller.ts";
 import { ImagePuller } from "./image-puller.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
-import { readMachine } from "./node/machine.ts";
+import { readMachine, readMemory } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
 import type { RegistrationOptions } from "./node/registration.ts";
 import { Registration } from "./node/registration.ts";
 import { readNodeStatus } from "./node/status-reader.ts";
 import { AgentPaths } from "./paths.ts";
 import type { Claim } from "./plan/admission.ts";
+import { allocatableOf, requireRoom } from "./plan/allocatable.ts";
 import { isNodeReady, wellKnownLabels } from "./plan/node-status.ts";
 import { Admission } from "./pod/admission.ts";
 import { recordContainerEvent } from "./pod/events.ts";
@@ -44,10 +43,12 @@ import { PodsKnown } from "./pods-known.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
 import { References } from "./references.ts";
 import { nodeEvents } from "./plan/node-events.ts";
+import type { NodeEvent } from "./plan/node-events.ts";
 import { Semaphore } from "./semaphore.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer, ServingOptions } from "./stream/server.ts";
 import { AgentMeter } from "./stats/meter.ts";
+import { StorageReader } from "./stats/storage.ts";
 import { Tokens } from "./tokens.ts";
 import { nodes, pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
@@ -84,8 +85,6 @@ export interface AgentOptions {
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
   clusterDomain: string;
-  /** Read for pods that use the node's resolver. Default /etc/resolv.conf. */
-  resolvConf?: string;
   staticLabels?: Readonly<Record<string, string>>;
   initialMarks?: RegistrationOptions["initialMarks"];
   registryLogins?: NodeLogins;
@@ -93,8 +92,6 @@ export interface AgentOptions {
   settings?: GivenSettings;
   /** A KubeletConfiguration, which is followed. */
   settingsFile?: string | undefined;
-  /** Memory that pods can't request. Default 100 MiB. */
-  reservedMemoryBytes?: number;
   version?: string;
   leaseDurationSeconds: number;
   leaseRenewMs: number;
@@ -135,9 +132,6 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
   return agent;
 }
 
-const mebibyte = 1024 * 1024;
-const logCheckMs = 10_000;
-
 class NodeAgent implements Agent {
   #options: AgentOptions;
   #machine: Machine;
@@ -146,11 +140,12 @@ class NodeAgent implements Agent {
   #pods: IndexedInformer<Pod>;
   #services: IndexedInformer<Service>;
   #registration: Registration;
+  #storage: StorageReader;
   #upkeep: Upkeep;
+  #claims: readonly Claim[] | undefined;
   #plugins: PluginRegistry;
   #server: AgentServer | undefined;
   #imageSharing: ImageSharing | undefined;
-  #logTimer: Timer | undefined;
   #reloader: { close(): void } | undefined;
   #runtimeVersion = "";
   #healthy = false;
@@ -202,7 +197,10 @@ class NodeAgent implements Agent {
       admission: new Admission({
         clock,
         hasAppArmor: machine.hasAppArmor,
-        allocatable: { cpu: machine.cpuCount * 1000, memory: node().allocatable.memory },
+        get allocatable() {
+          const { milliCpu, memoryBytes } = allocatableOf(machine, settings.current);
+          return { cpu: milliCpu, memory: memoryBytes };
+        },
         pressures: () => this.#upkeep.pressures,
         knownNode: () => this.#registration.node,
         readNode: () => client.get(nodes, undefined, options.nodeName),
@@ -211,6 +209,7 @@ class NodeAgent implements Agent {
       }),
       images: new ImagePuller(runtime, clock, this.#imageSharing, options.registryLogins),
       onImageUse: (id) => this.#upkeep.images.use(id),
+      swapLimitBytes: (pod, container) => this.#upkeep.swapLimitBytes(pod, container),
       fencing: options.fencing,
       probes: new ProbeManager({
         runtime,
@@ -225,8 +224,14 @@ class NodeAgent implements Agent {
       tokens,
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
       paths,
-      clusterDns: { servers: options.clusterDns, domain: options.clusterDomain },
-      hostDns: () => readHostDns(options.resolvConf),
+      get clusterDns() {
+        const { clusterDNS = [] } = settings.current;
+        return {
+          servers: clusterDNS.length > 0 ? clusterDNS : options.clusterDns,
+          domain: options.clusterDomain,
+        };
+      },
+      hostDns: () => readHostDns(settings.current.resolvConf),
       node,
       memoryCapacityBytes: machine.memoryBytes,
       services: () => this.#services.list(),
@@ -240,13 +245,16 @@ class NodeAgent implements Agent {
       clock,
       logger,
     });
+    this.#storage = new StorageReader(this.#context);
     this.#upkeep = new Upkeep(this.#context, {
       intervalMs: options.upkeepIntervalMs ?? 10_000,
       containerdSocket: options.containerdSocket,
       workers: this.#workers,
+      storage: this.#storage,
       node: () => this.#registration.node,
       isShared: async (name) => (await this.#imageSharing?.holds(name)) === true,
-      warn: (reason, message) => recorder.event(nodeTarget(options.nodeName), "Warning", reason, message),
+      tell: (event) => this.#tell(event),
+      onPressures: () => this.#registration.hurry(),
     });
     this.#registration = new Registration({
       client,
@@ -255,14 +263,14 @@ class NodeAgent implements Agent {
       nodeName: options.nodeName,
       labels: { ...wellKnownLabels(options.nodeName, machine.architecture), ...options.staticLabels },
       initialMarks: options.initialMarks,
+      providerId: () => settings.current.providerID,
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,
       statusIntervalMs: options.statusIntervalMs ?? 10_000,
       fencing: options.fencing,
       status: (old) => this.#status(old),
       onStatus: (before, after) => {
-        for (const { type, reason, message } of nodeEvents(options.nodeName, before, after))
-          recorder.event(nodeTarget(options.nodeName), type, reason, message);
+        for (const event of nodeEvents(options.nodeName, before, after)) this.#tell(event);
       },
     });
   }
@@ -304,19 +312,20 @@ class NodeAgent implements Agent {
         pods: () => this.pods(),
         whenPodsKnown: () => podsKnown.wait(),
         images: this.#imageSharing,
+        storage: this.#storage,
+        containerdSocket: this.#options.containerdSocket,
         nodeName: this.#options.nodeName,
       });
-    this.#context.recorder.event(
-      nodeTarget(this.#options.nodeName),
-      "Normal",
-      "Starting",
-      "Starting kubelet.",
-    );
+    this.#tell({ type: "Normal", reason: "Starting", message: "Starting kubelet." });
+    await this.#upkeep.enforce();
     await this.#attachFencing();
     this.#registration.start();
     this.#plugins.start();
-    this.#keepLogsSmall();
     this.#upkeep.start();
+    this.#context.settings.onChange(() => {
+      this.#registration.hurry();
+      if (this.#claims) this.#weigh(this.#claims);
+    });
     void this.#workers.follow(this.#pods);
     void this.#pods.whenSynced().then(() => podsKnown.declare());
   }
@@ -324,7 +333,6 @@ class NodeAgent implements Agent {
   async close(): Promise<void> {
     this.#closed = true;
     await this.#options.fencing?.detach();
-    this.#logTimer?.cancel();
     this.#reloader?.close();
     this.#upkeep.close();
     this.#pods.stop();
@@ -344,7 +352,7 @@ class NodeAgent implements Agent {
   async #followSettings(): Promise<void> {
     const { settingsFile: path, nodeName: node, dataDir } = this.#options;
     if (path === undefined) return;
-    const { settings, clock, logger, recorder } = this.#context;
+    const { settings, clock, logger } = this.#context;
     const { followSettings } = await import("#agentconfig/follow.ts");
     this.#reloader = await followSettings(settings, {
       path,
@@ -352,8 +360,8 @@ class NodeAgent implements Agent {
       clock,
       logger,
       node,
-      onEvent: (type, reason, message) => recorder.event(nodeTarget(node), type, reason, message),
-      check: () => undefined,
+      onEvent: (type, reason, message) => this.#tell({ type, reason, message }),
+      check: (wanted) => requireRoom(this.#machine, wanted),
     });
   }
 
@@ -377,56 +385,45 @@ class NodeAgent implements Agent {
   #weigh(claims: readonly Claim[]): void {
     const { cgroups, logger } = this.#context;
     if (this.#closed) return;
-    this.#weighing = cgroups.weigh(this.#machine.cpuCount, claims).catch((error: unknown) => {
+    this.#claims = claims;
+    this.#weighing = cgroups.weigh(this.#nodeFacts().allocatable.cpu, claims).catch((error: unknown) => {
       logger.warn("the CPU weights of the QoS classes could not be set", { error: String(error) });
     });
   }
 
-  #keepLogsSmall(): void {
-    const { clock, logger } = this.#context;
-    this.#logTimer = clock.setTimer(logCheckMs, () => {
-      void rotateLogs(this.#context, clock.nowMs())
-        .catch((error: unknown) => logger.warn("a log could not be turned over", { error: String(error) }))
-        .then(() => {
-          if (!this.#closed) this.#keepLogsSmall();
-        });
-    });
+  /** As upstream's agent names its node: by its name in the place of the uid, where "kubectl describe node" looks, too. */
+  #tell({ type, reason, message }: NodeEvent): void {
+    const { nodeName: name } = this.#options;
+    this.#context.recorder.event({ apiVersion: "v1", kind: "Node", name, uid: name }, type, reason, message);
   }
 
   #nodeFacts() {
     const { nodeName, nodeIPs } = this.#options;
-    const reserved = this.#options.reservedMemoryBytes ?? 100 * mebibyte;
+    const { milliCpu, memoryBytes, ephemeralBytes } = allocatableOf(
+      this.#machine,
+      this.#context.settings.current,
+    );
     return {
       nodeName,
       hostIps: nodeIPs,
-      allocatable: {
-        cpu: this.#machine.cpuCount,
-        memory: this.#machine.memoryBytes - reserved,
-        "ephemeral-storage": Math.floor(this.#machine.ephemeralBytes * 0.9),
-      },
+      allocatable: { cpu: milliCpu / 1000, memory: memoryBytes, "ephemeral-storage": ephemeralBytes },
     };
   }
 
   async #status(old: NodeStatus | undefined): Promise<NodeStatus> {
-    const { nodeName, nodeIPs, reservedMemoryBytes, version } = this.#options;
+    const { nodeName, nodeIPs, version } = this.#options;
     const facts = {
       nodeName,
       nodeIps: nodeIPs,
       agentPort: this.port,
-      maxPods: this.#context.settings.current.maxPods,
-      reservedMemoryBytes: reservedMemoryBytes ?? 100 * mebibyte,
+      allocatable: allocatableOf(this.#machine, this.#context.settings.current),
+      swapBytes: (await readMemory()).swapBytes,
       runtimeVersion: this.#runtimeVersion,
       version: version ?? kubernetesVersion,
       ...this.#machine,
     };
-    const present = (await this.#upkeep.shortages()).map(({ pressure }) => pressure);
-    const status = await readNodeStatus(this.#context, facts, [...present, ...this.#upkeep.pressures], old);
+    const status = await readNodeStatus(this.#context, facts, await this.#upkeep.conditions(), old);
     this.#healthy = isNodeReady(status);
     return status;
   }
-}
-
-/** As upstream's agent names its node: by its name in the place of the uid, where "kubectl describe node" looks, too. */
-function nodeTarget(name: string): EventTarget {
-  return { apiVersion: "v1", kind: "Node", name, uid: name };
 }

@@ -16,13 +16,21 @@ import type { Claim } from "./plan/admission.ts";
 import { cpuPeriodUs, cpuShares, cpuWeight, podLimits } from "./plan/resources.ts";
 import type { CgroupLimits } from "./plan/resources.ts";
 import { Semaphore } from "./semaphore.ts";
+import type { CgroupFiles } from "./stats/cgroup-usage.ts";
 
 const controllers = ["cpu", "memory", "pids"];
 const classDirectories = ["", "burstable", "besteffort"];
 
+/** What is left out stays as it is. A limit that is not positive is none. */
+export interface Bounds {
+  cpuShares?: number;
+  memoryBytes?: number;
+  pids?: number;
+}
+
 export class Cgroups {
   readonly version: 1 | 2;
-  #parent: string;
+  readonly parent: string;
   #root: string;
   #weighing = new Semaphore(1);
   #unweighed: readonly Claim[] | undefined;
@@ -30,7 +38,7 @@ export class Cgroups {
   /** @param parent absolute path within the cgroup tree, for example "/kubepods". */
   constructor(parent: string, root = "/sys/fs/cgroup") {
     this.#root = root;
-    this.#parent = parent;
+    this.parent = parent;
     this.version = existsSync(join(root, "cgroup.controllers")) ? 2 : 1;
   }
 
@@ -38,26 +46,35 @@ export class Cgroups {
   podPath(pod: Pod): string {
     const qos = qosClassOf(pod.spec);
     const middle = qos === "Guaranteed" ? "" : `/${qos.toLowerCase()}`;
-    return `${this.#parent}${middle}/pod${pod.metadata.uid}`;
+    return `${this.parent}${middle}/pod${pod.metadata.uid}`;
   }
 
   /** The processes of one of its containers or of its sandbox; none once that has ended. */
   async processes(pod: Pod, id: string): Promise<number[]> {
-    const text = await this.fileOf(pod, id, "memory", "cgroup.procs");
+    const text = await this.filesOf(pod, id)("memory", "cgroup.procs");
     return text.split("\n").filter(Boolean).map(Number);
   }
 
-  /** A file of the cgroup of one of its containers or of its sandbox; "" once that has ended. */
-  fileOf(pod: Pod, id: string, controller: string, file: string): Promise<string> {
-    const tree = this.version === 2 ? this.#root : join(this.#root, controller);
-    return readFile(join(tree, this.podPath(pod), id, file), "utf8").catch(() => "");
+  /** Those of the pod, or of one of its containers or of its sandbox. */
+  filesOf(pod: Pod, id = ""): CgroupFiles {
+    return this.files(join(this.podPath(pod), id));
+  }
+
+  files(path: string): CgroupFiles {
+    return (controller, file) =>
+      readFile(join(this.#root, this.#within(controller, path), file), "utf8").catch(() => "");
+  }
+
+  /** Only v2 limits swap by itself, and only where the kernel counts it. */
+  async canLimitSwap(): Promise<boolean> {
+    return this.version === 2 && (await this.files(this.parent)("memory", "memory.swap.max")) !== "";
   }
 
   /** Sends SIGKILL to all processes of a pod, and returns their number. Waits for nothing, not even for the thread pool. */
   kill(uid: string): number {
     const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
     const pids = classDirectories.flatMap((middle) =>
-      processesBelow(join(tree, this.#parent, middle, `pod${uid}`)),
+      processesBelow(join(tree, this.parent, middle, `pod${uid}`)),
     );
     // A process of another PID namespace is listed as 0.
     for (const pid of pids) if (pid > 0) sendSignal(pid, "SIGKILL");
@@ -65,8 +82,31 @@ export class Cgroups {
   }
 
   /** Makes the pod's cgroup with its limits. Idempotent. */
-  create(pod: Pod): Promise<void> {
-    return this.limit(pod, podLimits(pod.spec));
+  async create(pod: Pod, pids = -1): Promise<void> {
+    await this.limit(pod, podLimits(pod.spec));
+    if (pids > 0) await this.confine(this.podPath(pod), { pids }, "make");
+  }
+
+  /** Bounds any cgroup. Unless told to make it, it rejects with ENOENT for one that is missing. */
+  async confine(
+    path: string,
+    { cpuShares: shares, memoryBytes, pids }: Bounds,
+    ifMissing?: "make",
+  ): Promise<void> {
+    const isV2 = this.version === 2;
+    const limit = (value: number | undefined, none: string) =>
+      value === undefined || value > 0 ? value : none;
+    const values = [
+      ["cpu", isV2 ? "cpu.weight" : "cpu.shares", isV2 && shares ? cpuWeight(shares) : shares],
+      ["memory", isV2 ? "memory.max" : "memory.limit_in_bytes", limit(memoryBytes, isV2 ? "max" : "-1")],
+      ["pids", "pids.max", limit(pids, "max")],
+    ] as const;
+    if (ifMissing && isV2) await this.#delegate(path);
+    for (const [controller, file, value] of values) {
+      if (value === undefined) continue;
+      if (ifMissing) await mkdir(join(this.#root, this.#within(controller, path)), { recursive: true });
+      await this.#write(this.#within(controller, path), file, value);
+    }
   }
 
   /** The limits that the pod's cgroup has. */
@@ -110,30 +150,30 @@ export class Cgroups {
   }
 
   /**
-   * Weighs all pods together by the node's CPUs, the Burstable ones by their requests, and the BestEffort ones as little as
+   * Weighs all pods together by the CPUs that they may have, the Burstable ones by their requests, and the BestEffort ones as little as
    * the kernel allows: the two classes compete with each single Guaranteed pod. Of calls that pile up the last counts.
    */
   weigh(cpuCount: number, claims: readonly Claim[]): Promise<void> {
     this.#unweighed = claims;
     return this.#weighing.use(async () => {
       if (!this.#unweighed) return;
-      await this.#make(this.#parent, cpuShares(cpuCount * 1000));
-      await this.#make(`${this.#parent}/besteffort`, cpuShares(0));
+      await this.#make(this.parent, cpuShares(cpuCount * 1000));
+      await this.#make(`${this.parent}/besteffort`, cpuShares(0));
       const burstable = this.#unweighed.filter(({ qos }) => qos === "Burstable");
       this.#unweighed = undefined;
-      await this.#make(`${this.#parent}/burstable`, cpuShares(claimed(burstable, "cpu")));
+      await this.#make(`${this.parent}/burstable`, cpuShares(claimed(burstable, "cpu")));
     });
   }
 
   /** Removes the cgroups of a pod that has stopped, in whichever class they are. */
   async remove(uid: string): Promise<void> {
     for (const tree of await this.#trees())
-      for (const middle of classDirectories) await removeTree(join(tree, this.#parent, middle, `pod${uid}`));
+      for (const middle of classDirectories) await removeTree(join(tree, this.parent, middle, `pod${uid}`));
   }
 
   /** Removes the agent's whole part of the tree, where it is empty of processes. */
   async removeAll(): Promise<void> {
-    for (const tree of await this.#trees()) await removeTree(join(tree, this.#parent));
+    for (const tree of await this.#trees()) await removeTree(join(tree, this.parent));
   }
 
   async #trees(): Promise<string[]> {
@@ -173,9 +213,13 @@ export class Cgroups {
 
   /** Undefined for a missing file, and for "max", -1 and 2^63 less a page, which all mean no limit. */
   async #read(controller: string, path: string, file: string): Promise<number | undefined> {
-    const place = join(this.#root, this.version === 2 ? "" : controller, path, file);
+    const place = join(this.#root, this.#within(controller, path), file);
     const value = parseInt((await readFile(place, "utf8").catch(ignoring("ENOENT"))) ?? "");
     return Number.isSafeInteger(value) && value >= 0 ? value : undefined;
+  }
+
+  #within(controller: string, path: string): string {
+    return this.version === 2 ? path : join(controller, path);
   }
 
   #write(path: string, file: string, value: string | number): Promise<void> {

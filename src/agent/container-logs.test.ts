@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { gunzipSync } from "node:zlib";
 import { removeLog, rotateLogs } from "./container-logs.ts";
 import { scene } from "#files/scene.test-suite.ts";
 import { AgentPaths } from "./paths.ts";
 import { instance, sandbox } from "./plan/pod-fixture.test-suite.ts";
 
-test("a large log is turned over, the oldest files go", async () => {
+test("a large log is turned over, older files are compressed, the oldest files go", async () => {
   const dir = await mkdtemp(join(tmpdir(), "rotate-"));
   const paths = new AgentPaths(dir, dir);
   const logs = join(paths.podLogs("shop", "web", "u-1"), "main");
@@ -41,7 +42,12 @@ test("a large log is turned over, the oldest files go", async () => {
     await rotateLogs(context, Date.UTC(2026, 0, day, 3, 4, 5), limits);
   }
   assert.equal(reopened.length, 4);
-  assert.deepEqual((await readdir(logs)).sort(), ["0.log", "0.log.20260103-030405", "0.log.20260104-030405"]);
+  assert.deepEqual((await readdir(logs)).sort(), [
+    "0.log",
+    "0.log.20260103-030405.gz",
+    "0.log.20260104-030405",
+  ]);
+  assert.match(gunzipSync(await readFile(join(logs, "0.log.20260103-030405.gz"))).toString(), /^long enough/);
   await removeLog(join(logs, "0.log"));
   assert.deepEqual(await readdir(logs), []);
   await rm(dir, { recursive: true });

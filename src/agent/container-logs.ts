@@ -1,26 +1,33 @@
 /**
- * The files of a container's log: turns a large one over to a new file and removes what is too old. The
+ * The files of a container's log: turns a large one over to a new file, compresses the older ones and removes what is too old. The
  * runtime writes them; reading is `stream/logs.ts`'s, their place `log-directories.ts`'s. A log's path is
  * POD/CONTAINER/RESTARTS.log in the agent's `logDir`.
  */
+import { createWriteStream } from "node:fs";
 import { lstat, rename } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { createGzip } from "node:zlib";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import { ignoring } from "#files/pinned.ts";
+import type { Pinned } from "#files/pinned.ts";
 import { removeEntry } from "#files/remove-tree.ts";
 import { containerLogPath } from "./paths.ts";
 import type { AgentPaths } from "./paths.ts";
 import { logDirectory, logFiles } from "./log-files.ts";
 
-/** Upstream's defaults: containerLogMaxSize and containerLogMaxFiles. */
-export const logLimits = { maximumBytes: 10 * 1024 * 1024, maximumFiles: 5 };
+export interface LogLimits {
+  maximumBytes: number;
+  /** With the one that is being written. */
+  maximumFiles: number;
+}
 
 /** One look at the logs of all running containers. Rejects with the first failure, after all had their turn. */
 export async function rotateLogs(
   context: { runtime: Pick<RuntimeClient, "reopenLog">; cache: Pick<RuntimeCache, "all">; paths: AgentPaths },
   nowMs: number,
-  limits = logLimits,
+  limits: LogLimits,
 ): Promise<void> {
   const failures: unknown[] = [];
   for (const pod of context.cache.all()) {
@@ -46,7 +53,7 @@ async function rotate(
   path: string,
   reopen: () => Promise<void>,
   nowMs: number,
-  limits: typeof logLimits,
+  limits: LogLimits,
 ): Promise<void> {
   const found = await lstat(path).catch(ignoring("ENOENT"));
   if (found && found.size < limits.maximumBytes) return;
@@ -64,8 +71,27 @@ async function rotate(
       await rename(directory.at(rotated), directory.at(name));
     throw error;
   }
-  for (const old of (await logFiles(directory, name)).slice(0, -limits.maximumFiles))
-    await removeEntry(directory, old);
+  const older = (await logFiles(directory, name)).filter((each) => each !== name && each !== rotated);
+  // What an agent that died while compressing has left goes too.
+  const whole = older.filter((each) => !each.endsWith(".tmp") && !older.includes(`${each}.gz`));
+  const kept = whole.slice(Math.max(0, whole.length - (limits.maximumFiles - 2)));
+  for (const each of older) if (!kept.includes(each)) await removeEntry(directory, each);
+  // The newest stays plain: a collector or `kubectl logs --follow` may still be reading it.
+  for (const each of kept) if (!each.endsWith(".gz")) await compress(directory, each);
+}
+
+async function compress(directory: Pinned, name: string): Promise<void> {
+  await using entry = await directory.entry(name);
+  await using plain = await entry.read();
+  const unfinished = `${name}.tmp`;
+  try {
+    const packed = createWriteStream(directory.at(unfinished), { flags: "wx", mode: 0o640 });
+    await pipeline(plain.createReadStream(), createGzip(), packed);
+    await rename(directory.at(unfinished), directory.at(`${name}.gz`));
+  } finally {
+    await removeEntry(directory, unfinished);
+  }
+  await removeEntry(directory, name);
 }
 
 /** As upstream names them: 20260102-150405. */

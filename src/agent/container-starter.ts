@@ -188,6 +188,7 @@ async function describe(
     security,
     limits: containerLimits(pod.spec, container),
     oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),
+    swapLimitBytes: await context.swapLimitBytes(pod, container),
     cgroupVersion: context.cgroups.version,
   });
 }

@@ -17,7 +17,7 @@ import type { References } from "./references.ts";
 import type { Semaphore } from "./semaphore.ts";
 import type { AgentMeter } from "./stats/meter.ts";
 import type { Tokens } from "./tokens.ts";
-import type { Service } from "./types.ts";
+import type { AnyContainer, Pod, Service } from "./types.ts";
 import type { VolumeManager } from "./volumes/volume-manager.ts";
 
 export interface AgentContext {
@@ -34,6 +34,8 @@ export interface AgentContext {
   images: ImagePuller;
   /** A container or a volume is about to be made of the image with this id. */
   onImageUse(id: string): void;
+  /** Undefined: none is set. */
+  swapLimitBytes(pod: Pod, container: AnyContainer): Promise<number | undefined>;
   probes: ProbeManager;
   volumes: VolumeManager;
   references: References;

@@ -3,10 +3,8 @@ import { dirname, resolve } from "node:path";
 import { parseConfig } from "#apiconfig/config-file.ts";
 import type { ConfigFile } from "#apiconfig/input-file.ts";
 import type { GivenSettings } from "./settings.ts";
-import { settingsLayout } from "./settings.ts";
+import { kubeletApiVersion, settingsLayout } from "./settings.ts";
 import { validateSettings } from "./validation.ts";
-
-export const kubeletApiVersion = "kubelet.config.k8s.io/v1beta1";
 
 const fieldsPassedOver = `
   address authentication authorization cgroupDriver cgroupRoot cgroupsPerQOS clusterDomain

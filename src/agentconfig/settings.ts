@@ -4,6 +4,8 @@
  */
 import type { Decoded } from "#apiconfig/layout.ts";
 
+export const kubeletApiVersion = "kubelet.config.k8s.io/v1beta1";
+
 /** The fields that the agent acts on. */
 export const settingsLayout = {
   maxPods: "integer",
@@ -103,7 +105,8 @@ export const defaultSettings = {
   volumeStatsAggPeriod: 60_000,
   enableDebuggingHandlers: true,
   enableSystemLogHandler: true,
-  enableSystemLogQuery: false,
+  // Off for the kubelet. Who may ask can read the journal's files anyway.
+  enableSystemLogQuery: true,
   fileCheckFrequency: 20_000,
   // The kubelet pulls one image at a time, and five a second at most.
   serializeImagePulls: false,

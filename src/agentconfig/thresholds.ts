@@ -11,6 +11,7 @@ export const signals = [
   "imagefs.inodesFree",
   "pid.available",
 ] as const;
+export type Signal = (typeof signals)[number];
 
 /** The smaller of the two counts. */
 export interface Threshold {
@@ -31,4 +32,8 @@ export function parseThreshold(text: string): Threshold {
 export function parsePercent(text: string): number {
   if (/^\d+(\.\d+)?%?$/.test(text) && parseFloat(text) <= 100) return parseFloat(text);
   throw new RangeError(`${JSON.stringify(text)} is no percentage`);
+}
+
+export function amountOf({ amount = Infinity, fraction }: Threshold, capacity: number): number {
+  return Math.min(amount, fraction === undefined ? Infinity : Math.floor(fraction * capacity));
 }

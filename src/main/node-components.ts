@@ -1,4 +1,5 @@
 /** What every node that runs pods has, worker or not: containerd, images, network, DNS and the agent. */
+import { join } from "node:path";
 import { Metrics } from "#base/metrics.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Logger } from "#base/ports.ts";
@@ -88,6 +89,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
         "/metrics/proxy": () => pageOf(metrics.proxy),
         "/metrics/dns": () => pageOf(metrics.dns),
       },
+      ownLog: { unit: process.env["TRIVET_UNIT"], path: join(paths.dataDir, "trivet.log") },
       guest: { protocol: doorProtocol, accept: (socket) => openDoor(paths.dataDir, socket) },
     },
     imageSharing: {

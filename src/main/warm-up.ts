@@ -28,6 +28,8 @@ await Promise.all([
   import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),
   import("#agentconfig/follow.ts"),
+  import("#agent/stream/configz.ts"),
+  import("#agent/stream/log-query.ts"),
   import("./images.ts"),
   import("#plugins/handshake.ts"),
   import("#agent/image-sharing/member.ts"),

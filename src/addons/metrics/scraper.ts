@@ -103,7 +103,7 @@ export class Scraper {
     const { client, clock, logger } = this.#options;
     try {
       const path = `/api/v1/nodes/${encodeURIComponent(name)}/proxy/stats/summary`;
-      const summary = (await client.getPath(path)) as StatsSummary;
+      const summary = (await client.getPath(path, { query: "only_cpu_and_memory=true" })) as StatsSummary;
       const now = { summary, timeMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
       this.#readings.set(name, { before: this.#readings.get(name)?.now, now });
       this.#silent.delete(name);

@@ -19,6 +19,7 @@ export interface ContainerInput {
   security: ContainerSecurity;
   limits: CgroupLimits;
   oomScoreAdj: number;
+  swapLimitBytes?: number | undefined;
   cgroupVersion: 1 | 2;
 }
 
@@ -54,11 +55,17 @@ export function linuxLimits(limits: CgroupLimits): LinuxResources {
   };
 }
 
-function linuxResources({ limits, oomScoreAdj, cgroupVersion }: ContainerInput): LinuxResources {
+function linuxResources({
+  limits,
+  oomScoreAdj,
+  swapLimitBytes,
+  cgroupVersion,
+}: ContainerInput): LinuxResources {
+  const swap = swapLimitBytes === undefined ? {} : { "memory.swap.max": String(swapLimitBytes) };
   return {
     ...linuxLimits(limits),
     oomScoreAdj,
     // One process killed for memory takes its container with it, as upstream does on cgroup v2.
-    ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1" } } : {}),
+    ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1", ...swap } } : {}),
   };
 }

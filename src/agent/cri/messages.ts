@@ -179,6 +179,8 @@ export interface ContainerStats {
     workingSetBytes: { value: string } | null;
     usageBytes: { value: string } | null;
     rssBytes: { value: string } | null;
+    pageFaults: { value: string } | null;
+    majorPageFaults: { value: string } | null;
   } | null;
   writableLayer: { usedBytes: { value: string } | null; inodesUsed: { value: string } | null } | null;
 }

@@ -139,6 +139,12 @@ export class RuntimeClient {
     return response?.status;
   }
 
+  /** A timeout of 0 is the usual one. */
+  async checkpointContainer(containerId: string, location: string, timeoutSeconds: number): Promise<void> {
+    const timeout = timeoutSeconds || deadlineMs / 1000;
+    await call(this.#runtime, "CheckpointContainer", { containerId, location, timeout }, timeout * 1000);
+  }
+
   async reopenLog(containerId: string): Promise<void> {
     await call(this.#runtime, "ReopenContainerLog", { containerId });
   }
@@ -243,12 +249,16 @@ export class RuntimeClient {
   }
 
   /** Where images are stored, and how much they take. */
-  async imageFilesystem(): Promise<{ mountpoint: string; usedBytes: number }> {
+  async imageFilesystem(): Promise<{ mountpoint: string; usedBytes: number; inodesUsed: number }> {
     const response = await call<{
-      imageFilesystems: { fsId: { mountpoint: string } | null; usedBytes: { value: string } | null }[];
+      imageFilesystems: ({ fsId: { mountpoint: string } | null } & ContainerStats["writableLayer"])[];
     }>(this.#images, "ImageFsInfo", {});
     const first = response.imageFilesystems[0];
-    return { mountpoint: first?.fsId?.mountpoint ?? "", usedBytes: Number(first?.usedBytes?.value ?? 0) };
+    return {
+      mountpoint: first?.fsId?.mountpoint ?? "",
+      usedBytes: Number(first?.usedBytes?.value ?? 0),
+      inodesUsed: Number(first?.inodesUsed?.value ?? 0),
+    };
   }
 
   /**

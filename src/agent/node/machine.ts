@@ -1,8 +1,10 @@
 /** Facts about the machine that this node runs on, read from the kernel and the operating system. */
 import { existsSync } from "node:fs";
-import { readFile, statfs } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
-import type { Supplies } from "../plan/pressure.ts";
+import type { Supplies, Supply } from "../plan/pressure.ts";
+import { numberOf } from "../stats/cgroup-usage.ts";
+import { diskUsage } from "../stats/disks.ts";
 
 export interface Machine {
   cpuCount: number;
@@ -19,12 +21,11 @@ export interface Machine {
 
 export async function readMachine(dataDir: string): Promise<Machine> {
   const osRelease = await readText("/etc/os-release");
-  const disk = await statfs(dataDir);
   const machineId = (await readText("/etc/machine-id")).trim();
   return {
     cpuCount: cpus().length,
     memoryBytes: totalmem(),
-    ephemeralBytes: disk.blocks * disk.bsize,
+    ephemeralBytes: (await diskUsage(dataDir)).capacityBytes,
     machineId,
     systemUuid: (await readText("/sys/class/dmi/id/product_uuid")).trim() || machineId,
     bootId: (await readText("/proc/sys/kernel/random/boot_id")).trim(),
@@ -38,22 +39,44 @@ export async function readMachine(dataDir: string): Promise<Machine> {
 }
 
 export async function readSupplies(dataDir: string): Promise<Supplies> {
-  const memory = await readText("/proc/meminfo");
-  const bytesOf = (name: string) =>
-    Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(memory)?.[1] ?? 0) * 1024;
-  const disk = await statfs(dataDir);
-  const load = await readText("/proc/loadavg");
-  const tasks = Number(/\/(\d+) /.exec(load)?.[1] ?? 0);
-  const limit = Number((await readText("/proc/sys/kernel/pid_max")).trim() || 32768);
+  const { availableBytes, memoryBytes } = await readMemory();
   return {
-    "memory.available": { available: bytesOf("MemAvailable"), capacity: bytesOf("MemTotal") },
-    "nodefs.available": { available: disk.bavail * disk.bsize, capacity: disk.blocks * disk.bsize },
-    "nodefs.inodesFree": { available: disk.ffree, capacity: disk.files },
-    "pid.available": { available: limit - tasks, capacity: limit },
+    "memory.available": { available: availableBytes, capacity: memoryBytes },
+    ...(await diskSupplies("nodefs", dataDir)),
+    "pid.available": await readTasks(),
   };
 }
 
+export async function diskSupplies(name: "nodefs" | "imagefs", path: string): Promise<Supplies> {
+  const disk = await diskUsage(path);
+  return {
+    [`${name}.available`]: { available: disk.availableBytes, capacity: disk.capacityBytes },
+    [`${name}.inodesFree`]: { available: disk.inodesFree, capacity: disk.inodes },
+  };
+}
+
+export async function readMemory() {
+  const text = await readText("/proc/meminfo");
+  const bytesOf = (name: string) => (numberOf(text, name) || 0) * 1024;
+  return {
+    memoryBytes: bytesOf("MemTotal"),
+    availableBytes: bytesOf("MemAvailable"),
+    freeBytes: bytesOf("MemFree"),
+    anonymousBytes: bytesOf("AnonPages"),
+    swapBytes: bytesOf("SwapTotal"),
+    freeSwapBytes: bytesOf("SwapFree"),
+  };
+}
+
+/** Each thread takes a process id. */
+export async function readTasks(): Promise<Supply> {
+  const limit = async (name: string) => Number(await readText(`/proc/sys/kernel/${name}`)) || Infinity;
+  const capacity = Math.min(await limit("pid_max"), await limit("threads-max"), 2 ** 22);
+  const tasks = Number(/\/(\d+) /.exec(await readText("/proc/loadavg"))?.[1] ?? 0);
+  return { available: capacity - tasks, capacity };
+}
+
 /** Empty when the file can't be read: on some machines these files don't exist. */
-async function readText(path: string): Promise<string> {
+export async function readText(path: string): Promise<string> {
   return readFile(path, "utf8").catch(() => "");
 }

@@ -19,6 +19,8 @@ export interface RegistrationOptions extends LeaseOptions {
   labels: Readonly<Record<string, string>>;
   /** What a new Node has besides. Unlike `labels`, it is not put back on one that exists. */
   initialMarks?: (() => { labels: Record<string, string>; taints: readonly Taint[] }) | undefined;
+  /** Is set on a Node that has none, and can't be changed afterwards. */
+  providerId?: () => string | undefined;
   leaseRenewMs: number;
   statusIntervalMs: number;
   /** Is shown the Node, and renews the lease itself while it is bound. */
@@ -90,6 +92,12 @@ export class Registration {
       this.#statusRun = undefined;
     });
     await this.#statusRun;
+  }
+
+  /** Something has changed that should not wait for the next interval. A failure does. */
+  hurry(): void {
+    const refresh = () => (this.#closed ? undefined : this.refreshStatus());
+    void (this.#statusRun?.then(refresh, refresh) ?? refresh())?.catch(() => undefined);
   }
 
   close(): void {
@@ -183,12 +191,14 @@ export class Registration {
       if (error instanceof StatusError && error.code === 404) return undefined;
       throw error;
     });
+    const providerID = this.#options.providerId?.();
+    const spec = providerID && !present?.spec?.providerID ? { providerID } : undefined;
     if (present) {
       const missing = Object.entries(labels).filter(
         ([key, value]) => present.metadata.labels?.[key] !== value,
       );
-      if (missing.length === 0) return present;
-      const patch = { metadata: { labels: Object.fromEntries(missing) } };
+      if (missing.length === 0 && !spec) return present;
+      const patch = { metadata: { labels: Object.fromEntries(missing) }, spec };
       return client.patch<Node>(nodes, undefined, nodeName, "strategic", patch);
     }
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
@@ -203,7 +213,7 @@ export class Registration {
         annotations: { "volumes.kubernetes.io/controller-managed-attach-detach": "true" },
       },
       // Until the node controller has seen it Ready, nothing is put here.
-      spec: { taints: [notReady, ...(initial?.taints ?? [])] },
+      spec: { ...spec, taints: [notReady, ...(initial?.taints ?? [])] },
       status,
     });
     this.#options.onStatus(undefined, status);

@@ -26,11 +26,12 @@ async function findProblem({ runtime, cache }: AgentContext, wasReady: boolean):
   return runtimeProblem(conditions);
 }
 
-async function largestImages({ runtime }: AgentContext): Promise<NodeImage[]> {
+async function largestImages({ runtime, settings }: AgentContext): Promise<NodeImage[]> {
+  const { nodeStatusMaxImages } = settings.current;
   const list = await runtime.listImages().catch(() => []);
   return list
     .map((image) => ({ names: [...image.repoDigests, ...image.repoTags], sizeBytes: Number(image.size) }))
     .filter((image) => image.names.length > 0)
     .sort((a, b) => b.sizeBytes - a.sizeBytes)
-    .slice(0, 50);
+    .slice(0, nodeStatusMaxImages < 0 ? undefined : nodeStatusMaxImages);
 }

@@ -1,10 +1,11 @@
 /** The node's status: capacity, conditions, addresses, and what it says about itself. Pure. */
 import type { NodeCondition, NodeStatus } from "kubernetes-types/core/v1.js";
 import { initContainerResize, podLevelResize } from "#kinds/core/declared-features.ts";
+import { canonicalizeQuantity } from "#kinds/quantity.ts";
 import type { RuntimeCondition } from "../cri/messages.ts";
+import type { Allocatable } from "./allocatable.ts";
 import type { Pressure } from "./pressure.ts";
 import { timestamp } from "./timestamp.ts";
-import { diskPressureFraction } from "./upkeep-settings.ts";
 
 export interface NodeFactsInput {
   nodeName: string;
@@ -12,10 +13,9 @@ export interface NodeFactsInput {
   agentPort: number;
   cpuCount: number;
   memoryBytes: number;
-  maxPods: number;
+  swapBytes: number;
   ephemeralBytes: number;
-  /** Kept free for the system. */
-  reservedMemoryBytes: number;
+  allocatable: Allocatable;
   machineId: string;
   systemUuid: string;
   bootId: string;
@@ -50,13 +50,13 @@ export function nodeStatus(
     "hugepages-1Gi": "0",
     "hugepages-2Mi": "0",
     memory: `${Math.floor(facts.memoryBytes / 1024)}Ki`,
-    pods: String(facts.maxPods),
+    pods: String(facts.allocatable.pods),
   };
   const allocatable = {
     ...capacity,
-    // A tenth of the disk stays free: below it the node is under pressure.
-    "ephemeral-storage": String(Math.floor(facts.ephemeralBytes * (1 - diskPressureFraction))),
-    memory: `${Math.floor((facts.memoryBytes - facts.reservedMemoryBytes) / 1024)}Ki`,
+    cpu: canonicalizeQuantity(`${facts.allocatable.milliCpu}m`),
+    "ephemeral-storage": String(facts.allocatable.ephemeralBytes),
+    memory: `${Math.floor(facts.allocatable.memoryBytes / 1024)}Ki`,
   };
   return {
     addresses: [
@@ -80,6 +80,7 @@ export function nodeStatus(
       kubeProxyVersion: facts.version,
       operatingSystem: "linux",
       architecture: facts.architecture,
+      ...(facts.swapBytes > 0 && { swap: { capacity: facts.swapBytes } }),
     },
   };
 }

@@ -1,23 +1,32 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defaultSettings } from "#agentconfig/settings.ts";
+import type { GivenSettings } from "#agentconfig/settings.ts";
 import type { PodSpec } from "../types.ts";
 import { refusalOf } from "./admission.ts";
+import { allocatableOf, requireRoom } from "./allocatable.ts";
 import { evictionOf } from "./eviction.ts";
 import { canBePulledAgain, unusedImages } from "./image-collection.ts";
 import { container, podOf } from "./pod-fixture.test-suite.ts";
-import { shortagesOf } from "./pressure.ts";
-import type { Pressure } from "./pressure.ts";
+import { dueShortages, nextStrain, noStrain, pressureOf, pressuresOf } from "./pressure.ts";
+import type { Pressure, Supplies } from "./pressure.ts";
+import { storageEvictionOf } from "./storage-limits.ts";
+import { limitedSwapBytes } from "./swap.ts";
 import { upkeepSettings } from "./upkeep-settings.ts";
 
-const supplies = {
+const supplies: Supplies = {
   "memory.available": { available: 200 * 2 ** 20, capacity: 2 ** 32 },
   "nodefs.available": { available: 99, capacity: 1000 },
   "nodefs.inodesFree": { available: 0, capacity: 0 },
   "pid.available": { available: 1000, capacity: 32_768 },
 };
 
-function shortages(given?: string) {
-  return shortagesOf(supplies, upkeepSettings(given ? { "trivet.dev/eviction-hard": given } : {}).thresholds);
+const settingsOf = (given: GivenSettings = {}) => ({ ...defaultSettings, ...given });
+
+function shortages(annotation?: string, given?: GivenSettings, left = supplies, evicts = false) {
+  const annotations = annotation ? { "trivet.dev/eviction-hard": annotation } : {};
+  return nextStrain(noStrain, upkeepSettings(settingsOf(given), annotations, evicts).rules, left, 0)
+    .shortages;
 }
 
 const asking = (memory: string) => ({
@@ -27,25 +36,134 @@ const asking = (memory: string) => ({
 test("thresholds are amounts or percentages, and those that are not named keep their defaults", () => {
   assert.deepEqual(
     [undefined, "memory.available<5%, pid.available<2k", "nodefs.available<0%", "nodefs.available<100%"].map(
-      (given) => shortages(given).map(({ pressure }) => pressure),
+      (given) => shortages(given).map(({ rule }) => pressureOf(rule.signal)),
     ),
     [["DiskPressure"], ["MemoryPressure", "DiskPressure", "PIDPressure"], [], []],
+  );
+});
+
+test("a file that names a hard threshold has no others, unless it merges the defaults", () => {
+  const evictionHard = { "pid.available": "2k" };
+  assert.deepEqual(
+    [false, true].map((mergeDefaultEvictionSettings) =>
+      shortages(undefined, { evictionHard, mergeDefaultEvictionSettings }).map(({ rule }) => rule.signal),
+    ),
+    [["pid.available"], ["nodefs.available", "pid.available"]],
+  );
+});
+
+test("by default a large disk that is 92 % full costs no pod, and a full one only those that fill it", () => {
+  const left = (gibibytes: number) =>
+    shortages(
+      undefined,
+      {},
+      { "nodefs.available": { available: gibibytes * 2 ** 30, capacity: 500 * 2 ** 30 } },
+      true,
+    );
+  assert.deepEqual(left(40), []);
+  const victim = (used: number) =>
+    evictionOf(left(1)[0]!, [{ pod: podOf({}), used, containers: new Map() }], 0);
+  assert.equal(victim(2 ** 20), undefined);
+  assert.equal(victim(2 ** 30)?.graceSeconds, 0);
+});
+
+test("a soft threshold has its grace period, its minimum reclaim, and a condition that outlasts it", () => {
+  const { rules } = upkeepSettings(
+    settingsOf({
+      evictionHard: {},
+      evictionSoft: { "pid.available": "100" },
+      evictionSoftGracePeriod: { "pid.available": "20s" },
+      evictionMinimumReclaim: { "pid.available": "5%" },
+    }),
+  );
+  let strain = noStrain;
+  const seen = [120, 90, 120, 149, 150, 120, 120, 90].map((available, step) => {
+    const nowMs = step * 10_000;
+    strain = nextStrain(strain, rules, { "pid.available": { available, capacity: 1000 } }, nowMs);
+    return `${pressuresOf(strain, 25_000, nowMs).length}${dueShortages(strain, nowMs).length}`;
+  });
+  assert.deepEqual(seen, ["00", "10", "10", "11", "10", "10", "00", "10"]);
+  const consumers = [{ pod: podOf({ terminationGracePeriodSeconds: 20 }), used: 1, containers: new Map() }];
+  assert.deepEqual(
+    [5, 60, -1].map((most) => evictionOf(strain.shortages[0]!, consumers, most)?.graceSeconds),
+    [5, 20, 20],
+  );
+});
+
+test("a pod is evicted for the limit of a volume, of all its containers, or of one", () => {
+  const limited = (name: string) =>
+    container(name, { resources: { limits: { "ephemeral-storage": "1Ki" } } });
+  const pod = podOf({
+    containers: [limited("one"), limited("two")],
+    volumes: [{ name: "data", emptyDir: { sizeLimit: "1500" } }],
+  });
+  const stored = (usedBytes: number) => ({ usedBytes, inodesUsed: 1 });
+  const messageAt = (volume: number, logs: number) =>
+    storageEvictionOf(pod, {
+      containers: new Map([["two", { rootfs: stored(24), logs: stored(logs) }]]),
+      volumes: new Map([["data", stored(volume)]]),
+      ofNode: stored(volume + logs),
+      ofRuntime: stored(24),
+    })?.failure.message;
+  assert.deepEqual(
+    [messageAt(1024, 1000), messageAt(1501, 0), messageAt(1025, 1000), messageAt(0, 1001)],
+    [
+      undefined,
+      'Usage of EmptyDir volume "data" exceeds the limit "1500". ',
+      "Pod ephemeral local storage usage exceeds the total limit of containers 2Ki. ",
+      'Container two exceeded its local ephemeral storage limit "1Ki". ',
+    ],
+  );
+});
+
+test("pods may have what is neither reserved nor kept free", () => {
+  const machine = { cpuCount: 4, memoryBytes: 2 ** 32, ephemeralBytes: 1000 };
+  const reserving = {
+    kubeReserved: { cpu: "100m", memory: "1Gi" },
+    systemReserved: { cpu: "1" },
+    podsPerCore: 5,
+  };
+  assert.deepEqual(allocatableOf(machine, settingsOf(reserving)), {
+    milliCpu: 2900,
+    memoryBytes: 3 * 2 ** 30 - 100 * 2 ** 20,
+    ephemeralBytes: 900,
+    pods: 20,
+  });
+  assert.equal(
+    allocatableOf(machine, settingsOf({ ...reserving, reservedSystemCPUs: "0-1" })).milliCpu,
+    2000,
+  );
+  assert.throws(
+    () => requireRoom(machine, settingsOf({ kubeReserved: { memory: "4Gi" } })),
+    /Resource "memory"/,
+  );
+});
+
+test("limited swap goes by the request, to Burstable containers that may outgrow it", () => {
+  const swapOf = (spec: Partial<PodSpec>) => {
+    const pod = podOf(spec);
+    return limitedSwapBytes(pod, pod.spec.containers[0]!, { memoryBytes: 4000, swapBytes: 800 });
+  };
+  const fixed = container("main", { resources: { requests: { memory: "1k" }, limits: { memory: "1k" } } });
+  assert.deepEqual(
+    [asking("1k"), {}, { containers: [fixed] }, { ...asking("1k"), priority: 2e9 }].map(swapOf),
+    [200, 0, 0, 0],
   );
 });
 
 test("a setting that is not understood is told, and its default holds", () => {
   for (const [flag, text] of [
     ["eviction-hard", "memory.available>1Gi"],
-    ["eviction-hard", "imagefs.available<5%"],
+    ["eviction-hard", "rootfs.available<5%"],
     ["eviction-hard", "memory.available<1Gi,nodefs.available<101%"],
     ["eviction-hard", "memory.available<1GB"],
     ["image-gc-high-threshold", ""],
     ["image-maximum-gc-age", "7d"],
     ["image-maximum-gc-age", "-1h"],
   ] as const) {
-    const settings = upkeepSettings({ [`trivet.dev/${flag}`]: text });
+    const settings = upkeepSettings(settingsOf(), { [`trivet.dev/${flag}`]: text });
     assert.match(settings.faults.join(), new RegExp(`^Annotation trivet.dev/${flag} is ignored: .`), text);
-    assert.deepEqual({ ...settings, faults: [] }, upkeepSettings());
+    assert.deepEqual({ ...settings, faults: [] }, upkeepSettings(settingsOf()));
   }
 });
 
@@ -53,6 +171,7 @@ test("pods go by whether they exceed their request, then by priority, then by th
   const consumer = (name: string, used: number, spec: Partial<PodSpec>) => ({
     pod: podOf(spec, { name }),
     used,
+    containers: new Map(),
   });
   let consumers = [
     consumer("critical", 9000, { priority: 2e9 }),
@@ -65,7 +184,7 @@ test("pods go by whether they exceed their request, then by priority, then by th
   const order = [];
   for (
     let next;
-    (next = evictionOf(shortage!, consumers)?.pod);
+    (next = evictionOf(shortage!, consumers, 0)?.pod);
     consumers = consumers.filter(({ pod }) => pod !== next)
   )
     order.push(next.metadata.name);

@@ -1,5 +1,6 @@
 /** Removes what a pod no longer needs, from the runtime, the machine and the API. Each step can be done twice. */
 import { StatusError } from "#base/errors.ts";
+import { removeTree } from "#files/remove-tree.ts";
 import type { AgentContext } from "../context.ts";
 import { removeContainerLog, removePodLogs } from "../log-directories.ts";
 import { garbage } from "../plan/garbage.ts";
@@ -12,6 +13,9 @@ export async function collectGarbage({ cache, paths, runtime }: AgentContext, po
   for (const container of old.containers) {
     await runtime.removeContainer(container.id);
     await removeContainerLog(paths, pod, container);
+    await removeTree(
+      paths.terminationMessage(pod.metadata.uid ?? "", container.name, container.restartCount),
+    );
   }
   for (const id of old.sandboxes) await runtime.removeSandbox(id);
 }

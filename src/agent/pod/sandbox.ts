@@ -67,7 +67,7 @@ export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly 
 async function createSandbox(context: AgentContext, pod: Pod, config: SandboxConfig): Promise<string> {
   const { cgroups, runtime, startLimit } = context;
   try {
-    await context.meter.cgroup("create", () => cgroups.create(pod));
+    await context.meter.cgroup("create", () => cgroups.create(pod, context.settings.current.podPidsLimit));
     return await startLimit.use(() => runtime.runSandbox(config));
   } catch (error) {
     return failSandbox(context, pod, error);

@@ -9,6 +9,7 @@ import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { evictedReason } from "../plan/admission.ts";
 import type { Failure } from "../plan/admission.ts";
+import type { Eviction } from "../plan/eviction.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
 import { preempted, preemptedCondition } from "../plan/preemption.ts";
 import { isRunning } from "../plan/runtime-view.ts";
@@ -46,8 +47,10 @@ export class PodWorker {
   #failures = 0;
   /** Undefined until its containers are being stopped. */
   #stopGraceSeconds: number | undefined;
-  /** Of an eviction: settles when the API has been told that the pod was not at fault, or could not be. */
-  #eviction: Promise<void> | undefined;
+  /** The node can wait no longer for it. */
+  #graceSecondsMax = Infinity;
+  /** Settles when the API has been told that the pod was not at fault, or could not be. */
+  #disruption: Promise<void> | undefined;
   /** Until a pod that arrived at this agent runs. */
   #sinceArrival: (() => number) | undefined;
   #closed = false;
@@ -119,16 +122,16 @@ export class PodWorker {
     this.#fail("Warning", preempted);
   }
 
-  /** Ends the pod without a grace period, whether or not the API answers. Resolves once its room is free, or that has failed. */
-  async evict(failure: Failure): Promise<void> {
+  /** Ends the pod, whether or not the API answers. Resolves once its room is free, or that has failed. */
+  async evict({ failure, graceSeconds, isDisruption }: Omit<Eviction, "pod" | "signal">): Promise<void> {
     if (!this.isRunning) return;
-    this.#eviction = this.#reporter
-      .addCondition({ ...preemptedCondition, message: failure.message })
-      .catch((error: unknown) => {
-        this.#context.logger.warn("an evicted pod could not be marked as disrupted", {
-          error: errorText(error),
+    this.#graceSecondsMax = graceSeconds;
+    if (isDisruption)
+      this.#disruption = this.#reporter
+        .addCondition({ ...preemptedCondition, message: failure.message })
+        .catch((error: unknown) => {
+          this.#context.logger.warn("a pod could not be marked as disrupted", { error: errorText(error) });
         });
-      });
     this.#fail("Warning", failure);
     await this.#loop;
   }
@@ -193,9 +196,13 @@ export class PodWorker {
     this.#abort.abort();
   }
 
+  #graceSeconds(overrideSeconds?: number): number {
+    return Math.min(gracePeriodSeconds(this.pod, overrideSeconds), Math.max(this.#graceSecondsMax, 1));
+  }
+
   /** A shorter grace period may have come while containers are being stopped. */
   async #hurry(): Promise<void> {
-    const seconds = gracePeriodSeconds(this.pod);
+    const seconds = this.#graceSeconds();
     if (seconds >= (this.#stopGraceSeconds ?? 0)) return;
     this.#stopGraceSeconds = seconds;
     const live = this.#reporter.view.containers.filter(isRunning);
@@ -271,9 +278,9 @@ export class PodWorker {
     this.#reporter.report();
     const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? 1;
     const ownGrace = this.#removed ? removedGrace : undefined;
-    this.#stopGraceSeconds = gracePeriodSeconds(this.pod, this.#eviction ? 0 : ownGrace);
+    this.#stopGraceSeconds = this.#graceSeconds(ownGrace);
     await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);
-    await Promise.all([cache.refresh(this.uid), this.#eviction]);
+    await Promise.all([cache.refresh(this.uid), this.#disruption]);
     this.#stage = "ended";
     admission.release(this.uid);
     this.#reporter.end();

@@ -1,6 +1,8 @@
 /** What the kernel counts for a container beside what the runtime tells: throttling, cache, swap and disks. */
 import { readlink } from "node:fs/promises";
 import { basename } from "node:path";
+import { numberOf, stallsOf, swapBytes } from "./cgroup-usage.ts";
+import type { CgroupFiles } from "./cgroup-usage.ts";
 
 export interface CgroupCount {
   /** As cAdvisor calls it, after "container_". */
@@ -10,13 +12,9 @@ export interface CgroupCount {
   value: number;
 }
 
-/** `read` gives a file of the container's cgroup; "" where that is missing, and nothing is told of it then. */
-export async function cgroupCounts(
-  version: 1 | 2,
-  read: (controller: string, file: string) => Promise<string>,
-): Promise<CgroupCount[]> {
+/** Nothing is told of a file that is missing. */
+export async function cgroupCounts(version: 1 | 2, read: CgroupFiles): Promise<CgroupCount[]> {
   const [cpu, memory] = await Promise.all([read("cpu", "cpu.stat"), read("memory", "memory.stat")]);
-  const numberOf = (text: string, key: string) => Number(new RegExp(`^${key} (\\d+)$`, "m").exec(text)?.[1]);
   const isV2 = version === 2;
   const whole = {
     cpu_cfs_periods_total: numberOf(cpu, "nr_periods"),
@@ -25,9 +23,8 @@ export async function cgroupCounts(
       ? numberOf(cpu, "throttled_usec") / 1e6
       : numberOf(cpu, "throttled_time") / 1e9,
     memory_cache: numberOf(memory, isV2 ? "file" : "total_cache"),
-    // A kernel that counts no swap has no such number.
-    memory_swap:
-      (isV2 ? Number(await read("memory", "memory.swap.current")) : numberOf(memory, "total_swap")) || 0,
+    memory_swap: await swapBytes(version, read),
+    ...(isV2 && (await stallCounts(read))),
   };
   const disks = isV2
     ? disksOfV2(await read("io", "io.stat"))
@@ -37,6 +34,16 @@ export async function cgroupCounts(
       ];
   const counts = [...Object.entries(whole).map(([name, value]) => ({ name, value })), ...disks];
   return counts.filter(({ value }) => !Number.isNaN(value));
+}
+
+async function stallCounts(read: CgroupFiles): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (const resource of ["cpu", "memory", "io"]) {
+    const { some, full } = stallsOf(await read(resource, `${resource}.pressure`)) ?? {};
+    counts[`pressure_${resource}_waiting_seconds_total`] = Number(some?.total) / 1e6;
+    counts[`pressure_${resource}_stalled_seconds_total`] = Number(full?.total) / 1e6;
+  }
+  return counts;
 }
 
 function disksOfV2(text: string): CgroupCount[] {

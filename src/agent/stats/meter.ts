@@ -49,6 +49,10 @@ export class AgentMeter {
     this.#series.evictions({ eviction_signal: signal }).value++;
   }
 
+  imageCollected(reason: "age" | "space"): void {
+    this.#series.collectedImages({ reason }).value++;
+  }
+
   async cgroup(operation: "create" | "destroy", work: () => Promise<void>): Promise<void> {
     const seconds = stopwatch(this.#clock);
     await work();
@@ -78,6 +82,7 @@ function declare(metrics: Metrics) {
     syncs: time("pod_worker_duration", "One round of work on a pod."),
     starts: time("pod_start_duration", "From a pod's arrival until it runs.", startBounds),
     evictions: metrics.counter("kubelet_evictions", "Pods that were ended for what was short."),
+    collectedImages: metrics.counter("kubelet_image_garbage_collected_total", "Unused images removed."),
     cgroups: time("cgroup_manager_duration", "Work on pods' cgroups."),
     mounts: metrics.histogram("storage_operation_duration_seconds", "Making volumes.", storageBounds),
   };

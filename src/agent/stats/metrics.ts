@@ -13,6 +13,7 @@ import type { Pod } from "../types.ts";
 import { cgroupCounts, deviceName } from "./cgroup-counts.ts";
 import { networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
+import type { StorageReader } from "./storage.ts";
 import type { ContainerUsage, NodeView, UsageReader } from "./usage.ts";
 import { volumeFamilies } from "./volumes.ts";
 
@@ -20,10 +21,16 @@ type Measure = (container: ContainerUsage) => number | undefined;
 
 const cpu: Measure = ({ cpuNanoSeconds }) => cpuNanoSeconds / 1e9;
 const workingSet: Measure = ({ workingSetBytes }) => workingSetBytes;
+const swap: Measure = ({ swapBytes }) => swapBytes;
 
 const measures: readonly (readonly [name: string, help: string, measure: Measure])[] = [
   ["container_memory_usage_bytes", "Memory with all caches.", ({ usageBytes }) => usageBytes],
   ["container_memory_rss", "Memory that is no cache.", ({ rssBytes }) => rssBytes],
+  [
+    "container_fs_usage_bytes",
+    "What the container has written to its own files.",
+    (each) => each.writtenBytes,
+  ],
   ["container_start_time_seconds", "Start of the container.", (each) => Math.floor(each.startedAtMs / 1000)],
   ["container_spec_cpu_period", "Period of the quota of processor time.", () => cpuPeriodUs],
   ["container_spec_cpu_quota", "Quota of processor time.", (each) => limitsOf(each).cpuQuotaUs],
@@ -35,7 +42,10 @@ const measures: readonly (readonly [name: string, help: string, measure: Measure
   ],
 ];
 
-export async function agentFamilies(context: AgentContext, node: NodeView): Promise<Family[]> {
+export async function agentFamilies(
+  context: AgentContext,
+  node: NodeView & { storage: StorageReader },
+): Promise<Family[]> {
   const running = context.cache
     .all()
     .flatMap((pod) => pod.containers)
@@ -46,7 +56,7 @@ export async function agentFamilies(context: AgentContext, node: NodeView): Prom
     gauge("kubelet_running_containers", "Number of containers by state.", [
       { labels: { container_state: "running" }, value: running.length },
     ]),
-    ...(await volumeFamilies(context.volumes.known())),
+    ...volumeFamilies(context.volumes.known(), await node.storage.ofClaims(node.storage.forScrape())),
   ];
 }
 
@@ -73,6 +83,9 @@ export async function resourceFamilies(usage: UsageReader): Promise<Family[]> {
     gauge("node_memory_working_set_bytes", "Working set of the node.", [{ value: machine.workingSetBytes }]),
     counter("pod_cpu_usage_seconds_total", "Processor time of the pod.", byPod(cpu)),
     gauge("pod_memory_working_set_bytes", "Working set of the pod.", byPod(workingSet)),
+    gauge("container_swap_usage_bytes", "Swap of the container.", each(swap)),
+    gauge("node_swap_usage_bytes", "Swap of the node.", [{ value: machine.swapBytes }]),
+    gauge("pod_swap_usage_bytes", "Swap of the pod.", byPod(swap)),
     gauge("resource_scrape_error", "1 where the containers can't be read.", [{ value: 0 }]),
   ];
 }
@@ -111,8 +124,7 @@ async function cgroupFamilies(
   const families = new Map<string, Sample[]>();
   const devices = new Map<string, Promise<string>>();
   for (const container of containers) {
-    const read = (controller: string, file: string) =>
-      cgroups.fileOf(container.pod, container.id, controller, file);
+    const read = cgroups.filesOf(container.pod, container.id);
     for (const { name, device, value } of await cgroupCounts(cgroups.version, read)) {
       const labels = cadvisorLabelsOf(context, container);
       if (device !== undefined) labels["device"] = await devices.getOrInsertComputed(device, deviceName);

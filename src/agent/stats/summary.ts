@@ -1,67 +1,199 @@
 /** /stats/summary: what the node and its pods use, in the form of upstream's agent. */
+import { dirname } from "node:path";
+import { findDaemon } from "../containerd-processes.ts";
 import type { AgentContext } from "../context.ts";
+import { readTasks, readText } from "../node/machine.ts";
+import { reservedBy } from "../plan/allocatable.ts";
+import { findContainer } from "../plan/containers.ts";
+import { containerLimits, podLimits } from "../plan/resources.ts";
+import { sumOf } from "../plan/storage-limits.ts";
+import type { PodStorage } from "../plan/storage-limits.ts";
 import { timestamp } from "../plan/timestamp.ts";
+import type { Pod } from "../types.ts";
+import { stallsOf } from "./cgroup-usage.ts";
+import { diskUsage } from "./disks.ts";
+import type { DiskUsage } from "./disks.ts";
 import { networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
-import type { ContainerUsage, Usage, UsageReader } from "./usage.ts";
+import type { ClaimUsage, StorageReader } from "./storage.ts";
+import type { ContainerUsage, NodeView, PodNetwork, Usage, UsageReader } from "./usage.ts";
+
+export interface SummarySources extends NodeView {
+  usage: UsageReader;
+  storage: StorageReader;
+  containerdSocket: string;
+}
+
+/** All that `only_cpu_and_memory` leaves out. */
+interface Details {
+  nodeDisk: DiskUsage;
+  imageDisk: DiskUsage;
+  stored: ReadonlyMap<string | undefined, PodStorage>;
+  claims: readonly ClaimUsage[];
+  networks: readonly PodNetwork[];
+}
+
+interface Survey {
+  context: AgentContext;
+  usage: UsageReader;
+  time: string;
+  details: Details | undefined;
+}
 
 export async function statsSummary(
   context: AgentContext,
-  nodeName: string,
-  usage: UsageReader,
+  sources: SummarySources,
+  onlyCpuAndMemory: boolean,
 ): Promise<unknown> {
-  const [containers, machine, networks, devices, images] = await Promise.all([
-    usage.containers(),
-    usage.machine(),
+  const { usage } = sources;
+  const byPod = Map.groupBy(await usage.containers(), ({ pod }) => pod);
+  const details = onlyCpuAndMemory ? undefined : await readDetails(context, sources, [...byPod.keys()]);
+  const survey = { context, usage, details, time: timestamp(context.clock.nowMs()) };
+  const pods = [];
+  for (const [pod, containers] of byPod) pods.push(await podSummary(survey, pod, containers));
+  return { node: await nodeSummary(survey, sources), pods };
+}
+
+async function readDetails(
+  { paths }: AgentContext,
+  { storage, usage }: SummarySources,
+  pods: readonly Pod[],
+): Promise<Details> {
+  const freshness = storage.forScrape();
+  const [nodeDisk, imageDisk, stored, claims, networks] = await Promise.all([
+    diskUsage(paths.dataDir),
+    storage.imageDirectory().then(diskUsage),
+    storage.ofPods(pods, freshness),
+    storage.ofClaims(freshness),
     usage.network(),
-    networkUsage(process.pid),
-    context.runtime.imageFilesystem(),
   ]);
-  const time = timestamp(context.clock.nowMs());
-  const { availableBytes, disk } = machine;
-  const used = (each: Usage) => ({
-    startTime: timestamp(each.startedAtMs),
-    cpu: { time, usageNanoCores: each.cpuNanoCores, usageCoreNanoSeconds: each.cpuNanoSeconds },
-  });
+  return { nodeDisk, imageDisk, stored, claims, networks };
+}
+
+async function nodeSummary(survey: Survey, { nodeName, containerdSocket }: SummarySources): Promise<object> {
+  const { context, usage, time, details } = survey;
+  const { cgroups, memoryCapacityBytes, runtime, settings } = context;
+  const daemon = details && findDaemon(dirname(containerdSocket));
+  const ofPods = memoryCapacityBytes - reservedBy(settings.current).memoryBytes;
+  const system = [
+    ["kubelet", await usage.process(process.pid)],
+    ["runtime", daemon === undefined ? undefined : await usage.process(daemon)],
+    ["pods", await usage.cgroup(cgroups.parent), ofPods, cgroups.parent],
+  ] as const;
+  const systemContainers = [];
+  for (const [name, used, limitBytes, path] of system)
+    if (used) systemContainers.push({ name, ...(await useOf(survey, used, limitBytes, path)) });
+  const machine = await usage.machine();
+  const used = await useOf(survey, machine, memoryCapacityBytes, "/");
+  const summary = {
+    nodeName,
+    systemContainers,
+    ...used,
+    swap: { ...used.swap, swapAvailableBytes: machine.freeSwapBytes },
+  };
+  if (!details) return summary;
+  const { usedBytes, inodesUsed } = await runtime.imageFilesystem();
+  const imageFs = { time, ...details.imageDisk, usedBytes, inodesUsed };
+  const tasks = await readTasks();
   return {
-    node: {
-      nodeName,
-      ...used(machine),
-      memory: { time, availableBytes, workingSetBytes: machine.workingSetBytes },
-      network: networkOf(devices, time),
-      fs: { time, ...disk },
-      runtime: { imageFs: { time, ...disk, usedBytes: images.usedBytes } },
-    },
-    pods: [...Map.groupBy(containers, ({ pod }) => pod)].map(([pod, ofPod]) => {
-      const { name, namespace, uid } = pod.metadata;
-      const network = networks.find((each) => each.pod.metadata.uid === uid);
-      return {
-        podRef: { name, namespace, uid },
-        startTime: pod.status?.startTime,
-        containers: ofPod.map((each) => ({
-          name: each.name,
-          ...used(each),
-          memory: { time, ...memoryOf([each]) },
-          rootfs: { time, ...disk, usedBytes: each.writtenBytes },
-        })),
-        cpu: {
-          time,
-          usageNanoCores: total(ofPod, ({ cpuNanoCores }) => cpuNanoCores ?? 0),
-          usageCoreNanoSeconds: total(ofPod, ({ cpuNanoSeconds }) => cpuNanoSeconds),
-        },
-        memory: { time, ...memoryOf(ofPod) },
-        ...(network === undefined ? {} : { network: networkOf(network.devices, time) }),
-      };
+    ...summary,
+    network: networkOf(await networkUsage(process.pid), time),
+    fs: { time, ...details.nodeDisk },
+    runtime: { imageFs, containerFs: imageFs },
+    rlimit: { time, maxpid: tasks.capacity, curproc: tasks.capacity - tasks.available },
+  };
+}
+
+async function podSummary(survey: Survey, pod: Pod, running: readonly ContainerUsage[]): Promise<object> {
+  const { context, usage, time, details } = survey;
+  const { name, namespace, uid } = pod.metadata;
+  const path = context.cgroups.podPath(pod);
+  const containers = [];
+  for (const each of running) containers.push(await containerSummary(survey, each));
+  const used = await usage.cgroup(path, Date.parse(pod.status?.startTime ?? "") || undefined);
+  const summary = {
+    podRef: { name, namespace, uid },
+    containers,
+    ...(used && (await useOf(survey, used, podLimits(pod.spec).memoryLimitBytes, path))),
+  };
+  const stored = details?.stored.get(uid);
+  if (!details || !stored) return summary;
+  const network = details.networks.find((each) => each.pod.metadata.uid === uid);
+  const volume = [
+    ...Array.from(stored.volumes, ([volumeName, own]) => ({
+      time,
+      ...details.nodeDisk,
+      ...own,
+      name: volumeName,
+    })),
+    ...details.claims
+      .filter((claim) => claim.uid === uid)
+      .map((claim) => ({ time, ...claim.disk, name: claim.name, pvcRef: { name: claim.claim, namespace } })),
+  ];
+  return {
+    ...summary,
+    ...(network && { network: networkOf(network.devices, time) }),
+    ...(volume.length > 0 && { volume }),
+    "ephemeral-storage": { time, ...details.nodeDisk, ...sumOf([stored.ofNode, stored.ofRuntime]) },
+    process_stats: { process_count: await processCount(context, running) },
+  };
+}
+
+async function containerSummary(survey: Survey, used: ContainerUsage): Promise<object> {
+  const { context, time, details } = survey;
+  const { id, name, pod } = used;
+  const { memoryLimitBytes } = containerLimits(pod.spec, findContainer(pod.spec, name)?.container ?? {});
+  const stored = details?.stored.get(pod.metadata.uid)?.containers.get(name);
+  return {
+    name,
+    ...(await useOf(survey, used, memoryLimitBytes, `${context.cgroups.podPath(pod)}/${id}`)),
+    ...(stored && {
+      rootfs: { time, ...details?.imageDisk, ...stored.rootfs },
+      logs: { time, ...details?.nodeDisk, ...stored.logs },
     }),
   };
 }
 
-function memoryOf(containers: readonly ContainerUsage[]): Record<string, number> {
+/** `path`: of its cgroup, "/" for the machine. */
+async function useOf({ context, details, time }: Survey, used: Usage, limitBytes?: number, path?: string) {
+  const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults } = used;
+  const read = details && path !== undefined && context.cgroups.version === 2 && context.cgroups.files(path);
+  const stalls = async (resource: string) =>
+    read
+      ? stallsOf(
+          await (path === "/"
+            ? readText(`/proc/pressure/${resource}`)
+            : read(resource, `${resource}.pressure`)),
+        )
+      : undefined;
+  const [cpu, memory, io] = await Promise.all(["cpu", "memory", "io"].map(stalls));
+  const swapLimitBytes = read ? parseInt(await read("memory", "memory.swap.max")) : NaN;
   return {
-    usageBytes: total(containers, ({ usageBytes }) => usageBytes),
-    workingSetBytes: total(containers, ({ workingSetBytes }) => workingSetBytes),
-    rssBytes: total(containers, ({ rssBytes }) => rssBytes),
+    startTime: timestamp(used.startedAtMs),
+    cpu: { time, usageNanoCores: used.cpuNanoCores, usageCoreNanoSeconds: used.cpuNanoSeconds, psi: cpu },
+    memory: {
+      time,
+      availableBytes: limitBytes && Math.max(0, limitBytes - workingSetBytes),
+      usageBytes,
+      workingSetBytes,
+      rssBytes,
+      pageFaults,
+      majorPageFaults,
+      psi: memory,
+    },
+    io: io && { time, psi: io },
+    swap: {
+      time,
+      swapAvailableBytes: Number.isNaN(swapLimitBytes)
+        ? undefined
+        : Math.max(0, swapLimitBytes - used.swapBytes),
+      swapUsageBytes: used.swapBytes,
+    },
   };
+}
+
+async function processCount({ cgroups }: AgentContext, running: readonly ContainerUsage[]): Promise<number> {
+  return (await Promise.all(running.map(({ pod, id }) => cgroups.processes(pod, id)))).flat().length;
 }
 
 /** eth0, or else the first device, stands for all. */
@@ -75,8 +207,4 @@ function networkOf(devices: readonly DeviceUsage[], time: string): object {
   }));
   const main = interfaces.find(({ name }) => name === "eth0") ?? interfaces[0];
   return { time, ...main, interfaces };
-}
-
-function total(list: readonly ContainerUsage[], value: (each: ContainerUsage) => number): number {
-  return list.reduce((sum, each) => sum + value(each), 0);
 }

@@ -2,12 +2,13 @@
  * What the node and its containers use now, for all who are told of it. Remembers the last readings: what the processor does at
  * the moment is the difference of two.
  */
-import { statfs } from "node:fs/promises";
 import { cpus, uptime } from "node:os";
 import type { AgentContext } from "../context.ts";
 import { podUidLabel } from "../cri/labels.ts";
-import { readSupplies } from "../node/machine.ts";
+import { readMemory, readText } from "../node/machine.ts";
 import type { Pod } from "../types.ts";
+import { cpuNanoSeconds, memoryUsage, numberOf, swapBytes } from "./cgroup-usage.ts";
+import type { MemoryUsage } from "./cgroup-usage.ts";
 import { networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
 
@@ -16,12 +17,12 @@ export interface NodeView {
   pods(): Pod[];
 }
 
-export interface Usage {
+export interface Usage extends MemoryUsage {
   startedAtMs: number;
   cpuNanoSeconds: number;
-  /** Undefined until there are two readings. */
-  cpuNanoCores: number | undefined;
-  workingSetBytes: number;
+  /** Until there are two readings, the mean since the start. */
+  cpuNanoCores: number;
+  swapBytes: number;
 }
 
 export interface ContainerUsage extends Usage {
@@ -29,23 +30,12 @@ export interface ContainerUsage extends Usage {
   name: string;
   image: string;
   pod: Pod;
-  usageBytes: number;
-  rssBytes: number;
   writtenBytes: number;
 }
 
 export interface MachineUsage extends Usage {
   availableBytes: number;
-  disk: DiskUsage;
-}
-
-export interface DiskUsage {
-  availableBytes: number;
-  capacityBytes: number;
-  usedBytes: number;
-  inodesFree: number;
-  inodes: number;
-  inodesUsed: number;
+  freeSwapBytes: number;
 }
 
 export interface PodNetwork {
@@ -57,17 +47,19 @@ export interface PodNetwork {
 interface Reading {
   atMs: number;
   cpuNanoSeconds: number;
-  cpuNanoCores: number | undefined;
+  cpuNanoCores: number;
 }
 
 /** Of two readings that follow each other sooner, the second says too little. */
 const windowMs = 1000;
+const forgetMs = 600_000;
+/** The kernel counts a process's time in hundredths of a second. */
+const tickNanoSeconds = 1e7;
 
 export class UsageReader {
   readonly #context: AgentContext;
   readonly #node: NodeView;
-  #machine: Reading | undefined;
-  #containers = new Map<string, Reading>();
+  readonly #readings = new Map<string, Reading>();
 
   constructor(context: AgentContext, node: NodeView) {
     this.#context = context;
@@ -75,52 +67,89 @@ export class UsageReader {
   }
 
   async containers(): Promise<ContainerUsage[]> {
-    const { cache, runtime } = this.#context;
+    const { cache, cgroups, clock, runtime } = this.#context;
+    for (const [key, { atMs }] of this.#readings)
+      if (clock.monotonicMs() - atMs > forgetMs) this.#readings.delete(key);
     const pods = new Map(this.#node.pods().map((pod) => [pod.metadata.uid, pod]));
-    const readings = new Map<string, Reading>();
-    const found = (await runtime.containerStats()).flatMap(({ attributes, cpu, memory, writableLayer }) => {
+    const hasSwap = (await readMemory()).swapBytes > 0;
+    const found = [];
+    for (const { attributes, cpu, memory, writableLayer } of await runtime.containerStats()) {
       const uid = attributes.labels[podUidLabel] ?? "";
       const pod = pods.get(uid);
       const view = cache.view(uid).containers.find(({ id }) => id === attributes.id);
       // The runtime also lists instances that have ended, which would stand beside their successors under the same name.
-      if (pod === undefined || view?.phase !== "running") return [];
+      if (pod === undefined || view?.phase !== "running") continue;
       const { id, name, image, startedAtMs } = view;
-      const reading = this.#read(this.#containers.get(id), Number(cpu?.usageCoreNanoSeconds?.value ?? 0));
-      readings.set(id, reading);
-      return {
+      found.push({
         id,
         name,
         image,
         pod,
-        startedAtMs,
-        cpuNanoSeconds: reading.cpuNanoSeconds,
-        cpuNanoCores: reading.cpuNanoCores,
+        ...this.#cpu(id, startedAtMs, Number(cpu?.usageCoreNanoSeconds?.value ?? 0)),
         workingSetBytes: Number(memory?.workingSetBytes?.value ?? 0),
         usageBytes: Number(memory?.usageBytes?.value ?? 0),
         rssBytes: Number(memory?.rssBytes?.value ?? 0),
+        pageFaults: Number(memory?.pageFaults?.value ?? 0),
+        majorPageFaults: Number(memory?.majorPageFaults?.value ?? 0),
+        swapBytes: hasSwap ? await swapBytes(cgroups.version, cgroups.filesOf(pod, id)) : 0,
         writtenBytes: Number(writableLayer?.usedBytes?.value ?? 0),
-      };
-    });
-    this.#containers = readings;
+      });
+    }
     return found;
   }
 
   async machine(): Promise<MachineUsage> {
-    const { clock, memoryCapacityBytes, paths } = this.#context;
-    const availableMemoryBytes = (await readSupplies(paths.dataDir))["memory.available"].available;
+    const [memory, counts] = await Promise.all([readMemory(), readText("/proc/vmstat")]);
     const busyMs = cpus().reduce(
       (sum, { times }) => sum + times.user + times.nice + times.sys + times.irq,
       0,
     );
-    const reading = this.#read(this.#machine, busyMs * 1_000_000);
-    this.#machine = reading;
     return {
-      startedAtMs: clock.nowMs() - uptime() * 1000,
-      cpuNanoSeconds: reading.cpuNanoSeconds,
-      cpuNanoCores: reading.cpuNanoCores,
-      availableBytes: availableMemoryBytes,
-      workingSetBytes: memoryCapacityBytes - availableMemoryBytes,
-      disk: await diskUsage(paths.dataDir),
+      ...this.#cpu("machine", this.#bootedAtMs, busyMs * 1_000_000),
+      availableBytes: memory.availableBytes,
+      usageBytes: memory.memoryBytes - Math.min(memory.freeBytes, memory.availableBytes),
+      workingSetBytes: memory.memoryBytes - memory.availableBytes,
+      rssBytes: memory.anonymousBytes,
+      pageFaults: numberOf(counts, "pgfault") || 0,
+      majorPageFaults: numberOf(counts, "pgmajfault") || 0,
+      swapBytes: memory.swapBytes - memory.freeSwapBytes,
+      freeSwapBytes: memory.freeSwapBytes,
+    };
+  }
+
+  /** Undefined where there is no such cgroup. */
+  async cgroup(path: string, startedAtMs = this.#bootedAtMs): Promise<Usage | undefined> {
+    const { cgroups } = this.#context;
+    const files = cgroups.files(path);
+    const memory = await memoryUsage(cgroups.version, files);
+    return (
+      memory && {
+        ...memory,
+        ...this.#cpu(path, startedAtMs, await cpuNanoSeconds(cgroups.version, files)),
+        swapBytes: await swapBytes(cgroups.version, files),
+      }
+    );
+  }
+
+  /** Undefined where it has ended. */
+  async process(pid: number): Promise<Usage | undefined> {
+    const [stat, status] = await Promise.all([
+      readText(`/proc/${pid}/stat`),
+      readText(`/proc/${pid}/status`),
+    ]);
+    if (stat === "" || status === "") return undefined;
+    // By their numbers in proc_pid_stat(5). The second, the name, may have blanks.
+    const field = (number: number) => Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[number - 3]);
+    const bytesOf = (key: string) => (numberOf(status, key) || 0) * 1024;
+    const startedAtMs = this.#bootedAtMs + (field(22) * tickNanoSeconds) / 1e6;
+    return {
+      ...this.#cpu(`process ${pid}`, startedAtMs, (field(14) + field(15)) * tickNanoSeconds),
+      usageBytes: bytesOf("VmRSS"),
+      workingSetBytes: bytesOf("VmRSS"),
+      rssBytes: bytesOf("RssAnon"),
+      pageFaults: field(10) + field(12),
+      majorPageFaults: field(12),
+      swapBytes: bytesOf("VmSwap"),
     };
   }
 
@@ -136,24 +165,24 @@ export class UsageReader {
     return (await Promise.all(found)).flat();
   }
 
-  #read(before: Reading | undefined, cpuNanoSeconds: number): Reading {
-    const atMs = this.#context.clock.monotonicMs();
-    if (before === undefined) return { atMs, cpuNanoSeconds, cpuNanoCores: undefined };
-    const passedMs = atMs - before.atMs;
-    if (passedMs < windowMs) return before;
-    const cpuNanoCores = Math.round(((cpuNanoSeconds - before.cpuNanoSeconds) * 1000) / passedMs);
-    return { atMs, cpuNanoSeconds, cpuNanoCores };
+  get #bootedAtMs(): number {
+    return this.#context.clock.nowMs() - uptime() * 1000;
   }
-}
 
-export async function diskUsage(path: string): Promise<DiskUsage> {
-  const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
-  return {
-    availableBytes: bavail * bsize,
-    capacityBytes: blocks * bsize,
-    usedBytes: (blocks - bfree) * bsize,
-    inodesFree: ffree,
-    inodes: files,
-    inodesUsed: files - ffree,
-  };
+  #cpu(
+    key: string,
+    startedAtMs: number,
+    total: number,
+  ): Pick<Usage, "startedAtMs" | "cpuNanoSeconds" | "cpuNanoCores"> {
+    const { clock } = this.#context;
+    const atMs = clock.monotonicMs();
+    let reading = this.#readings.get(key);
+    const passedMs = reading ? atMs - reading.atMs : Math.max(clock.nowMs() - startedAtMs, windowMs);
+    if (!reading || passedMs >= windowMs) {
+      const spent = Math.max(0, total - (reading?.cpuNanoSeconds ?? 0));
+      reading = { atMs, cpuNanoSeconds: total, cpuNanoCores: Math.round((spent * 1000) / passedMs) };
+      this.#readings.set(key, reading);
+    }
+    return { startedAtMs, cpuNanoSeconds: reading.cpuNanoSeconds, cpuNanoCores: reading.cpuNanoCores };
+  }
 }

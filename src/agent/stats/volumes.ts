@@ -2,8 +2,8 @@
 import { gauge } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
 import type { KnownVolume } from "../volumes/volume-manager.ts";
-import { diskUsage } from "./usage.ts";
-import type { DiskUsage } from "./usage.ts";
+import type { DiskUsage } from "./disks.ts";
+import type { ClaimUsage } from "./storage.ts";
 
 const measures: Readonly<Record<string, keyof DiskUsage>> = {
   available_bytes: "availableBytes",
@@ -14,34 +14,26 @@ const measures: Readonly<Record<string, keyof DiskUsage>> = {
   inodes_used: "inodesUsed",
 };
 
-export async function volumeFamilies(volumes: readonly KnownVolume[]): Promise<Family[]> {
+export function volumeFamilies(volumes: readonly KnownVolume[], usage: readonly ClaimUsage[]): Family[] {
   const counts = [...Map.groupBy(volumes, ({ plugin }) => plugin)].flatMap(([plugin, all]) =>
     Object.entries({
       desired_state_of_world: all.length,
       actual_state_of_world: all.filter(({ path }) => path !== undefined).length,
     }).map(([state, value]) => ({ labels: { plugin_name: plugin, state }, value })),
   );
-  const claims = await claimUsage(volumes);
+  // Each claim once, however many pods have it.
+  const claims = [...new Map(usage.map((each) => [`${each.namespace}/${each.claim}`, each])).values()];
   return [
     gauge("volume_manager_total_volumes", "Volumes that are wanted, and that are there.", counts),
     ...Object.entries(measures).map(([name, field]) =>
       gauge(
         `kubelet_volume_stats_${name}`,
         "Of the file system that a claim's volume lies on.",
-        claims.map(({ labels, disk }) => ({ labels, value: disk[field] })),
+        claims.map(({ namespace, claim = "", disk }) => ({
+          labels: { namespace, persistentvolumeclaim: claim },
+          value: disk[field],
+        })),
       ),
     ),
   ];
-}
-
-/** Each claim once, however many pods have it. One whose directory has gone is left out. */
-async function claimUsage(volumes: readonly KnownVolume[]) {
-  const claims = new Map<string, { labels: Record<string, string>; disk: DiskUsage }>();
-  for (const { namespace, claim, path } of volumes) {
-    if (claim === undefined || path === undefined) continue;
-    const disk = await diskUsage(path).catch(() => undefined);
-    if (disk !== undefined)
-      claims.set(`${namespace}/${claim}`, { labels: { namespace, persistentvolumeclaim: claim }, disk });
-  }
-  return [...claims.values()];
 }

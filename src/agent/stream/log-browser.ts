@@ -11,7 +11,14 @@ import { Pinned, ignoring } from "#files/pinned.ts";
 
 const plainText = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
 /** What leads out is answered like what isn't there: the difference would tell which files the node has. */
-const notServed = ignoring("ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG", "EXDEV", "ERR_INVALID_ARG_VALUE");
+export const notServed = ignoring(
+  "ENOENT",
+  "ENOTDIR",
+  "ELOOP",
+  "ENAMETOOLONG",
+  "EXDEV",
+  "ERR_INVALID_ARG_VALUE",
+);
 
 /** Answers a request for /logs or a path below it. */
 export async function sendNodeLogs(

@@ -73,7 +73,7 @@ async function* blocks(request: LogRequest): AsyncGenerator<Buffer> {
 async function openNewest(directory: Pinned, name: string): Promise<FileHandle> {
   await using current = await directory.entry(name).catch(ignoring("ENOENT"));
   if (current && current.stats.size > 0) return await current.read();
-  const rotated = (await logFiles(directory, name)).findLast((each) => each !== name);
+  const rotated = (await plainFiles(directory, name)).findLast((each) => each !== name);
   await using newest = await directory.entry(rotated ?? name);
   return await newest.read();
 }
@@ -84,12 +84,16 @@ async function successor(directory: Pinned, name: string, file: FileHandle): Pro
   const look = (each: string) => lstat(directory.at(each)).catch(ignoring("ENOENT"));
   if ((await look(name))?.ino === ino) return undefined;
   let next: string | undefined;
-  for (const each of (await logFiles(directory, name)).reverse()) {
+  for (const each of (await plainFiles(directory, name)).reverse()) {
     const found = await look(each);
     if (found?.ino === ino) break;
     if (found && found.size > 0) next = each;
   }
   return next === undefined ? undefined : directory.entry(next).catch(ignoring("ENOENT"));
+}
+
+async function plainFiles(directory: Pinned, name: string): Promise<string[]> {
+  return (await logFiles(directory, name)).filter((each) => !/\.(gz|tmp)$/.test(each));
 }
 
 /** The position at which the last `count` lines begin. */

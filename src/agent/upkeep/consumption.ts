@@ -1,58 +1,54 @@
-/** How much each pod uses of what the node is short of. Measured only then: walking the pods' files takes time. */
-import { execFile } from "node:child_process";
+/** How much each pod uses of what the node is short of. */
+import type { Signal } from "#agentconfig/thresholds.ts";
 import type { AgentContext } from "../context.ts";
-import { podUidLabel } from "../cri/labels.ts";
-import type { ContainerStats } from "../cri/messages.ts";
 import type { Consumer } from "../plan/eviction.ts";
-import type { Signal } from "../plan/upkeep-settings.ts";
+import { resourceOf } from "../plan/eviction.ts";
+import { isRunning } from "../plan/runtime-view.ts";
+import { sumOf } from "../plan/storage-limits.ts";
+import { memoryUsage } from "../stats/cgroup-usage.ts";
+import type { StorageReader } from "../stats/storage.ts";
 import type { Pod } from "../types.ts";
 
+const walkWaitMs = 30_000;
+
+/** `hasImageDisk`: the runtime's files are on another disk than the agent's. */
 export async function consumersOf(
   context: AgentContext,
-  signal: Signal,
+  storage: StorageReader,
+  { signal, hasImageDisk }: { signal: Signal; hasImageDisk: boolean },
   pods: readonly Pod[],
 ): Promise<Consumer[]> {
-  const byPod = Map.groupBy(
-    await context.runtime.containerStats(),
-    ({ attributes }) => attributes.labels[podUidLabel],
-  );
-  const consumers = [];
-  for (const pod of pods)
-    consumers.push({ pod, used: await measure(context, signal, pod, byPod.get(pod.metadata.uid) ?? []) });
-  return consumers;
-}
-
-async function measure(
-  { cgroups, paths }: AgentContext,
-  signal: Signal,
-  pod: Pod,
-  containers: readonly ContainerStats[],
-): Promise<number> {
-  const sum = (read: (each: ContainerStats) => { value: string } | null | undefined) =>
-    containers.reduce((total, each) => total + Number(read(each)?.value ?? 0), 0);
-  if (signal === "memory.available") return sum(({ memory }) => memory?.workingSetBytes);
-  if (signal === "pid.available") return cgroups.taskCount(pod);
-  const directories = [paths.volume(pod.metadata.uid ?? "", "empty-dir", ""), paths.podLogsOf(pod)];
-  return signal === "nodefs.available"
-    ? sum(({ writableLayer }) => writableLayer?.usedBytes) + (await diskUsage("--block-size=1", directories))
-    : sum(({ writableLayer }) => writableLayer?.inodesUsed) + (await diskUsage("--inodes", directories));
-}
-
-/** du(1) follows no link below the directories and leaves out tmpfs. A pod whose files take too long to count has the most. */
-function diskUsage(unit: string, directories: readonly string[]): Promise<number> {
-  const words = [
-    "--summarize",
-    "--total",
-    "--one-file-system",
-    "--dereference-args",
-    unit,
-    "--",
-    ...directories,
-  ];
-  return new Promise((resolve) => {
-    // It fails for files that are missing or vanish, and tells the total nevertheless.
-    execFile("du", words, { timeout: 30_000, killSignal: "SIGKILL" }, (error, output) =>
-      resolve(error?.killed ? 2 ** 50 : parseInt(output.trimEnd().split("\n").at(-1) ?? "") || 0),
+  const resource = resourceOf(signal);
+  if (resource === "memory") return Promise.all(pods.map((pod) => ofMemory(context, pod)));
+  if (resource === "pids")
+    return Promise.all(
+      pods.map(async (pod) => ({ pod, used: await context.cgroups.taskCount(pod), containers: new Map() })),
     );
+  const deadline = AbortSignal.timeout(walkWaitMs);
+  const stored = await storage.ofPods(pods, { ageMsMax: 0, signal: deadline });
+  const unit = resource === "inodes" ? "inodesUsed" : "usedBytes";
+  return pods.map((pod) => {
+    const { containers, volumes, ofNode, ofRuntime } = stored.get(pod.metadata.uid)!;
+    const counted = !hasImageDisk ? [ofNode, ofRuntime] : [signal.startsWith("imagefs") ? ofRuntime : ofNode];
+    // A pod whose files take too long to count has the most.
+    const isUncounted =
+      deadline.aborted && pod.spec.volumes?.some(({ name, emptyDir }) => emptyDir && !volumes.has(name));
+    return {
+      pod,
+      used: isUncounted ? 2 ** 50 : sumOf(counted)[unit],
+      containers: new Map(
+        [...containers].map(([name, { rootfs, logs }]) => [name, rootfs[unit] + logs[unit]]),
+      ),
+    };
   });
+}
+
+/** Asks the kernel alone: a runtime that is short of memory answers late. */
+async function ofMemory({ cache, cgroups }: AgentContext, pod: Pod): Promise<Consumer> {
+  const workingSet = async (id?: string) =>
+    (await memoryUsage(cgroups.version, cgroups.filesOf(pod, id)))?.workingSetBytes ?? 0;
+  const containers = new Map<string, number>();
+  for (const { id, name } of cache.view(pod.metadata.uid ?? "").containers.filter(isRunning))
+    containers.set(name, await workingSet(id));
+  return { pod, used: await workingSet(), containers };
 }

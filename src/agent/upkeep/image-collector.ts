@@ -1,11 +1,11 @@
 /** Removes images that nobody uses, the longest unused first. Their last uses are not kept over a restart: they count from it. */
-import { statfs } from "node:fs/promises";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { pullSources } from "../images/ctr.ts";
 import { canBePulledAgain, namesOf, unusedImages } from "../plan/image-collection.ts";
 import type { UpkeepSettings } from "../plan/upkeep-settings.ts";
+import { diskUsage } from "../stats/disks.ts";
 import type { Pod } from "../types.ts";
 
 export interface ImageCollectorOptions {
@@ -18,12 +18,10 @@ export interface ImageCollectorOptions {
   isEnabled(): Promise<boolean>;
   /** The cluster keeps an import of this name on every node. */
   isShared(name: string): Promise<boolean>;
+  onRemoval?(reason: "age" | "space"): void;
 }
 
-type Limits = Pick<UpkeepSettings, "imageHighPercent" | "imageLowPercent" | "imageMaximumAgeMs">;
-
-/** Leaves a pod the time to get from its pull to its container. */
-const minimumAgeMs = 120_000;
+type Limits = Pick<UpkeepSettings, `image${string}` & keyof UpkeepSettings>;
 
 export class ImageCollector {
   readonly #options: ImageCollectorOptions;
@@ -39,15 +37,17 @@ export class ImageCollector {
     this.#lastUses.set(id, { atMs: this.#options.clock.monotonicMs(), wasNeeded: true });
   }
 
-  /** Resolves to false if the disk is to be freed down to the low mark, and could not be. */
-  async collect({ imageHighPercent, imageLowPercent, imageMaximumAgeMs }: Limits): Promise<boolean> {
+  /** Resolves to a complaint if the disk is to be freed down to the low mark, and could not be. */
+  async collect(limits: Limits): Promise<string | undefined> {
+    const { imageHighPercent, imageLowPercent, imageMinimumAgeMs, imageMaximumAgeMs } = limits;
     const { runtime, logger, containerdSocket } = this.#options;
     const unused = await this.#unused();
     const { mountpoint } = await runtime.imageFilesystem();
     // At 100 the mark is never reached, as with the kubelet.
     const isFull = imageHighPercent < 100 && (await usedPercent(mountpoint)) >= imageHighPercent;
     const isExpired = ({ id }: RuntimeImage) => imageMaximumAgeMs > 0 && this.#ageMs(id) > imageMaximumAgeMs;
-    if (!(isFull || unused.some(isExpired)) || !(await this.#options.isEnabled())) return true;
+    if (!(isFull || unused.some(isExpired)) || !(await this.#options.isEnabled())) return undefined;
+    let freedBytes = 0;
     const hasRoom = async () => !isFull || (await usedPercent(mountpoint)) <= imageLowPercent;
     const sources = unused.some((each) => each.repoDigests.length > 0)
       ? await pullSources(containerdSocket)
@@ -57,11 +57,20 @@ export class ImageCollector {
       const names = namesOf(image);
       if ((await Promise.all(names.map((name) => this.#options.isShared(name)))).includes(true)) continue;
       // Nothing may be awaited between this and the removal.
-      if (this.#lastUses.get(image.id)?.wasNeeded && this.#ageMs(image.id) < minimumAgeMs) continue;
+      if (this.#lastUses.get(image.id)?.wasNeeded && this.#ageMs(image.id) < imageMinimumAgeMs) continue;
+      const reason = isExpired(image) ? "age" : "space";
       await runtime.removeImage(image.id);
-      logger.info("an unused image was removed", { names });
+      logger.info("an unused image was removed", { names, reason });
+      freedBytes += Number(image.size);
+      this.#options.onRemoval?.(reason);
     }
-    return hasRoom();
+    if (await hasRoom()) return undefined;
+    const gibibytes = ((await diskUsage(mountpoint)).capacityBytes / 2 ** 30).toFixed(1);
+    return (
+      `Insufficient free disk space on the node's image filesystem (${Math.ceil(await usedPercent(mountpoint))}% of ${gibibytes} GiB used). ` +
+      `Failed to free sufficient space by deleting unused images (freed ${freedBytes} bytes). ` +
+      "Investigate disk usage, as it could be used by active images, logs, volumes, or other data."
+    );
   }
 
   async #unused(): Promise<RuntimeImage[]> {
@@ -87,6 +96,6 @@ export class ImageCollector {
 
 /** What is reserved for root counts as used. */
 async function usedPercent(path: string): Promise<number> {
-  const { bavail, blocks } = await statfs(path);
-  return 100 - (100 * bavail) / blocks;
+  const { availableBytes, capacityBytes } = await diskUsage(path);
+  return 100 - (100 * availableBytes) / capacityBytes;
 }

@@ -1,157 +1,193 @@
 /**
- * Keeps a node from running out of memory, disk and process ids: has unused images removed, and ends one pod at a time
- * while there is a shortage. Each needs its add-on.
+ * Keeps a node from running out of memory, disk and process ids: its rounds of reservations, evictions, unused images and
+ * large logs, each on its own, so that none waits for another.
  */
-import { StatusError } from "#base/errors.ts";
-import {
-  addonsName,
-  addonsNamespace,
-  enabledValue,
-  evictionAddonName,
-  imageCollectionAddonName,
-} from "#base/node-addons.ts";
+import type { AgentSettings } from "#agentconfig/settings.ts";
 import type { Timer } from "#base/ports.ts";
+import { rotateLogs } from "../container-logs.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
-import { readSupplies } from "../node/machine.ts";
-import { evictionOf } from "../plan/eviction.ts";
-import { shortagesOf } from "../plan/pressure.ts";
-import type { Pressure, Shortage } from "../plan/pressure.ts";
-import { upkeepSettings } from "../plan/upkeep-settings.ts";
-import type { UpkeepSettings } from "../plan/upkeep-settings.ts";
+import { readMemory } from "../node/machine.ts";
+import type { NodeEvent } from "../plan/node-events.ts";
+import type { Pressure } from "../plan/pressure.ts";
+import { quantityBytes } from "../plan/quantity.ts";
+import { limitedSwapBytes } from "../plan/swap.ts";
 import type { PodWorkers } from "../pod/workers.ts";
-import { configMaps } from "../types.ts";
-import type { ConfigMap, Node } from "../types.ts";
-import { unlessAborted } from "../unless-aborted.ts";
-import { consumersOf } from "./consumption.ts";
+import type { StorageReader } from "../stats/storage.ts";
+import type { AnyContainer, Node, Pod } from "../types.ts";
+import { Evictor } from "./evictor.ts";
 import { ImageCollector } from "./image-collector.ts";
 import type { ImageCollectorOptions } from "./image-collector.ts";
+import { PressureGauge } from "./pressure-gauge.ts";
+import { enforceReservations } from "./reservations.ts";
+import { Switches } from "./switches.ts";
 
 export interface UpkeepOptions extends Pick<ImageCollectorOptions, "containerdSocket" | "isShared"> {
   intervalMs: number;
   workers: PodWorkers;
+  storage: StorageReader;
   node(): Node | undefined;
   /** Records an event about the node. */
-  warn(reason: string, message: string): void;
+  tell(event: NodeEvent): void;
+  /** The node's conditions are others than at the last look. */
+  onPressures(): void;
 }
 
 const imagesIntervalMs = 300_000;
-/** After an eviction the node takes no pods for so long, or their controllers would bring the shortage back at once. */
-const transitionMs = 300_000;
-const addonsWaitMs = 2_000;
-const cleanUpWaitMs = 30_000;
 
 export class Upkeep {
   readonly images: ImageCollector;
   readonly #context: AgentContext;
   readonly #options: UpkeepOptions;
-  readonly #pressedAtMs = new Map<Pressure, number>();
+  readonly #switches: Switches;
+  readonly #gauge: PressureGauge;
+  readonly #evictor: Evictor;
+  readonly #abort = new AbortController();
+  readonly #timers = new Map<string, Timer>();
   /** By reason, the warning that stands: it is not repeated. */
   readonly #warned = new Map<string, string>();
-  #addons: ConfigMap["data"];
+  #enforced: AgentSettings | undefined;
   #collectedAtMs = -Infinity;
-  #timer: Timer | undefined;
-  #closed = false;
 
   constructor(context: AgentContext, options: UpkeepOptions) {
     this.#context = context;
     this.#options = options;
+    const switches = (this.#switches = new Switches(context));
+    const gauge = (this.#gauge = new PressureGauge(context, { ...options, switches }));
     this.images = new ImageCollector({
       ...context,
       ...options,
       pods: () => options.workers.pods(),
-      isEnabled: () => this.#isEnabled(imageCollectionAddonName),
+      isEnabled: async () => (await switches.read()).collectsImages,
+      onRemoval: (reason) => context.meter.imageCollected(reason),
+    });
+    this.#evictor = new Evictor(context, {
+      ...options,
+      gauge,
+      switches,
+      signal: this.#abort.signal,
+      removeUnusedImages: () =>
+        this.images.collect({ ...gauge.settings, imageHighPercent: 0, imageLowPercent: 0 }),
+      warn: (reason, message) => this.#warnOnce(reason, message),
     });
   }
 
-  /** Those that eviction had to act on a short while ago. */
+  /** Those under which the node takes no new pods. */
   get pressures(): Pressure[] {
-    const nowMs = this.#context.clock.monotonicMs();
-    return [...this.#pressedAtMs]
-      .filter(([, atMs]) => nowMs - atMs < transitionMs)
-      .map(([pressure]) => pressure);
+    return this.#switches.evicts ? this.#gauge.pressures : [];
   }
 
-  async shortages(): Promise<Shortage[]> {
-    return shortagesOf(await readSupplies(this.#context.paths.dataDir), this.#settings.thresholds);
+  /** Those that the node's status tells, after a look. */
+  async conditions(): Promise<Pressure[]> {
+    await this.#gauge.look();
+    return this.#gauge.pressures;
+  }
+
+  /** Undefined: as much as the runtime allows. A node that is not told and evicts nothing leaves swap alone. */
+  async swapLimitBytes(pod: Pod, container: AnyContainer): Promise<number | undefined> {
+    const { cgroups, settings } = this.#context;
+    if (!(await cgroups.canLimitSwap())) return undefined;
+    const behavior = settings.current.memorySwap?.swapBehavior;
+    const memory = await readMemory();
+    if (behavior === "LimitedSwap") return limitedSwapBytes(pod, container, memory);
+    return behavior || memory.swapBytes === 0 || (await this.#switches.read()).evicts ? 0 : undefined;
   }
 
   start(): void {
-    const { clock, logger } = this.#context;
-    if (this.#closed) return;
-    this.#timer = clock.setTimer(this.#options.intervalMs, () => {
-      void this.#look()
-        .catch((error: unknown) => logger.warn("room could not be freed", { error: errorText(error) }))
-        .then(() => this.start());
-    });
+    const { clock, settings } = this.#context;
+    this.#repeat(
+      "freeing room",
+      () => this.#options.intervalMs,
+      () => this.#look(),
+    );
+    this.#repeat(
+      "removing images",
+      () => this.#options.intervalMs,
+      () => this.#collectImages(),
+    );
+    this.#repeat(
+      "turning logs over",
+      () => settings.current.containerLogMonitorInterval,
+      () =>
+        rotateLogs(this.#context, clock.nowMs(), {
+          maximumBytes: quantityBytes(settings.current.containerLogMaxSize) ?? Infinity,
+          maximumFiles: settings.current.containerLogMaxFiles,
+        }),
+    );
+  }
+
+  /** Brings the cgroups in line with the settings, unless they are. */
+  async enforce(): Promise<void> {
+    const { current } = this.#context.settings;
+    if (this.#enforced === current || this.#abort.signal.aborted) return;
+    const events = await enforceReservations(this.#context, this.#options.workers.runningPods());
+    const failures = events.filter(({ type }) => type === "Warning");
+    this.#warnOnce("FailedNodeAllocatableEnforcement", failures.map(({ message }) => message).join(". "));
+    if (failures.length > 0) return;
+    this.#enforced = current;
+    for (const event of events) this.#options.tell(event);
   }
 
   close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
+    this.#abort.abort();
+    for (const timer of this.#timers.values()) timer.cancel();
   }
 
-  get #settings(): UpkeepSettings {
-    return upkeepSettings(this.#options.node()?.metadata.annotations);
+  #repeat(what: string, pauseMs: () => number, work: () => Promise<void>): void {
+    const { clock, logger } = this.#context;
+    if (this.#abort.signal.aborted) return;
+    const timer = clock.setTimer(pauseMs(), () => {
+      void work()
+        .catch((error: unknown) => logger.warn(`${what} failed`, { error: errorText(error) }))
+        .then(() => this.#repeat(what, pauseMs, work));
+    });
+    this.#timers.set(what, timer);
+  }
+
+  /** The node's annotations, and the images of its pods. */
+  get #knowsEnough(): boolean {
+    return this.#options.workers.isFollowing && this.#options.node() !== undefined;
   }
 
   async #look(): Promise<void> {
-    // Until then neither the node's settings nor the images of its pods are known.
-    if (!this.#options.workers.isFollowing || !this.#options.node()) return;
-    this.#warnOnce("InvalidAnnotation", this.#settings.faults.join(". "));
-    const shortages = await this.shortages();
-    if (shortages.length > 0 && (await this.#isEnabled(evictionAddonName))) await this.#relieve(shortages);
-    const nowMs = this.#context.clock.monotonicMs();
-    if (nowMs - this.#collectedAtMs < imagesIntervalMs) return;
-    this.#collectedAtMs = nowMs;
-    await this.#readAddons();
-    const hasRoom = await this.images.collect(this.#settings);
-    const message = `The disk is more than ${this.#settings.imageLowPercent}% full, and no further image can be removed`;
-    this.#warnOnce("FreeDiskSpaceFailed", hasRoom ? "" : message);
+    if (!this.#knowsEnough) return;
+    this.#warnOnce("InvalidAnnotation", this.#gauge.settings.faults.join(". "));
+    await this.enforce();
+    // As long as evictions follow each other, the next is not put off.
+    while (await this.#relieve());
+    await this.#evictor.enforceLimits();
   }
 
-  async #relieve(shortages: readonly Shortage[]): Promise<void> {
-    const { workers } = this.#options;
-    if (shortages[0]?.pressure === "DiskPressure")
-      await this.images
-        .collect({ imageHighPercent: 0, imageLowPercent: 0, imageMaximumAgeMs: 0 })
-        .catch((error: unknown) => {
-          this.#context.logger.warn("unused images could not be removed", { error: errorText(error) });
-        });
-    const remaining = await this.shortages();
-    for (const { pressure } of remaining) this.#pressedAtMs.set(pressure, this.#context.clock.monotonicMs());
-    const [shortage] = remaining;
-    if (!shortage) return;
-    const eviction = evictionOf(
-      shortage,
-      await consumersOf(this.#context, shortage.signal, workers.runningPods()),
+  async #relieve(): Promise<boolean> {
+    const before = this.#gauge.pressures.join();
+    const due = await this.#gauge.look();
+    if (this.#gauge.pressures.join() !== before) this.#options.onPressures();
+    if (due.length === 0) this.#warnOnce("EvictionThresholdMet", "");
+    // The kernel and the runtime free a disk only some time after a pod has gone.
+    const isPrompt = due[0]?.rule.signal.includes("fs.") === false;
+    return (
+      this.#switches.evicts && (await this.#evictor.relieve(due)) && isPrompt && !this.#abort.signal.aborted
     );
-    if (!eviction || this.#closed) return;
-    this.#options.warn("EvictionThresholdMet", `Attempting to reclaim ${eviction.resource}`);
-    this.#context.meter.podEvicted(shortage.signal);
-    const ended = workers.get(eviction.pod.metadata.uid ?? "")?.evict(eviction.failure);
-    if (ended) await unlessAborted(ended, AbortSignal.timeout(cleanUpWaitMs));
   }
 
-  async #isEnabled(addon: string): Promise<boolean> {
-    await this.#readAddons();
-    return this.#addons?.[addon] === enabledValue;
-  }
-
-  /** Also in calm times: where the API does not answer, as for a node in trouble, its last answer holds. */
-  async #readAddons(): Promise<void> {
-    const read = this.#context.client.get<ConfigMap>(configMaps, addonsNamespace, addonsName);
+  async #collectImages(): Promise<void> {
+    const nowMs = this.#context.clock.monotonicMs();
+    if (!this.#knowsEnough || nowMs - this.#collectedAtMs < imagesIntervalMs) return;
+    this.#collectedAtMs = nowMs;
+    // Also in calm times, for the day on which the API does not answer.
+    await this.#switches.read();
     try {
-      this.#addons = (await unlessAborted(read, AbortSignal.timeout(addonsWaitMs))).data;
+      this.#warnOnce("FreeDiskSpaceFailed", (await this.images.collect(this.#gauge.settings)) ?? "");
+      this.#warnOnce("ImageGCFailed", "");
     } catch (error) {
-      if (error instanceof StatusError && error.code === 404) this.#addons = undefined;
-      else this.#context.logger.debug("the enabled add-ons could not be read", { error: errorText(error) });
+      if (!this.#abort.signal.aborted) this.#warnOnce("ImageGCFailed", errorText(error));
     }
   }
 
   /** An empty message ends the warning. */
   #warnOnce(reason: string, message: string): void {
-    if (message && this.#warned.get(reason) !== message) this.#options.warn(reason, message);
+    if (message && this.#warned.get(reason) !== message)
+      this.#options.tell({ type: "Warning", reason, message });
     this.#warned.set(reason, message);
   }
 }

@@ -50,6 +50,9 @@ export interface VolumeManagerOptions {
 }
 
 export interface KnownVolume {
+  /** Of its pod, and its name there. */
+  uid: string;
+  name: string;
   plugin: string;
   namespace: string;
   claim: string | undefined;
@@ -241,7 +244,8 @@ const plugins: Readonly<Record<string, string>> = {
 function describe(pod: Pod, volume: Volume): KnownVolume {
   const [source, claim] = [sourceOf(volume), claimOf(pod, volume)];
   const plugin = claim === undefined ? (plugins[source] ?? source) : "local-volume";
-  return { plugin: `kubernetes.io/${plugin}`, namespace: pod.metadata.namespace ?? "", claim };
+  const { uid = "", namespace = "" } = pod.metadata;
+  return { uid, name: volume.name, plugin: `kubernetes.io/${plugin}`, namespace, claim };
 }
 
 function digestOf(files: VolumeFiles): string {

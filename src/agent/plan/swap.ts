@@ -1,0 +1,17 @@
+/** How much swap a container gets under LimitedSwap. */
+import { qosClassOf } from "#kinds/core/pod-requests.ts";
+import type { AnyContainer, Pod } from "../types.ts";
+import { isCritical } from "./admission.ts";
+import { quantityBytes } from "./quantity.ts";
+
+/** Its part of the swap is its request's part of the memory. Only for one that may grow beyond its request. */
+export function limitedSwapBytes(
+  pod: Pod,
+  { resources }: AnyContainer,
+  machine: { memoryBytes: number; swapBytes: number },
+): number {
+  const request = quantityBytes(resources?.requests?.["memory"]) ?? 0;
+  const isFixed = request === quantityBytes(resources?.limits?.["memory"]);
+  if (qosClassOf(pod.spec) !== "Burstable" || isCritical(pod) || isFixed) return 0;
+  return Math.floor(Math.min(request / machine.memoryBytes, 1) * machine.swapBytes);
+}

@@ -1,0 +1,68 @@
+/** How full file systems are, and how much directories hold. What pods can reach is asked by a program, which may hang in the agent's stead. */
+import { execFile } from "node:child_process";
+import { statfs } from "node:fs/promises";
+import type { Stored } from "../plan/storage-limits.ts";
+
+export interface DiskUsage extends Stored {
+  availableBytes: number;
+  capacityBytes: number;
+  inodesFree: number;
+  inodes: number;
+}
+
+const limitMs = 120_000;
+
+/** For the node's own disks. */
+export async function diskUsage(path: string): Promise<DiskUsage> {
+  const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
+  return usageOf([bsize, blocks, bavail, bfree, files, ffree]);
+}
+
+/** For a volume. */
+export async function mountUsage(path: string): Promise<DiskUsage> {
+  const output = await outputOf("stat", ["--file-system", "--format=%S %b %a %f %c %d", "--", path]);
+  if (output === "") throw new Error(`${path} can't be measured`);
+  return usageOf(output.split(" ").map(Number));
+}
+
+/** By path, of those that exist. du(1) follows no link below them, and enters no other file system. */
+export async function directoryUsage(paths: readonly string[]): Promise<Map<string, Stored>> {
+  const count = async (unit: string) => {
+    const words = ["--summarize", "--one-file-system", "--dereference-args", "--null", unit, "--", ...paths];
+    const lines = (await outputOf("du", words)).matchAll(/(\d+)\t([^\0]*)\0/g);
+    return new Map(lines.map(([, amount, path = ""]) => [path, Number(amount)]));
+  };
+  if (paths.length === 0) return new Map();
+  const [bytes, inodes] = [await count("--block-size=1"), await count("--inodes")];
+  return new Map(
+    [...bytes].map(([path, usedBytes]) => [path, { usedBytes, inodesUsed: inodes.get(path) ?? 0 }]),
+  );
+}
+
+function usageOf([
+  size = 0,
+  blocks = 0,
+  available = 0,
+  free = 0,
+  inodes = 0,
+  inodesFree = 0,
+]: number[]): DiskUsage {
+  return {
+    availableBytes: available * size,
+    capacityBytes: blocks * size,
+    usedBytes: (blocks - free) * size,
+    inodesFree,
+    inodes,
+    inodesUsed: inodes - inodesFree,
+  };
+}
+
+/** Whatever its exit code: du fails for files that vanish under it, and tells the sums nevertheless. */
+function outputOf(program: string, words: string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const child = execFile(program, words, { timeout: limitMs, killSignal: "SIGKILL" }, (error, output) =>
+      error && typeof error.code !== "number" ? reject(error) : resolve(output),
+    );
+    child.stderr?.removeAllListeners("data").resume();
+  });
+}

@@ -1,0 +1,31 @@
+/** The forms in which the agent's listener answers. */
+import type { ServerResponse } from "node:http";
+import { StatusError } from "#base/errors.ts";
+import { exposition } from "#base/exposition.ts";
+import type { Family } from "#base/exposition.ts";
+import { errorText } from "../cri/runtime-client.ts";
+
+/** As a Status, which the API server hands on to the client as it is. */
+export function refuse(response: ServerResponse, error: unknown): void {
+  const status = error instanceof StatusError ? error : new StatusError("InternalError", errorText(error));
+  response.writeHead(status.code, { "content-type": "application/json" });
+  response.end(JSON.stringify(status.toStatus()));
+}
+
+export function answer(response: ServerResponse, status: number, body: string | Uint8Array): void {
+  response.writeHead(status, {
+    "content-type": "text/plain; charset=utf-8",
+    "x-content-type-options": "nosniff",
+  });
+  response.end(body);
+}
+
+export function answerMetrics(response: ServerResponse, families: Family[]): void {
+  response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" });
+  response.end(exposition(families));
+}
+
+export function answerJson(response: ServerResponse, body: unknown): void {
+  response.writeHead(200, { "content-type": "application/json" });
+  response.end(JSON.stringify(body));
+}

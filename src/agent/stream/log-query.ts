@@ -1,0 +1,171 @@
+/** /logs/?query=NAME: the log of one of the node's services, from systemd's journal or else from /var/log. Parameters and words are the kubelet's. */
+import { execFile, spawn } from "node:child_process";
+import type { ServerResponse } from "node:http";
+import { pipeline } from "node:stream/promises";
+import { Pinned } from "#files/pinned.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { describeErrors, invalid, required, tooMany } from "#kinds/field-error.ts";
+import { parseTimeMs } from "#kinds/time.ts";
+import { answer } from "./answers.ts";
+import { notServed } from "./log-browser.ts";
+
+interface Places {
+  /** The node's /var/log. */
+  directory: string;
+  ownLog: { unit: string | undefined; path: string } | undefined;
+}
+
+interface Query {
+  services: string[];
+  files: string[];
+  /** For journalctl. */
+  options: string[];
+}
+
+const optionNames = ["sinceTime", "untilTime", "boot", "tailLines", "pattern"];
+/** Trivet is the kubelet of its node. */
+const ownNames = ["kubelet", "trivet"];
+const servicesMax = 4;
+const linesMax = 100_000;
+const limitMs = 30_000;
+
+export function isLogQuery({ searchParams }: URL): boolean {
+  return searchParams.has("query") || optionNames.some((name) => searchParams.get(name));
+}
+
+export async function sendLogQuery(places: Places, url: URL, response: ServerResponse): Promise<void> {
+  const refuse = (code: number, errors: FieldError[]) =>
+    answer(response, code, `${describeErrors(errors)}\n`);
+  const malformed = syntaxErrors(url.searchParams);
+  if (malformed.length > 0) return refuse(400, malformed);
+  if (!/^\/logs\/?$/.test(url.pathname)) return answer(response, 406, "path not allowed in query mode\n");
+  const query = queryOf(url.searchParams);
+  const errors = [...subjectErrors(query), ...optionErrors(url.searchParams)];
+  if (errors.length > 0) return refuse(406, errors);
+  await using root = await Pinned.trusted(places.directory);
+  const [path] = query.files;
+  await using file = path === undefined ? undefined : await findFile(root, [path]);
+  if (path !== undefined && !file) return refuse(406, [invalid("query", path, "no such file or directory")]);
+  response.writeHead(200, {
+    "content-type": "text/plain;charset=UTF-8",
+    "x-content-type-options": "nosniff",
+  });
+  const signal = AbortSignal.timeout(limitMs);
+  await pipeline(file ? contentOf(file) : serviceLogs(root, places, query, signal), response, { signal });
+}
+
+async function* serviceLogs(root: Pinned, { ownLog }: Places, query: Query, signal: AbortSignal) {
+  const known = await journalUnits(signal);
+  const unitOf = (name: string) => {
+    const unit = (ownNames.includes(name) && ownLog?.unit) || name;
+    return [unit, `${unit}.service`].find((each) => known.includes(each));
+  };
+  const units = query.services.flatMap((name) => unitOf(name) ?? []);
+  const others = query.services.filter((name) => unitOf(name) === undefined);
+  if (units.length > 0) yield* journal([...units.map((unit) => `--unit=${unit}`), ...query.options], signal);
+  if (others.length > 0 && query.options.length > 0) {
+    yield `\noptions present and query resolved to log files for [${others.join(" ")}]\ntry without specifying options\n`;
+    return;
+  }
+  for (const name of others) {
+    await using file =
+      ownLog && ownNames.includes(name)
+        ? await Pinned.trusted(ownLog.path).catch(notServed)
+        : await findFile(root, [name, `${name}.log`, `${name}/${name}.log`]);
+    if (file) yield* contentOf(file);
+    else yield `\nlog not found for ${name}\n`;
+  }
+}
+
+/** None where there is no journal. */
+function journalUnits(signal: AbortSignal): Promise<string[]> {
+  return new Promise((resolve) => {
+    execFile("journalctl", ["--field=_SYSTEMD_UNIT"], { signal, maxBuffer: 16 << 20 }, (_error, output) =>
+      resolve(output.split("\n")),
+    );
+  });
+}
+
+async function* journal(words: readonly string[], signal: AbortSignal): AsyncGenerator<Buffer> {
+  // Its complaints, as of a pattern, belong to the answer.
+  const command = ["-c", 'exec journalctl "$@" 2>&1', "sh", "--utc", "--no-pager", "--output=short-precise"];
+  const child = spawn("/bin/sh", [...command, ...words], { stdio: ["ignore", "pipe", "ignore"], signal });
+  child.on("error", (error) => child.stdout.destroy(error));
+  try {
+    yield* child.stdout;
+  } finally {
+    child.kill("SIGKILL");
+  }
+}
+
+async function findFile(root: Pinned, paths: readonly string[]): Promise<Pinned | undefined> {
+  for (const path of paths) {
+    const found = await root.resolveInside(path).catch(notServed);
+    if (found?.stats.isFile()) return found;
+    await found?.[Symbol.asyncDispose]();
+  }
+  return undefined;
+}
+
+async function* contentOf(file: Pinned): AsyncGenerator<Buffer> {
+  await using handle = await file.read();
+  yield* handle.createReadStream();
+}
+
+function queryOf(parameters: URLSearchParams): Query {
+  const names = parameters.getAll("query").filter((each) => each.trim() !== "");
+  const option = (name: string, flag: string, convert = (text: string) => text) => {
+    const text = parameters.get(name);
+    return text ? [`--${flag}=${convert(text)}`] : [];
+  };
+  const time = (text: string) => `@${Math.floor((parseTimeMs(text) ?? 0) / 1000)}`;
+  return {
+    services: names.filter((each) => !/[/\\]/.test(each)),
+    files: names.filter((each) => /[/\\]/.test(each)),
+    options: [
+      ...option("sinceTime", "since", time),
+      ...option("untilTime", "until", time),
+      ...option("boot", "boot"),
+      ...option("tailLines", "lines"),
+      ...option("pattern", "grep"),
+    ],
+  };
+}
+
+function syntaxErrors(parameters: URLSearchParams): FieldError[] {
+  const wrong = (names: string[], isRight: (text: string) => boolean, why: string) =>
+    names.flatMap((name) => {
+      const text = parameters.get(name);
+      return text && !isRight(text) ? [invalid(name, text, why)] : [];
+    });
+  const names = parameters.getAll("query");
+  const isEmpty = names.length > 0 && names.every((each) => each.trim() === "");
+  return [
+    ...(isEmpty ? [invalid("query", names, "query cannot be empty")] : []),
+    ...wrong(["sinceTime", "untilTime"], (text) => parseTimeMs(text) !== undefined, "invalid time format"),
+    ...wrong(["boot", "tailLines"], (text) => /^-?\d{1,9}$/.test(text), "must be an integer"),
+    ...wrong(["pattern"], (text) => !text.includes("\0"), "must be a regular expression"),
+  ];
+}
+
+function* subjectErrors({ services, files, options }: Query): Iterable<FieldError> {
+  for (const name of services)
+    if (!/^[\w.:@-]{1,256}$/.test(name))
+      yield invalid("query", name, "input contains unsupported characters");
+  if (services.length > servicesMax) yield tooMany("query", services.length, servicesMax);
+  if (files.length === 0) {
+    if (services.length === 0) yield required("query", "cannot be empty with options");
+  } else if (services.length > 0) yield invalid("query", files, "cannot specify a file and service");
+  else if (files.length > 1) yield invalid("query", files, "cannot specify more than one file");
+  else if (options.length > 0) yield invalid("query", files, "cannot specify file with options");
+}
+
+function* optionErrors(parameters: URLSearchParams): Iterable<FieldError> {
+  const [since, until] = [parameters.get("sinceTime"), parameters.get("untilTime")];
+  const [boot, lines] = [Number(parameters.get("boot")), Number(parameters.get("tailLines"))];
+  if (since && until && parseTimeMs(since)! > parseTimeMs(until)!)
+    yield invalid("untilTime", until, "must be after `sinceTime`");
+  if (boot > 0) yield invalid("boot", boot, "must be less than 1");
+  if (lines < 0 || lines > linesMax)
+    yield invalid("tailLines", lines, `must be between 0 and ${linesMax}, inclusive`);
+}
