@@ -128,6 +128,9 @@ function lasting(text: string): string {
       .replace(/capacity: \d+/, "capacity: ALL")
       .replace(/used: \d+/, "used: SOME")
       .replace(/usage \(\d+\)/g, "usage (SOME)")
+      // The recorded kubelet has older words for these.
+      .replace(/(Created|Started) container:? \S+$/, (_, verb: string) => `Container ${verb.toLowerCase()}`)
+      .replace(/already present on machine$/, "$& and can be accessed by the pod")
       // These words are containerd's and runc's, and change with their versions.
       .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS")
   );

@@ -18,9 +18,9 @@ running:
     qosClass: BestEffort
     startTime: TIME
   events:
-    - "Normal Created: Created container: main"
-    - 'Normal Pulled: Container image "trivet.local/demo:0.1" already present on machine'
-    - "Normal Started: Started container main"
+    - "Normal Created: Container created"
+    - 'Normal Pulled: Container image "trivet.local/demo:0.1" already present on machine and can be accessed by the pod'
+    - "Normal Started: Container started"
 host-network:
   status:
     conditions:

@@ -22,8 +22,6 @@ import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
 import { readHostDns } from "./host-dns.ts";
-import type { NodeLogins } from "./image-puller.ts";
-import { ImagePuller } from "./image-puller.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine, readMemory } from "./node/machine.ts";
@@ -41,10 +39,13 @@ import { stopWithin } from "./pod/fencing.ts";
 import { PodWorkers } from "./pod/workers.ts";
 import { PodsKnown } from "./pods-known.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
+import { nodePuller } from "./pulls/node-puller.ts";
+import type { PullOptions } from "./pulls/node-puller.ts";
 import { References } from "./references.ts";
 import { nodeEvents } from "./plan/node-events.ts";
 import type { NodeEvent } from "./plan/node-events.ts";
 import { Semaphore } from "./semaphore.ts";
+import { followStaticPods } from "./static/when-needed.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer, ServingOptions } from "./stream/server.ts";
 import { AgentMeter } from "./stats/meter.ts";
@@ -56,13 +57,14 @@ import { Upkeep } from "./upkeep/upkeep.ts";
 import { VolumeManager } from "./volumes/volume-manager.ts";
 import type { SharingOptions } from "./image-sharing/context.ts";
 
-export interface AgentOptions {
+export interface AgentOptions extends PullOptions {
   client: Client;
   nodeName: string;
   /** The node's addresses, the main one first. */
   nodeIPs: readonly string[];
   /** containerd's socket, which serves CRI. */
   containerdSocket: string;
+  lookForRuntimes?: AgentContext["lookForRuntimes"];
   /** The agent's own directory; pods' files are below it. */
   dataDir: string;
   /** What plugins know as /var/lib/kubelet. Default: `dataDir`. */
@@ -87,7 +89,6 @@ export interface AgentOptions {
   clusterDomain: string;
   staticLabels?: Readonly<Record<string, string>>;
   initialMarks?: RegistrationOptions["initialMarks"];
-  registryLogins?: NodeLogins;
   /** What holds in place of the defaults. */
   settings?: GivenSettings;
   /** A KubeletConfiguration, which is followed. */
@@ -146,6 +147,7 @@ class NodeAgent implements Agent {
   #plugins: PluginRegistry;
   #server: AgentServer | undefined;
   #imageSharing: ImageSharing | undefined;
+  #staticPods: { close(): void } | undefined;
   #reloader: { close(): void } | undefined;
   #runtimeVersion = "";
   #healthy = false;
@@ -193,6 +195,7 @@ class NodeAgent implements Agent {
       settings,
       meter,
       runtime,
+      lookForRuntimes: options.lookForRuntimes,
       cache: new RuntimeCache(runtime, paths, clock, logger, meter),
       admission: new Admission({
         clock,
@@ -201,13 +204,18 @@ class NodeAgent implements Agent {
           const { milliCpu, memoryBytes } = allocatableOf(machine, settings.current);
           return { cpu: milliCpu, memory: memoryBytes };
         },
+        offers: () => ({
+          hasGroupsPolicy: runtime.abilities.features?.supplementalGroupsPolicy === true,
+          unsafeSysctls: settings.current.allowedUnsafeSysctls,
+        }),
         pressures: () => this.#upkeep.pressures,
         knownNode: () => this.#registration.node,
         readNode: () => client.get(nodes, undefined, options.nodeName),
+        ownNode: () => this.#registration.asItWouldBe(),
         preempt: (uid) => this.#workers.get(uid)?.preempt(),
         onChange: (claims) => this.#weigh(claims),
       }),
-      images: new ImagePuller(runtime, clock, this.#imageSharing, options.registryLogins),
+      images: nodePuller({ client, clock, paths, runtime, settings, tokens }, this.#imageSharing, options),
       onImageUse: (id) => this.#upkeep.images.use(id),
       swapLimitBytes: (pod, container) => this.#upkeep.swapLimitBytes(pod, container),
       fencing: options.fencing,
@@ -300,6 +308,7 @@ class NodeAgent implements Agent {
     await this.#followSettings();
     const version = await runtime.version();
     this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
+    await runtime.conditions();
     await volumes.start();
     await cache.start();
     await undoInterruptedStarts(this.#context);
@@ -326,6 +335,11 @@ class NodeAgent implements Agent {
       this.#registration.hurry();
       if (this.#claims) this.#weigh(this.#claims);
     });
+    this.#staticPods = await followStaticPods(this.#context, {
+      workers: this.#workers,
+      pods: this.#pods,
+      warn: (reason, message) => this.#tell({ type: "Warning", reason, message }),
+    });
     void this.#workers.follow(this.#pods);
     void this.#pods.whenSynced().then(() => podsKnown.declare());
   }
@@ -335,6 +349,7 @@ class NodeAgent implements Agent {
     await this.#options.fencing?.detach();
     this.#reloader?.close();
     this.#upkeep.close();
+    this.#staticPods?.close();
     this.#pods.stop();
     this.#services.stop();
     this.#registration.close();

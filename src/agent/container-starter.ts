@@ -4,7 +4,7 @@
  */
 import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
-import type { ContainerConfig, SandboxConfig } from "./cri/messages.ts";
+import type { ContainerConfig, IdMapping, SandboxConfig } from "./cri/messages.ts";
 import { errorDetails } from "./cri/runtime-client.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
@@ -13,9 +13,11 @@ import { linkContainerLog, prepareContainerLog } from "./log-directories.ts";
 import { containerFieldPath, imageVolumesOf } from "./plan/containers.ts";
 import { ContainerConfigError, containerEnvironment } from "./plan/environment.ts";
 import { containerLimits, oomScoreAdjustment } from "./plan/resources.ts";
+import { handlerCan } from "./plan/runtime-abilities.ts";
 import { latest } from "./plan/runtime-view.ts";
 import type { PodView } from "./plan/runtime-view.ts";
 import { containerSecurity } from "./plan/security.ts";
+import { isStatic } from "./plan/static-pod.ts";
 import type { StartStep } from "./plan/sync-plan.ts";
 import { heldByFencing } from "./plan/sync-plan.ts";
 import type { Pod } from "./types.ts";
@@ -40,6 +42,10 @@ export interface StartInput {
   step: StartStep;
   sandboxId: string;
   sandboxConfig: SandboxConfig;
+  /** That of the pod's RuntimeClass. */
+  handler: string;
+  /** Of the pod's user namespace. */
+  ids: IdMapping | undefined;
   podIps: readonly string[];
   volumes: ReadonlyMap<string, string>;
   view: PodView;
@@ -86,7 +92,7 @@ export async function startContainer(context: AgentContext, input: StartInput): 
     }
     return created;
   });
-  event("Normal", "Started", `Started container ${step.container.name}`);
+  event("Normal", "Started", "Container started");
   await postStart(context, input, id, event);
   return id;
 }
@@ -151,7 +157,7 @@ async function describe(
   const { pod, step } = input;
   const { container } = step;
   const namespace = pod.metadata.namespace ?? "";
-  if (!context.servicesSynced())
+  if (!context.servicesSynced() && !isStatic(pod))
     throw new ContainerConfigError("services have not yet been read at least once, cannot construct envvars");
   const environment = containerEnvironment({
     pod,
@@ -166,15 +172,17 @@ async function describe(
   const target = "targetContainerName" in container ? container.targetContainerName : undefined;
   const targetId = target ? (latest(input.view, target)?.id ?? "") : "";
   const uid = image.uid === null ? undefined : Number(image.uid.value);
-  const security = containerSecurity(pod, container, { uid, username: image.username }, targetId);
-  const { volumes, podIps: _, ...rest } = input;
+  const { volumes, ids, handler } = input;
+  const confinement = { ids, targetId, seccompDefault: context.settings.current.seccompDefault };
+  const security = containerSecurity(pod, container, { uid, username: image.username }, confinement);
   const mounts = await containerMounts({
     pod,
     container,
-    restartCount: rest.step.restartCount,
+    restartCount: step.restartCount,
     volumes,
     environment,
     paths: context.paths,
+    hasRecursiveReadOnly: handlerCan(context.runtime.abilities, handler, "recursiveReadOnlyMounts"),
   });
   return containerConfig({
     pod,
@@ -183,7 +191,8 @@ async function describe(
     round: step.round,
     imageRef: image.id,
     environment,
-    mounts,
+    // Files keep their owners, whichever range the pod has got.
+    mounts: mounts.map((mount) => ({ ...mount, ...(ids && { uidMappings: [ids], gidMappings: [ids] }) })),
     devices: [],
     security,
     limits: containerLimits(pod.spec, container),
@@ -204,7 +213,7 @@ async function create(
   try {
     await prepareContainerLog(context.paths, pod, instance);
     const id = await context.runtime.createContainer(input.sandboxId, config, input.sandboxConfig);
-    event("Normal", "Created", `Created container: ${step.container.name}`);
+    event("Normal", "Created", "Container created");
     await linkContainerLog(context.paths, pod, { ...instance, id }).catch((error: unknown) =>
       context.logger.warn("a container's log could not be linked for collectors", {
         id,

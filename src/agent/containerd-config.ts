@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { FatalError } from "#base/errors.ts";
 import { findCniPlugins, findProgram, programDirectories } from "#client/host-paths.ts";
+import { findRuntimes, runtimeTables } from "./containerd-runtimes.ts";
+import type { RuntimeSettings } from "./containerd-runtimes.ts";
 
 /** What keeps the files of images and containers. */
 export const snapshotter = "overlayfs";
@@ -22,6 +24,8 @@ export interface ContainerdSettings {
   /** Per-registry configuration (hosts.toml), searched before the machine's. Default DIR/certs.d. */
   registryConfigDir?: string;
   containerdPath?: string;
+  /** An administrator's, by handler. */
+  runtimes?: Readonly<Record<string, RuntimeSettings>> | undefined;
   /** Lines NAME=VALUE for containerd's environment, such as proxies. It need not exist. */
   environmentFile?: string;
   /** A command that becomes the one that follows it, asked for at each start. */
@@ -86,10 +90,11 @@ oom_score = ${mayProtect ? -999 : 0}
   disable_apparmor = false
   restrict_oom_score_adj = ${!mayProtect}
   netns_mounts_under_state_dir = true
-  disable_hugetlb_controller = true
+  disable_hugetlb_controller = false
   tolerate_missing_hugetlb_controller = true
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true
+  enable_cdi = true
 
   [plugins."io.containerd.grpc.v1.cri".registry]
     config_path = ${quote(`${registry}:/etc/containerd/certs.d`)}
@@ -98,18 +103,12 @@ oom_score = ${mayProtect ? -999 : 0}
     snapshotter = ${quote(snapshotter)}
     default_runtime_name = "runc"
 
-    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-      runtime_type = "io.containerd.runc.v2"
-
-      [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-        SystemdCgroup = false
-
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = ${quote(options.cniBinDir ?? findCniPlugins() ?? "/usr/lib/cni")}
     conf_dir = ${quote(options.cniConfDir)}
     max_conf_num = 1
 
-# From 2.1 on, pulls otherwise go through the transfer service, which takes config_path for a single directory.
+${runtimeTables(findRuntimes(options.runtimes))}# From 2.1 on, pulls otherwise go through the transfer service, which takes config_path for a single directory.
 [plugins."io.containerd.cri.v1.images"]
   use_local_image_pull = true
 `;

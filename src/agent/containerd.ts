@@ -30,6 +30,8 @@ export interface Containerd {
   readonly pid: number;
   /** It was running already and was taken over. */
   readonly adopted: boolean;
+  /** Has it start anew if it would then be set up otherwise, as with a runtime that was installed since. */
+  renew(): Promise<void>;
   /** Stops watching over it; containerd and all containers go on. */
   close(): Promise<void>;
   /** Ends containerd itself. Containers whose shims run go on until they are stopped. */
@@ -63,6 +65,7 @@ class Supervisor implements Containerd {
   #timer: Timer | undefined;
   #closed = false;
   #failures = 0;
+  #renewing: Promise<void> | undefined;
 
   constructor(options: ContainerdOptions) {
     this.#options = options;
@@ -88,6 +91,14 @@ class Supervisor implements Containerd {
     } else await this.#launch();
     await awaitRuntime(this.#runtime, this.#clock, this.#options.logger);
     this.#watch();
+  }
+
+  renew(): Promise<void> {
+    // The watch over it does the rest.
+    this.#renewing ??= this.#isUpToDate()
+      .then((isUpToDate) => (isUpToDate || this.#closed ? undefined : stopDaemon(this.#options.dir)))
+      .finally(() => (this.#renewing = undefined));
+    return this.#renewing;
   }
 
   close(): Promise<void> {

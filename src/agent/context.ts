@@ -28,6 +28,8 @@ export interface AgentContext {
   settings: LiveSettings;
   meter: AgentMeter;
   runtime: RuntimeClient;
+  /** A pod needs a runtime that containerd lacks: it may have been installed since containerd started. */
+  lookForRuntimes?: (() => Promise<void>) | undefined;
   cache: RuntimeCache;
   admission: Admission;
   fencing?: NodeFencing | undefined;

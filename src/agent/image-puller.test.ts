@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { until } from "#base/until.test-suite.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
-import { ImageError, ImagePuller, pullCredentials } from "./image-puller.ts";
+import { ImageError, ImagePuller } from "./image-puller.ts";
 import { container, podOf } from "./plan/pod-fixture.test-suite.ts";
 
 /** A registry and a node's images, as much of them as a pull sees. */
@@ -88,7 +88,9 @@ describe("an image", () => {
   test("that is there is not pulled", async () => {
     images.present.add("app:1");
     await ensure("app:1");
-    assert.deepEqual(events, ['Pulled: Container image "app:1" already present on machine']);
+    assert.deepEqual(events, [
+      'Pulled: Container image "app:1" already present on machine and can be accessed by the pod',
+    ]);
     assert.equal(images.pulls, 0);
   });
 
@@ -141,29 +143,4 @@ describe("an image", () => {
   test("with an impossible name is refused", async () => {
     await assert.rejects(ensure("Not An Image"), reason("InvalidImageName"));
   });
-});
-
-test("credentials come from the secret that names the registry best", () => {
-  const auths = {
-    "https://r.example/v1/": { username: "a", password: "1" },
-    "r.example/team": { username: "b", password: "2" },
-    "other.example": { username: "c", password: "3" },
-  };
-  const data = { ".dockerconfigjson": Buffer.from(JSON.stringify({ auths })).toString("base64") };
-  const request = {
-    pod: podOf({ imagePullSecrets: [{ name: "s" }] }),
-    secret: () => ({ metadata: {}, data }),
-  };
-  assert.deepEqual(
-    pullCredentials(request, "r.example/team/app:1").map((each) => each.username),
-    ["b", "a"],
-  );
-  assert.deepEqual(
-    pullCredentials(request, "r.example/app:1").map((each) => each.username),
-    ["a"],
-  );
-  assert.deepEqual(
-    pullCredentials(request, "busybox").map((each) => each.username),
-    [],
-  );
 });

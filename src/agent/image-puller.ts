@@ -1,8 +1,9 @@
 /**
  * Brings the image of a container to the node as its pull policy says, with back-off for failures and
- * with the events that users know. Pulls of the same image share one transfer. An image that the cluster shares is
+ * with the events that users know. An image that the cluster shares is
  * waited for, and stands in where its registry fails.
  */
+import { defaultSettings } from "#agentconfig/settings.ts";
 import type { Clock } from "#base/ports.ts";
 import type { ImportedImage } from "#base/shared-images.ts";
 import { errorText } from "./cri/runtime-client.ts";
@@ -11,7 +12,10 @@ import type { ImageAuth, RuntimeImage, SandboxConfig } from "./cri/messages.ts";
 import { backoffLeftMs, goDuration, nextBackoff } from "./plan/backoff.ts";
 import type { BackoffEntry } from "./plan/backoff.ts";
 import { fullImageName, isValidImageName, pullPolicy } from "./plan/image-policy.ts";
-import { credentialsFor } from "./plan/keyring.ts";
+import { ofNode, secretLogins } from "./pulls/logins.ts";
+import type { Login } from "./pulls/logins.ts";
+import { Transfers } from "./pulls/transfers.ts";
+import type { TransferOptions } from "./pulls/transfers.ts";
 import type { Pod, Secret } from "./types.ts";
 import { unlessAborted } from "./unless-aborted.ts";
 
@@ -41,7 +45,7 @@ export interface ImageRequest {
   /** Or an image volume in its place. */
   container: { image?: string | undefined; imagePullPolicy?: string | undefined };
   sandbox: SandboxConfig | undefined;
-  secret(name: string): Secret | undefined;
+  secret: (name: string) => Secret | undefined;
   event: ContainerEvent;
   signal: AbortSignal;
 }
@@ -60,6 +64,11 @@ export interface SharedImages {
 /** The node's own logins for a registry (HOST[:PORT]), which are tried after the pod's. */
 export type NodeLogins = (registry: string) => ImageAuth[];
 
+export interface PullerOptions extends Pick<TransferOptions, "settings" | "records"> {
+  /** The logins of credential providers. */
+  provided?(image: string, pod: Pod, onProblem: (message: string) => void): Promise<Login[]>;
+}
+
 interface Failure extends BackoffEntry {
   failedAtMs: number;
   message: string;
@@ -69,7 +78,8 @@ export class ImagePuller {
   #runtime: Pick<RuntimeClient, "imageStatus" | "pullImage">;
   #clock: Pick<Clock, "nowMs" | "monotonicMs">;
   #failures = new Map<string, Failure>();
-  #pulling = new Map<string, Promise<string>>();
+  #transfers: Transfers;
+  #options: PullerOptions;
   #shared: SharedImages | undefined;
   #nodeLogins: NodeLogins;
   /** Containers that wait for a registry because the node lacks their image. */
@@ -80,7 +90,10 @@ export class ImagePuller {
     clock: Pick<Clock, "nowMs" | "monotonicMs">,
     shared?: SharedImages,
     nodeLogins: NodeLogins = () => [],
+    options: PullerOptions = { settings: () => defaultSettings },
   ) {
+    this.#options = options;
+    this.#transfers = new Transfers({ ...options, runtime, clock });
     this.#nodeLogins = nodeLogins;
     this.#shared = shared;
     this.#runtime = runtime;
@@ -100,8 +113,12 @@ export class ImagePuller {
     const name = fullImageName(image);
     const present = await this.#find(request, image);
     const standIn = present && policy !== "Never" && (await this.#shared?.standIn(name, policy === "Always"));
-    if (present && policy !== "Always" && !standIn) {
-      event("Normal", "Pulled", `Container image ${JSON.stringify(image)} already present on machine`);
+    if (present && policy !== "Always" && !standIn && (await this.#mayUse(request, image, present))) {
+      event(
+        "Normal",
+        "Pulled",
+        `Container image ${JSON.stringify(image)} already present on machine and can be accessed by the pod`,
+      );
       return present;
     }
     if (policy === "Never") {
@@ -173,8 +190,10 @@ export class ImagePuller {
     warnOfMissingSecrets(request);
     event("Normal", "Pulling", `Pulling image ${JSON.stringify(image)}`);
     const startedMs = this.#clock.monotonicMs();
+    let tookMs: number;
     try {
-      await this.#transfer(request, image);
+      const logins = await this.#logins(request, image);
+      tookMs = await this.#transfers.pull({ image, logins, sandbox: request.sandbox }, request.signal);
     } catch (error) {
       // The pod is going away: that is no failure of the image.
       if (request.signal.aborted) throw error;
@@ -185,48 +204,33 @@ export class ImagePuller {
       throw new ImageError("ErrImagePull", text, 0);
     }
     this.#failures.delete(key);
-    const took = goDuration(Math.round(this.#clock.monotonicMs() - startedMs));
+    const allMs = this.#clock.monotonicMs() - startedMs;
+    const [took, all] = [Math.min(tookMs, allMs), allMs].map((each) => goDuration(Math.round(each)));
     const size = (await this.#runtime.imageStatus(image))?.size ?? "0";
     event(
       "Normal",
       "Pulled",
-      `Successfully pulled image ${JSON.stringify(image)} in ${took} (${took} including waiting). Image size: ${size} bytes.`,
+      `Successfully pulled image ${JSON.stringify(image)} in ${took} (${all} including waiting). Image size: ${size} bytes.`,
     );
   }
 
-  async #transfer(request: ImageRequest, image: string): Promise<void> {
+  /** The pod's own first. */
+  async #logins({ pod, secret, event, signal }: ImageRequest, image: string): Promise<Login[]> {
     const [registry = ""] = fullImageName(image).split("/");
-    const credentials = [...pullCredentials(request, image), ...this.#nodeLogins(registry)];
-    const key = `${image} ${JSON.stringify(credentials)}`;
-    let transfer = this.#pulling.get(key);
-    if (!transfer) {
-      transfer = this.#tryAll(request, image, credentials).finally(() => this.#pulling.delete(key));
-      this.#pulling.set(key, transfer);
-    }
-    await unlessAborted(transfer, request.signal);
+    const secrets = pullSecretNames(pod).flatMap((name) => secret(name) ?? []);
+    const warn = (message: string) => event("Warning", "FailedToProvideCredentials", message);
+    const provided = this.#options.provided?.(image, pod, warn);
+    return [
+      ...secretLogins(image, secrets),
+      ...this.#nodeLogins(registry).map((auth) => ({ auth, proofs: [ofNode] })),
+      ...(provided ? await unlessAborted(provided, signal) : []),
+    ];
   }
 
-  async #tryAll(request: ImageRequest, image: string, credentials: ImageAuth[]): Promise<string> {
-    if (credentials.length === 0) return this.#runtime.pullImage(image, undefined, request.sandbox);
-    const failures = new Set<string>();
-    for (const auth of credentials) {
-      try {
-        return await this.#runtime.pullImage(image, auth, request.sandbox);
-      } catch (error) {
-        failures.add(errorText(error));
-      }
-    }
-    const all = [...failures].join(", ");
-    throw new Error(failures.size > 1 ? `[${all}]` : all);
+  async #mayUse(request: ImageRequest, image: string, present: RuntimeImage): Promise<boolean> {
+    const proofs = async () => (await this.#logins(request, image)).flatMap((each) => each.proofs);
+    return (await this.#options.records?.admits(image, present, proofs)) ?? true;
   }
-}
-
-/** Credentials for the image's registry from the pod's imagePullSecrets, best match first. */
-export function pullCredentials(request: Pick<ImageRequest, "pod" | "secret">, image: string): ImageAuth[] {
-  return credentialsFor(
-    image,
-    pullSecretNames(request.pod).flatMap((name) => request.secret(name) ?? []),
-  );
 }
 
 function warnOfMissingSecrets(request: ImageRequest): void {

@@ -53,6 +53,10 @@ export interface Service extends KubeObject {
   spec: ServiceSpec;
 }
 
+export interface RuntimeClass extends KubeObject {
+  handler: string;
+}
+
 /** A container of any sort: regular, init or ephemeral. They share all that a runtime needs. */
 export type AnyContainer = Container | EphemeralContainer;
 
@@ -68,4 +72,5 @@ export const persistentVolumeClaims: ResourceName = {
   version: "v1",
   plural: "persistentvolumeclaims",
 };
+export const runtimeClasses: ResourceName = { group: "node.k8s.io", version: "v1", plural: "runtimeclasses" };
 export const leases: ResourceName = { group: "coordination.k8s.io", version: "v1", plural: "leases" };

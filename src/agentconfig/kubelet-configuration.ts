@@ -11,11 +11,11 @@ const fieldsPassedOver = `
   configMapAndSecretChangeDetectionStrategy containerLogMaxWorkers containerRuntimeEndpoint contentType cpuCFSQuota
   cpuCFSQuotaPeriod cpuManagerReconcilePeriod enableContentionProfiling enableControllerAttachDetach
   enableDebugFlagsHandler enableProfilingHandler enableServer eventBurst eventRecordQPS failCgroupV1 failSwapOn
-  featureGates hairpinMode healthzBindAddress healthzPort httpCheckFrequency imagePullCredentialsVerificationPolicy
+  featureGates hairpinMode healthzBindAddress healthzPort httpCheckFrequency
   imageServiceEndpoint iptablesDropBit iptablesMasqueradeBit kernelMemcgNotification kubeAPIBurst kubeAPIQPS
   kubeletCgroups logging makeIPTablesUtilChains maxOpenFiles memoryReservationPolicy memoryThrottlingFactor
   nodeLeaseDurationSeconds nodeStatusReportFrequency nodeStatusUpdateFrequency podCIDR podLogsDir port
-  preloadedImagesVerificationAllowlist protectKernelDefaults qosReserved readOnlyPort registerNode registerWithTaints
+  protectKernelDefaults qosReserved readOnlyPort registerNode registerWithTaints
   rotateCertificates runOnce runtimeRequestTimeout serverTLSBootstrap showHiddenMetricsForVersion singleProcessOOMKill
   staticPodURL staticPodURLHeader streamingConnectionIdleTimeout syncFrequency systemCgroups tlsCertFile
   tlsCipherSuites tlsCurvePreferences tlsMinVersion tlsPrivateKeyFile tracing volumePluginDir`
@@ -35,6 +35,7 @@ const zeroIsAbsent: readonly string[] = [
   "topologyManagerPolicy",
   "topologyManagerScope",
   "staticPodPath",
+  "imagePullCredentialsVerificationPolicy",
 ] satisfies (keyof GivenSettings)[];
 
 export interface KubeletConfiguration {

@@ -56,6 +56,8 @@ export const settingsLayout = {
   maxParallelImagePulls: "integer",
   registryPullQPS: "integer",
   registryBurst: "integer",
+  imagePullCredentialsVerificationPolicy: "string",
+  preloadedImagesVerificationAllowlist: ["string"],
   seccompDefault: "boolean",
   allowedUnsafeSysctls: ["string"],
   userNamespaces: { idsPerPod: "integer" },

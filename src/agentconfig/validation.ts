@@ -39,6 +39,10 @@ const shortestSeconds: [KeyOf<number>, number][] = [
 ];
 
 const choices: [KeyOf<string>, string[]][] = [
+  [
+    "imagePullCredentialsVerificationPolicy",
+    ["NeverVerify", "NeverVerifyPreloadedImages", "NeverVerifyAllowlistedImages", "AlwaysVerify"],
+  ],
   ["cpuManagerPolicy", ["none", "static"]],
   ["memoryManagerPolicy", ["None", "Static"]],
   ["topologyManagerPolicy", ["none", "best-effort", "restricted", "single-numa-node"]],
@@ -142,6 +146,9 @@ function* shutdownErrors(settings: AgentSettings): Iterable<FieldError> {
 function* podErrors(settings: AgentSettings): Iterable<FieldError> {
   if (settings.serializeImagePulls && (settings.maxParallelImagePulls ?? 1) > 1)
     yield forbidden("maxParallelImagePulls", "can't be larger than 1 unless serializeImagePulls is false");
+  const hasAllowlist = settings.imagePullCredentialsVerificationPolicy === "NeverVerifyAllowlistedImages";
+  if (settings.preloadedImagesVerificationAllowlist?.length && !hasAllowlist)
+    yield forbidden("preloadedImagesVerificationAllowlist", "needs the policy NeverVerifyAllowlistedImages");
   const ids = settings.userNamespaces?.idsPerPod ?? 65_536;
   if (ids <= 0 || ids % 65_536 !== 0 || ids >= 2 ** 32)
     yield invalid("userNamespaces.idsPerPod", ids, "must be a multiple of 65536, and less than 2^32");

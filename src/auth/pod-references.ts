@@ -23,6 +23,20 @@ export function podReferences(pod: KubeObject): Reference[] {
   return [...candidates(pod)].filter((each): each is Reference => Boolean(each[1]));
 }
 
+/** The first kind of object that it needs from the API, in the words of a refusal. */
+export function referredResource(pod: KubeObject): string | undefined {
+  const { resourceClaims = [], volumes = [] } = podSpecOf(pod);
+  if (resourceClaims.length > 0) return "resourceclaims";
+  for (const { csi, glusterfs, projected } of volumes) {
+    if (csi) return "csidrivers (via CSI volumes)";
+    if (glusterfs) return "endpoints (via glusterFS volumes)";
+    if (projected?.sources?.some((each) => each.serviceAccountToken))
+      return "serviceaccounts (via projected volumes)";
+    if (projected?.sources?.some((each) => each.clusterTrustBundle)) return "clustertrustbundles";
+  }
+  return podReferences(pod)[0]?.[0];
+}
+
 export function claimOfVolume(pod: KubeObject, volume: Volume): string | undefined {
   return volume.ephemeral ? `${pod.metadata.name}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
 }

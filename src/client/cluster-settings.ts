@@ -6,6 +6,11 @@ import type { Client, ResourceName } from "./types.ts";
 
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
 
+/** "on": a pod needs a login for a private image that is on its node already. */
+export const privateImagesKey = "private-images";
+/** "on": a container that asks for no huge pages gets none. */
+export const hugePageLimitsKey = "huge-page-limits";
+
 interface Settings extends KubeObject {
   data?: Record<string, string>;
 }
@@ -13,6 +18,10 @@ interface Settings extends KubeObject {
 /** Seconds. Undefined: upstream's behaviour. */
 export async function readPodFailover(client: Client): Promise<number | undefined> {
   return podFailoverIn(await readSettings(client));
+}
+
+export async function isSwitchedOn(client: Client, key: string): Promise<boolean> {
+  return (await readSettings(client))?.[key] === "on";
 }
 
 export async function readSettings(client: Client): Promise<Settings["data"]> {

@@ -13,6 +13,8 @@ export interface NodeSettings {
   tlsSans: string[];
   /** By the registry in an image's name: its mirrors' and its own. */
   registryLogins: Record<string, RegistryLogin[]>;
+  /** By the handler of a RuntimeClass. Read at the start alone. */
+  runtimes?: Record<string, { program?: string; type?: string; options?: Record<string, string> }>;
   /** Unlike the others, these two are read at the start alone. */
   kubeletConfig?: string | undefined;
   apiServer?: ApiServerFlags;

@@ -1,4 +1,4 @@
-/** The shapes of settings that have an entry per name: registries and add-ons. */
+/** The shapes of settings that have an entry per name: registries, runtimes and add-ons. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { didYouMean } from "#apiconfig/did-you-mean.ts";
@@ -26,6 +26,24 @@ const registry = checked(
     return "cert-file" in given !== "key-file" in given ? "needs both cert-file and key-file" : undefined;
   },
 );
+
+const handler = matching(
+  "a DNS label, as the handler of a RuntimeClass",
+  /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/,
+);
+
+const runtimeFields = record({
+  program: { shape: value.path, description: "a program with runc's command line, or with type the shim" },
+  type: {
+    shape: matching("a name such as io.containerd.runsc.v1", /^[\w-]+(\.[\w-]+)+$/),
+    description: "containerd's name for the shim (default io.containerd.runc.v2)",
+  },
+  options: { shape: map(matching("a word", /^\w+$/), value.text, ""), description: "for the shim" },
+  "pod-annotations": {
+    shape: list(value.text),
+    description: "those that the runtime sees, such as dev.gvisor.*",
+  },
+});
 
 export const builtInAddons = [
   "dashboard",
@@ -81,5 +99,10 @@ const customAddon = checked(
 );
 
 export const registries = map(registryHost, registry, {});
+export const runtimes = map(
+  handler,
+  orText(runtimeFields, (program) => ({ program })),
+  {},
+);
 export const addons = map(addonName, value.yesOrNo, "true");
 export const customAddons = map(customName, customAddon, {});

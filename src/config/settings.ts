@@ -6,7 +6,7 @@ import type { JsonObject } from "#base/json.ts";
 import { podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts, defaultSettings } from "#cluster/identity.ts";
 import { apiServerSettings } from "./api-server-settings.ts";
-import { addons, customAddons, registries } from "./entries.ts";
+import { addons, customAddons, registries, runtimes } from "./entries.ts";
 import { labels, taints } from "./node-marks.ts";
 import type { ValuesOf } from "./shapes.ts";
 import { list, matching, oneOf, orEmpty, record, setting } from "./shapes.ts";
@@ -48,6 +48,7 @@ export const settings = {
   labels: setting("<labels>", labels, "labels of this node: KEY=VALUE"),
   taints: setting("<taints>", taints, "taints of this node: KEY=VALUE:EFFECT"),
   registries: setting("<yaml>", registries, "mirrors, CAs and logins of image registries, by host"),
+  runtimes: setting("<runtimes>", runtimes, "container runtimes for RuntimeClasses: HANDLER=PROGRAM"),
   "kubelet-config": setting(
     "<file>",
     value.path,

@@ -6,6 +6,7 @@ import { shareMounts } from "#files/host-mounts.ts";
 import { pauseImageName } from "#agent/images/images.ts";
 import type { Logger } from "#base/ports.ts";
 import { inContainerdScope } from "#cli/systemd-units.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
 import type { NodePaths } from "./paths.ts";
 
 export async function startContainerRuntime(paths: NodePaths, logger: Logger): Promise<Containerd> {
@@ -20,6 +21,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     socket: paths.containerdSocket,
     sandboxImage: pauseImageName,
     cniConfDir: paths.cniConf,
+    runtimes: readNodeSettings(paths.dataDir).runtimes,
     environmentFile: "/etc/default/trivet",
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
     logger,

@@ -2,7 +2,12 @@
 import { changeEnabled } from "#addons/state.ts";
 import { auditKey } from "#audit/default-policy.ts";
 import { flowControlKey } from "#base/flow-control.ts";
-import { writePodFailover, writeSetting } from "#client/cluster-settings.ts";
+import {
+  hugePageLimitsKey,
+  privateImagesKey,
+  writePodFailover,
+  writeSetting,
+} from "#client/cluster-settings.ts";
 import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { retentionKey, retentionOfNewClusters } from "#undo/journal/retention.ts";
@@ -24,5 +29,7 @@ export async function settleNewCluster(
   await writeSetting(client, retentionKey, retentionOfNewClusters);
   await writeSetting(client, auditKey, "on");
   await writeSetting(client, flowControlKey, "on");
+  await writeSetting(client, privateImagesKey, "on");
+  await writeSetting(client, hugePageLimitsKey, "on");
   await changeEnabled(client, (enabled) => new Set([...enabled, ...enabledAddons]));
 }

@@ -1,5 +1,5 @@
 /** What a node may do with pods: report on its own, end them, and create mirror pods that refer to nothing. */
-import { isMirrorPod, podReferences, podSpecOf } from "#auth/pod-references.ts";
+import { isMirrorPod, podSpecOf, referredResource } from "#auth/pod-references.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { AdmissionRequest } from "../admission.ts";
@@ -57,17 +57,4 @@ function mirrorObjection(pod: KubeObject, caller: Caller): Objection {
   if (owner.uid !== uid) return `node ${node} UID mismatch: expected ${owner.uid} got ${uid}`;
   const referred = referredResource(pod);
   return referred !== undefined && `node "${node}" can not create pods that reference ${referred}`;
-}
-
-function referredResource(pod: KubeObject): string | undefined {
-  const { resourceClaims = [], volumes = [] } = podSpecOf(pod);
-  if (resourceClaims.length > 0) return "resourceclaims";
-  for (const { csi, glusterfs, projected } of volumes) {
-    if (csi) return "csidrivers (via CSI volumes)";
-    if (glusterfs) return "endpoints (via glusterFS volumes)";
-    if (projected?.sources?.some((each) => each.serviceAccountToken))
-      return "serviceaccounts (via projected volumes)";
-    if (projected?.sources?.some((each) => each.clusterTrustBundle)) return "clustertrustbundles";
-  }
-  return podReferences(pod)[0]?.[0];
 }

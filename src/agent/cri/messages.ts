@@ -13,11 +13,18 @@ export interface SandboxMetadata {
 
 export type NamespaceMode = "POD" | "CONTAINER" | "NODE" | "TARGET";
 
+export interface IdMapping {
+  hostId: number;
+  containerId: number;
+  length: number;
+}
+
 export interface NamespaceOption {
   network: NamespaceMode;
   pid: NamespaceMode;
   ipc: NamespaceMode;
   targetId?: string;
+  usernsOptions?: { mode: NamespaceMode; uids: IdMapping[]; gids: IdMapping[] };
 }
 
 export interface SecurityProfile {
@@ -40,11 +47,15 @@ export interface SandboxConfig {
   linux: {
     cgroupParent: string;
     sysctls: Record<string, string>;
+    /** By these two a runtime of virtual machines knows how large to make one. */
+    overhead?: LinuxResources;
+    resources?: LinuxResources;
     securityContext: {
       namespaceOptions: NamespaceOption;
       runAsUser?: Int64;
       runAsGroup?: Int64;
       supplementalGroups: number[];
+      supplementalGroupsPolicy?: string;
       privileged: boolean;
       readonlyRootfs: boolean;
       seccomp: SecurityProfile;
@@ -57,6 +68,9 @@ export interface Mount {
   hostPath: string;
   readonly: boolean;
   propagation: "PROPAGATION_PRIVATE" | "PROPAGATION_HOST_TO_CONTAINER" | "PROPAGATION_BIDIRECTIONAL";
+  recursiveReadOnly?: boolean;
+  uidMappings?: IdMapping[];
+  gidMappings?: IdMapping[];
 }
 
 export interface LinuxResources {
@@ -65,6 +79,9 @@ export interface LinuxResources {
   cpuShares?: number;
   memoryLimitInBytes?: number;
   oomScoreAdj?: number;
+  cpusetCpus?: string;
+  cpusetMems?: string;
+  hugepageLimits?: { pageSize: string; limit: number }[];
   unified?: Record<string, string>;
 }
 
@@ -77,6 +94,7 @@ export interface ContainerSecurity {
   runAsUsername?: string;
   readonlyRootfs: boolean;
   supplementalGroups: number[];
+  supplementalGroupsPolicy?: string;
   noNewPrivs: boolean;
   maskedPaths: string[];
   readonlyPaths: string[];
@@ -94,6 +112,7 @@ export interface ContainerConfig {
   envs: { key: string; value: string }[];
   mounts: Mount[];
   devices: { containerPath: string; hostPath: string; permissions: string }[];
+  cdiDevices?: { name: string }[];
   labels: Record<string, string>;
   annotations: Record<string, string>;
   /** Relative to the sandbox's log directory. */
@@ -108,6 +127,7 @@ export interface Sandbox {
   id: string;
   metadata: SandboxMetadata;
   state: "SANDBOX_READY" | "SANDBOX_NOTREADY";
+  runtimeHandler: string;
   createdAt: string;
   labels: Record<string, string>;
   annotations: Record<string, string>;
@@ -151,6 +171,7 @@ export interface RuntimeContainerStatus {
   annotations: Record<string, string>;
   logPath: string;
   resources: { linux: Record<"cpuShares" | "cpuQuota" | "memoryLimitInBytes", string> | null } | null;
+  user: { linux: { uid: string; gid: string; supplementalGroups: string[] } | null } | null;
 }
 
 export interface RuntimeImage {

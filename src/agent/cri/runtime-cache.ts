@@ -8,6 +8,7 @@ import type { Clock, Logger, Timer } from "#base/ports.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { ContainerPhase, ContainerView, PodView, SandboxView } from "../plan/runtime-view.ts";
 import { emptyView } from "../plan/runtime-view.ts";
+import { fileSource, sourceAnnotation } from "../plan/static-pod.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import {
   containerNameLabel,
@@ -27,6 +28,7 @@ export interface RuntimePod extends PodView {
   uid: string;
   name: string;
   namespace: string;
+  isStatic?: boolean;
 }
 
 /** containerd's CRI learns of an exit after its event stream does: one look is not enough. */
@@ -189,6 +191,7 @@ export class RuntimeCache {
     };
     for (const sandbox of sandboxes) {
       if (sandbox.labels[podUidLabel] === undefined) continue;
+      if (sandbox.annotations[sourceAnnotation] === fileSource) podOf(sandbox.labels).isStatic = true;
       podOf(sandbox.labels).sandboxes.push(await this.#sandboxView(sandbox));
     }
     for (const container of containers) {
@@ -218,6 +221,7 @@ export class RuntimeCache {
       ready: sandbox.state === "SANDBOX_READY",
       createdAtMs: nanosecondsToMs(sandbox.createdAt),
       ips: known.ips,
+      handler: sandbox.runtimeHandler,
     };
   }
 
@@ -249,6 +253,7 @@ const phases: Readonly<Record<RuntimeContainerStatus["state"], ContainerPhase>> 
 
 function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): ContainerView {
   const linux = status.resources?.linux;
+  const user = status.user?.linux;
   const startedWith = container.annotations[resourcesAnnotation];
   return {
     id: container.id,
@@ -274,6 +279,13 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
         }
       : undefined,
     startedWith: startedWith ? (JSON.parse(startedWith) as ContainerView["startedWith"]) : undefined,
+    user: user
+      ? {
+          uid: Number(user.uid),
+          gid: Number(user.gid),
+          supplementalGroups: user.supplementalGroups.map(Number),
+        }
+      : undefined,
   };
 }
 

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
 import { callService, errorText, openService } from "#client/grpc.ts";
 import type { Service } from "#client/grpc.ts";
+import { noAbilities } from "../plan/runtime-abilities.ts";
+import type { RuntimeAbilities } from "../plan/runtime-abilities.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import { snapshotter } from "../containerd-config.ts";
 import type {
@@ -27,6 +29,8 @@ const deadlineMs = 120_000;
 const pullDeadlineMs = 30 * 60_000;
 
 export class RuntimeClient {
+  /** As the runtime has told them with its last `conditions`. */
+  abilities: RuntimeAbilities = noAbilities;
   #runtime: Service;
   #images: Service;
   #events: Service;
@@ -49,17 +53,14 @@ export class RuntimeClient {
 
   /** The runtime's conditions: RuntimeReady, NetworkReady, and any of its own. */
   async conditions(): Promise<RuntimeCondition[]> {
-    const response = await call<{ status: { conditions: RuntimeCondition[] } | null }>(
-      this.#runtime,
-      "Status",
-      { verbose: false },
-      5_000,
-    );
-    return response.status?.conditions ?? [];
+    type Status = RuntimeAbilities & { status: { conditions: RuntimeCondition[] } | null };
+    const { status, runtimeHandlers, features } = await call<Status>(this.#runtime, "Status", { verbose: false }, 5_000);
+    this.abilities = { runtimeHandlers, features };
+    return status?.conditions ?? [];
   }
 
-  async runSandbox(config: SandboxConfig): Promise<string> {
-    const response = await call<{ podSandboxId: string }>(this.#runtime, "RunPodSandbox", { config });
+  async runSandbox(config: SandboxConfig, runtimeHandler = ""): Promise<string> {
+    const response = await call<{ podSandboxId: string }>(this.#runtime, "RunPodSandbox", { config, runtimeHandler });
     return response.podSandboxId;
   }
 

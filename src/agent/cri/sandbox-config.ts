@@ -1,12 +1,15 @@
 /** The CRI description of a pod's sandbox. Pure. */
 import { podDomain, podHostname } from "../plan/dns-config.ts";
 import type { DnsConfig } from "../plan/dns-config.ts";
-import { namespaceOptions } from "../plan/security.ts";
+import { podLimits } from "../plan/resources.ts";
+import { groupsOf, namespaceOptions } from "../plan/security.ts";
 import { isSidecar } from "../plan/containers.ts";
+import { fileSource, isStatic, sourceAnnotation } from "../plan/static-pod.ts";
 import { dotted } from "../plan/sysctls.ts";
 import type { Pod } from "../types.ts";
+import { linuxLimits } from "./container-config.ts";
 import { podLabels } from "./labels.ts";
-import type { SandboxConfig } from "./messages.ts";
+import type { IdMapping, SandboxConfig } from "./messages.ts";
 
 export interface SandboxInput {
   pod: Pod;
@@ -16,6 +19,8 @@ export interface SandboxInput {
   clusterDomain: string;
   /** The pod's own cgroup. */
   cgroupParent: string;
+  /** Of the pod's user namespace. */
+  ids?: IdMapping | undefined;
 }
 
 export function sandboxConfig(input: SandboxInput): SandboxConfig {
@@ -24,8 +29,6 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
   const shared = spec.securityContext ?? {};
   const all = [...spec.containers, ...(spec.initContainers ?? [])];
   const runAsUser = shared.runAsUser;
-  const groups = [...(shared.supplementalGroups ?? [])];
-  if (shared.fsGroup !== undefined) groups.push(shared.fsGroup);
   return {
     metadata: {
       name: metadata.name ?? "",
@@ -39,17 +42,18 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
     dnsConfig: input.dns,
     portMappings: portMappings(pod),
     labels: { ...metadata.labels, ...podLabels(pod) },
-    annotations: { ...metadata.annotations, "kubernetes.io/config.source": "api" },
+    annotations: { ...metadata.annotations, [sourceAnnotation]: isStatic(pod) ? fileSource : "api" },
     linux: {
       cgroupParent: input.cgroupParent,
       sysctls: Object.fromEntries((shared.sysctls ?? []).map(({ name, value }) => [dotted(name), value])),
+      ...(spec.runtimeClassName && sizes(spec)),
       securityContext: {
-        namespaceOptions: namespaceOptions(pod),
+        namespaceOptions: namespaceOptions(pod, input),
         ...(runAsUser === undefined ? {} : { runAsUser: { value: runAsUser } }),
         ...(runAsUser === undefined || shared.runAsGroup === undefined
           ? {}
           : { runAsGroup: { value: shared.runAsGroup } }),
-        supplementalGroups: groups,
+        ...groupsOf(pod),
         privileged: all.some((each) => each.securityContext?.privileged === true),
         readonlyRootfs: false,
         // The pod's profile is written for its containers, and need not allow what the pause program does.
@@ -57,6 +61,14 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
       },
     },
   };
+}
+
+function sizes({
+  overhead = {},
+  ...spec
+}: Pod["spec"]): Pick<SandboxConfig["linux"], "overhead" | "resources"> {
+  const alone = { containers: [{ name: "", resources: { requests: overhead, limits: overhead } }] };
+  return { overhead: linuxLimits(podLimits(alone)), resources: linuxLimits(podLimits(spec)) };
 }
 
 function sandboxHostname(pod: Pod, clusterDomain: string): string {

@@ -64,6 +64,13 @@ export class Registration {
     return this.#informer?.get(this.#options.nodeName);
   }
 
+  /** The Node as far as this machine knows it without the API. */
+  async asItWouldBe(): Promise<Node> {
+    const { nodeName: name, labels, initialMarks } = this.#options;
+    const metadata = { name, labels: { ...initialMarks?.().labels, ...labels } };
+    return { metadata, status: await this.#options.status(undefined) };
+  }
+
   /** Begins; registers as soon as the API answers. */
   start(): void {
     const { client, clock, logger, nodeName, random } = this.#options;

@@ -4,6 +4,7 @@ import type { AgentContext } from "../context.ts";
 import { isNodeReady, nodeStatus, runtimeProblem } from "../plan/node-status.ts";
 import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
 import type { Pressure } from "../plan/pressure.ts";
+import { toldAbilities } from "../plan/runtime-abilities.ts";
 
 /** `old`: what the API has, for the times of transitions. */
 export async function readNodeStatus(
@@ -14,7 +15,10 @@ export async function readNodeStatus(
 ): Promise<NodeStatus> {
   const problem = await findProblem(context, isNodeReady(old));
   const images = problem?.includes("runtime") ? [] : await largestImages(context);
-  return nodeStatus(facts, { problem, pressures }, images, old?.conditions ?? [], context.clock.nowMs());
+  return {
+    ...nodeStatus(facts, { problem, pressures }, images, old?.conditions ?? [], context.clock.nowMs()),
+    ...toldAbilities(context.runtime.abilities),
+  };
 }
 
 /** Why the node can't run pods now, in upstream's words. */

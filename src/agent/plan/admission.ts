@@ -13,6 +13,7 @@ import type { Node, Pod } from "../types.ts";
 import { allContainers } from "./containers.ts";
 import type { Pressure } from "./pressure.ts";
 import { appArmorProfile } from "./security.ts";
+import { isStatic } from "./static-pod.ts";
 import { allowedSysctlsAnnotation, forbiddenSysctl } from "./sysctls.ts";
 
 /** Why the agent refuses or ends a pod: its phase becomes Failed. */
@@ -34,6 +35,10 @@ export interface Claim {
 export interface Host {
   node: Node;
   hasAppArmor: boolean;
+  /** The runtime knows `supplementalGroupsPolicy`. */
+  hasGroupsPolicy?: boolean;
+  /** Those that its settings allow, beside those of the Node's annotation. */
+  unsafeSysctls?: readonly string[];
   /** Those that the node evicts pods for. */
   pressures: readonly Pressure[];
   /** Of the pods that were admitted and have not ended. */
@@ -45,8 +50,13 @@ export const evictedReason = "Evicted";
 /** That of system-cluster-critical. */
 const criticalPriority = 2_000_000_000;
 
-export function isCritical({ spec }: Pod): boolean {
-  return (spec.priority ?? 0) >= criticalPriority;
+export function isCritical(pod: Pod): boolean {
+  return priorityOf(pod) >= criticalPriority;
+}
+
+/** A static pod is critical, whatever it says. */
+export function priorityOf(pod: Pod): number {
+  return Math.max(pod.spec.priority ?? 0, isStatic(pod) ? criticalPriority : -Infinity);
 }
 
 export function claimOf(pod: Pod): Claim {
@@ -55,7 +65,7 @@ export function claimOf(pod: Pod): Claim {
   // These come from devices of a claim, not from what the node has by their names.
   for (const { resourceName } of pod.status?.extendedResourceClaimStatus?.requestMappings ?? [])
     amounts.delete(resourceName);
-  const { priority = 0 } = pod.spec;
+  const priority = priorityOf(pod);
   return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod.spec) };
 }
 
@@ -94,8 +104,9 @@ function pressure(pod: Pod, { pressures }: Host): Failure | undefined {
   return { reason: evictedReason, message: `The node had condition: [${pressures.join(" ")}]. ` };
 }
 
-function sysctls({ spec }: Pod, { node }: Host): Failure | undefined {
-  const message = forbiddenSysctl(spec, node.metadata.annotations?.[allowedSysctlsAnnotation]);
+function sysctls({ spec }: Pod, { node, unsafeSysctls = [] }: Host): Failure | undefined {
+  const annotated = node.metadata.annotations?.[allowedSysctlsAnnotation] ?? "";
+  const message = forbiddenSysctl(spec, [...unsafeSysctls, annotated].join());
   return message === undefined ? undefined : { reason: "SysctlForbidden", message };
 }
 
@@ -112,8 +123,8 @@ function operatingSystem({ metadata, spec }: Pod): Failure | undefined {
   };
 }
 
-function groupsPolicy({ spec }: Pod): Failure | undefined {
-  if (spec.securityContext?.supplementalGroupsPolicy !== "Strict") return undefined;
+function groupsPolicy({ spec }: Pod, { hasGroupsPolicy }: Host): Failure | undefined {
+  if (hasGroupsPolicy || spec.securityContext?.supplementalGroupsPolicy !== "Strict") return undefined;
   return {
     reason: "SupplementalGroupsPolicyNotSupported",
     message: "SupplementalGroupsPolicy=Strict is not supported in this node",

@@ -11,9 +11,17 @@ export interface BackoffEntry {
 export interface BackoffLimits {
   firstMs: number;
   maximumMs: number;
+  /** Default: twice the maximum. */
+  forgottenAfterMs?: number;
 }
 
 export const restartBackoff: BackoffLimits = { firstMs: 10_000, maximumMs: 300_000 };
+
+/** With another longest wait. A container has to run as long as ever for its failures to be forgotten. */
+export function restartBackoffUpTo(maximumMs = restartBackoff.maximumMs): BackoffLimits {
+  const firstMs = Math.min(restartBackoff.firstMs, maximumMs);
+  return { firstMs, maximumMs, forgottenAfterMs: 2 * restartBackoff.maximumMs };
+}
 
 /** The entry after one more failure, noticed now. */
 export function nextBackoff(
@@ -21,7 +29,7 @@ export function nextBackoff(
   nowMs: number,
   limits: BackoffLimits = restartBackoff,
 ): BackoffEntry {
-  if (!entry || nowMs - entry.updatedAtMs > 2 * limits.maximumMs)
+  if (!entry || nowMs - entry.updatedAtMs > (limits.forgottenAfterMs ?? 2 * limits.maximumMs))
     return { waitMs: limits.firstMs, updatedAtMs: nowMs };
   return { waitMs: Math.min(entry.waitMs * 2, limits.maximumMs), updatedAtMs: nowMs };
 }
@@ -33,7 +41,7 @@ export function backoffLeftMs(
   nowMs: number,
   limits: BackoffLimits = restartBackoff,
 ): number {
-  if (!entry || failedAtMs - entry.updatedAtMs > 2 * limits.maximumMs) return 0;
+  if (!entry || failedAtMs - entry.updatedAtMs > (limits.forgottenAfterMs ?? 2 * limits.maximumMs)) return 0;
   return Math.max(0, entry.waitMs - (nowMs - failedAtMs));
 }
 

@@ -2,6 +2,7 @@
  * The status of one container, from its newest instances in the runtime. A container that waits says why
  * (an image that can't be pulled, a back-off); one that was restarted keeps how it ended the last time.
  */
+import type { VolumeMount, VolumeMountStatus } from "kubernetes-types/core/v1.js";
 import { restartsAfter } from "#kinds/core/container-restart.ts";
 import type { AnyContainer, ContainerStatus, Pod } from "../types.ts";
 import { containerStatuses } from "./container-history.ts";
@@ -22,6 +23,8 @@ export interface ContainerKnowledge {
   waiting: ReadonlyMap<string, WaitingReason>;
   ready: (containerId: string) => boolean;
   started: (containerId: string) => boolean;
+  /** Whether the pod's runtime can make mounts read-only with all below them. */
+  hasRecursiveReadOnly?: boolean;
 }
 
 export function containerStatus(
@@ -30,11 +33,7 @@ export function containerStatus(
 ): ContainerStatus {
   const instances = input.view.containers.filter((each) => each.name === container.name);
   const [newest] = instances;
-  const volumeMounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly }) => ({
-    name,
-    mountPath,
-    ...(readOnly ? { readOnly, recursiveReadOnly: "Disabled" } : {}),
-  }));
+  const volumeMounts = (container.volumeMounts ?? []).map((mount) => mountStatus(mount, input));
   return {
     name: container.name,
     ...states({ container, sort }, instances, input),
@@ -49,7 +48,17 @@ export function containerStatus(
     ...(sort === "ephemeral" ? {} : { started: isRunning(newest) && input.started(newest.id) }),
     ...(volumeMounts.length > 0 ? { volumeMounts } : {}),
     ...(newest ? size(input.pod, container, newest) : {}),
+    ...(newest?.user && { user: { linux: newest.user } }),
   };
+}
+
+function mountStatus(
+  { name, mountPath, readOnly, recursiveReadOnly = "Disabled" }: VolumeMount,
+  { hasRecursiveReadOnly }: ContainerKnowledge,
+): VolumeMountStatus {
+  if (!readOnly) return { name, mountPath };
+  const isRecursive = hasRecursiveReadOnly && recursiveReadOnly !== "Disabled";
+  return { name, mountPath, readOnly, recursiveReadOnly: isRecursive ? "Enabled" : "Disabled" };
 }
 
 /** The API takes a running container without them for one that can't be resized. */

@@ -22,8 +22,16 @@ interface Entry {
 
 /** In the order in which to try them: the narrowest scope first, and within one the order of the secrets. */
 export function credentialsFor(image: string, secrets: readonly Secret[]): Credentials[] {
+  return bestOf(image, secrets.map(serversOf).flatMap(entriesOf));
+}
+
+/** The same for what a config.json has in `auths`. */
+export function credentialsIn(image: string, servers: unknown): Credentials[] {
+  return bestOf(image, entriesOf(servers));
+}
+
+function bestOf(image: string, entries: readonly Entry[]): Credentials[] {
   const repository = repositoryOf(image);
-  const entries = secrets.flatMap(entriesOf);
   let found = entries.filter(({ scope }) => covers(scope, repository));
   if (found.length === 0 && repository.startsWith("docker.io/"))
     found = entries.filter(({ scope }) => scope === "index.docker.io");
@@ -33,9 +41,12 @@ export function credentialsFor(image: string, secrets: readonly Secret[]): Crede
     .map((each) => each.credentials);
 }
 
-function entriesOf({ data = {} }: Secret): Entry[] {
+function serversOf({ data = {} }: Secret): unknown {
   const config = data[".dockerconfigjson"];
-  const servers = config ? fieldsOf(parse(config))["auths"] : parse(data[".dockercfg"] ?? "");
+  return config ? fieldsOf(parse(config))["auths"] : parse(data[".dockercfg"] ?? "");
+}
+
+function entriesOf(servers: unknown): Entry[] {
   return Object.entries(servers ?? {}).flatMap(([server, entry]) => {
     const credentials = credentialsOf(fieldsOf(entry));
     return credentials ? [{ scope: scopeOf(server), credentials }] : [];

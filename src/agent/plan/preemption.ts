@@ -1,6 +1,6 @@
 /** A critical pod is not refused for lack of resources where pods of lower priority can make room for it. */
 import type { Pod } from "../types.ts";
-import { isCritical, refusalOf } from "./admission.ts";
+import { isCritical, priorityOf, refusalOf } from "./admission.ts";
 import type { Claim, Failure, Host } from "./admission.ts";
 
 export const preempted: Failure = {
@@ -20,7 +20,7 @@ const sparedFirst = ["Guaranteed", "Burstable", "BestEffort"];
 
 /** The pods to end so that this one fits, none of them needlessly; undefined where that is not allowed or doesn't help. */
 export function victimsFor(pod: Pod, host: Host): Claim[] | undefined {
-  const { priority = 0 } = pod.spec;
+  const priority = priorityOf(pod);
   if (!isCritical(pod)) return undefined;
   const victims = new Set(host.claims.filter((each) => each.priority < priority));
   const fits = () => {

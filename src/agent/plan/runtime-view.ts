@@ -2,7 +2,7 @@
  * What the runtime shows of one pod, as data for the decisions: its sandboxes and its containers, each
  * list newest first. Filled by `cri/pod-view.ts`, which knows CRI; nothing here does.
  */
-import type { ResourceRequirements } from "kubernetes-types/core/v1.js";
+import type { LinuxContainerUser, ResourceRequirements } from "kubernetes-types/core/v1.js";
 import type { CgroupLimits } from "./resources.ts";
 
 export interface SandboxView {
@@ -12,6 +12,8 @@ export interface SandboxView {
   createdAtMs: number;
   /** Empty for a host-network pod, and before the network is set up. */
   ips: readonly string[];
+  /** That of its RuntimeClass. */
+  handler?: string;
 }
 
 export type ContainerPhase = "created" | "running" | "exited" | "unknown";
@@ -38,6 +40,8 @@ export interface ContainerView {
   limits: CgroupLimits | undefined;
   /** Its resources at its start. Kept only where a resize would restart it. */
   startedWith: ResourceRequirements | undefined;
+  /** Of its first process. containerd tells from 2.0 on. */
+  user?: LinuxContainerUser | undefined;
 }
 
 export interface PodView {

@@ -1,12 +1,13 @@
 /** The security settings of a sandbox and of a container, pod's and container's fields joined, in CRI's words. */
 import { appArmorPrefix } from "#kinds/core/pod-annotations.ts";
-import type { ContainerSecurity, NamespaceOption, SecurityProfile } from "../cri/messages.ts";
+import type { ContainerSecurity, IdMapping, NamespaceOption, SecurityProfile } from "../cri/messages.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ContainerConfigError } from "./environment.ts";
 
 const maskedPaths = [
   "/proc/asound",
   "/proc/acpi",
+  "/proc/interrupts",
   "/proc/kcore",
   "/proc/keys",
   "/proc/latency_stats",
@@ -19,7 +20,17 @@ const maskedPaths = [
 ];
 const readonlyPaths = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
-export function namespaceOptions(pod: Pod, targetId = ""): NamespaceOption {
+/** What the node adds to the pod's own wishes. */
+export interface Confinement {
+  /** Of the pod's user namespace. */
+  ids?: IdMapping | undefined;
+  /** The container whose processes an ephemeral one sees. */
+  targetId?: string;
+  /** Who names no seccomp profile gets the runtime's. */
+  seccompDefault?: boolean;
+}
+
+export function namespaceOptions(pod: Pod, { ids, targetId = "" }: Confinement = {}): NamespaceOption {
   const { hostNetwork, hostPID, hostIPC, shareProcessNamespace } = pod.spec;
   const pid = targetId !== "" ? "TARGET" : hostPID ? "NODE" : shareProcessNamespace ? "POD" : "CONTAINER";
   return {
@@ -27,6 +38,18 @@ export function namespaceOptions(pod: Pod, targetId = ""): NamespaceOption {
     pid,
     ipc: hostIPC ? "NODE" : "POD",
     ...(targetId === "" ? {} : { targetId }),
+    ...(ids && { usernsOptions: { mode: "POD", uids: [ids], gids: [ids] } }),
+  };
+}
+
+/** Of all containers of the pod, and of its sandbox. */
+export function groupsOf({
+  spec,
+}: Pod): Pick<ContainerSecurity, "supplementalGroups" | "supplementalGroupsPolicy"> {
+  const { supplementalGroups = [], fsGroup, supplementalGroupsPolicy } = spec.securityContext ?? {};
+  return {
+    supplementalGroups: [...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])],
+    ...(supplementalGroupsPolicy && { supplementalGroupsPolicy }),
   };
 }
 
@@ -40,7 +63,7 @@ export function containerSecurity(
   pod: Pod,
   container: AnyContainer,
   image: ImageUser,
-  targetId = "",
+  confinement: Confinement = {},
 ): ContainerSecurity {
   const own = container.securityContext ?? {};
   const shared = pod.spec.securityContext ?? {};
@@ -48,8 +71,7 @@ export function containerSecurity(
   const runAsUser = own.runAsUser ?? shared.runAsUser ?? image.uid;
   const runAsGroup = own.runAsGroup ?? shared.runAsGroup;
   checkNonRoot(pod, container, own.runAsUser ?? shared.runAsUser, image);
-  const groups = [...(shared.supplementalGroups ?? [])];
-  if (shared.fsGroup !== undefined) groups.push(shared.fsGroup);
+  const seccomp = confinement.seccompDefault ? { type: "RuntimeDefault" } : undefined;
   const unmasked = privileged || own.procMount === "Unmasked";
   const apparmor = appArmorProfile(pod, container);
   return {
@@ -62,7 +84,7 @@ export function containerSecurity(
         }
       : {}),
     privileged,
-    namespaceOptions: namespaceOptions(pod, targetId),
+    namespaceOptions: namespaceOptions(pod, confinement),
     ...(runAsUser === undefined
       ? image.username === ""
         ? {}
@@ -70,11 +92,11 @@ export function containerSecurity(
       : { runAsUser: { value: runAsUser } }),
     ...(runAsGroup === undefined || runAsUser === undefined ? {} : { runAsGroup: { value: runAsGroup } }),
     readonlyRootfs: own.readOnlyRootFilesystem === true,
-    supplementalGroups: groups,
+    ...groupsOf(pod),
     noNewPrivs: own.allowPrivilegeEscalation === false && !privileged,
     maskedPaths: unmasked ? [] : maskedPaths,
     readonlyPaths: unmasked ? [] : readonlyPaths,
-    seccomp: seccompProfile(own.seccompProfile ?? shared.seccompProfile, privileged),
+    seccomp: seccompProfile(own.seccompProfile ?? shared.seccompProfile ?? seccomp, privileged),
     ...(apparmor ? { apparmor } : {}),
   };
 }

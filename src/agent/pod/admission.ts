@@ -8,17 +8,21 @@ import type { Postponement, Room } from "../plan/allocation.ts";
 import { backoffLeftMs, nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { victimsFor } from "../plan/preemption.ts";
+import { isStatic } from "../plan/static-pod.ts";
 import { Semaphore } from "../semaphore.ts";
 import type { Node, Pod } from "../types.ts";
 
 export interface AdmissionOptions {
   clock: Pick<Clock, "monotonicMs">;
   hasAppArmor: boolean;
+  offers?(): Pick<Host, "hasGroupsPolicy" | "unsafeSysctls">;
   allocatable: Room["allocatable"];
   pressures(): Host["pressures"];
   /** The Node as last seen, and as the API has it now. */
   knownNode(): Node | undefined;
   readNode(): Promise<Node>;
+  /** For static pods, which don't wait for the API. */
+  ownNode?(): Promise<Node>;
   /** Resolves once that pod has been told to end. */
   preempt(uid: string): Promise<void> | undefined;
   onChange(claims: readonly Claim[]): void;
@@ -50,7 +54,8 @@ export class Admission {
       const known = this.#options.knownNode();
       // A refusal is for good, and the scheduler may have seen a label or a resource before this node did.
       if (!known || refusalOf(pod, this.#host(known))) {
-        const host = this.#host(await this.#options.readNode());
+        const own = isStatic(pod) ? (known ?? (await this.#options.ownNode?.())) : undefined;
+        const host = this.#host(own ?? (await this.#options.readNode()));
         const refusal = refusalOf(pod, host);
         const victims = refusal ? victimsFor(pod, host) : [];
         if (refusal && !victims) return this.#refuse(pod, refusal);
@@ -122,6 +127,12 @@ export class Admission {
 
   #host(node: Node): Host {
     const { hasAppArmor } = this.#options;
-    return { node, hasAppArmor, pressures: this.#options.pressures(), claims: [...this.#claims.values()] };
+    return {
+      node,
+      hasAppArmor,
+      ...this.#options.offers?.(),
+      pressures: this.#options.pressures(),
+      claims: [...this.#claims.values()],
+    };
   }
 }

@@ -6,6 +6,7 @@ import { findContainer } from "../plan/containers.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
 import { observed } from "../plan/pod-conditions.ts";
 import { computePodStatus, knownStatus, refusedStatus } from "../plan/pod-status.ts";
+import { handlerCan } from "../plan/runtime-abilities.ts";
 import { isRunning } from "../plan/runtime-view.ts";
 import type { PodView } from "../plan/runtime-view.ts";
 import type { WaitingReason } from "../plan/sync-plan.ts";
@@ -58,6 +59,10 @@ export class PodReporter {
     this.#publisher.observe(pod);
   }
 
+  mirrorIn(mirror: Pod | undefined): void {
+    this.#publisher.mirrorIn(mirror);
+  }
+
   /** Tells how the pod stands. */
   report(): void {
     this.#tell(false);
@@ -102,7 +107,7 @@ export class PodReporter {
 
   #tell(ended: boolean): void {
     if (this.#isFinal) return;
-    const { clock, node, probes } = this.#context;
+    const { clock, node, probes, runtime } = this.#context;
     const { view } = this;
     this.watchProbes(view);
     this.#status = computePodStatus({
@@ -116,6 +121,11 @@ export class PodReporter {
       waiting: this.waiting,
       ready: (id) => probes.ready(id),
       started: (id) => probes.started(id),
+      hasRecursiveReadOnly: handlerCan(
+        runtime.abilities,
+        view.sandboxes[0]?.handler ?? "",
+        "recursiveReadOnlyMounts",
+      ),
     });
     this.#publisher.publish(this.#status);
   }

@@ -1,7 +1,7 @@
 /** Keeps the containers of one pod running: asks the plan what to do, does it, and remembers what has to wait. */
 import { StartError, recordPodEvent, startContainer } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
-import { nextBackoff } from "../plan/backoff.ts";
+import { nextBackoff, restartBackoffUpTo } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { findContainer, imagesOf } from "../plan/containers.ts";
 import { fullImageName } from "../plan/image-policy.ts";
@@ -139,12 +139,13 @@ export class PodRunner {
   }
 
   async #startOne(step: StartStep, sandbox: PreparedSandbox): Promise<void> {
-    const { clock, logger } = this.#context;
+    const { clock, logger, settings } = this.#context;
     const { pod, view, waiting, starting } = this.#reporter;
     const { name } = step.container;
     const attempts = this.#attemptsOf(name);
     const backOff = () => {
-      if (step.afterExit) attempts.backoff = nextBackoff(attempts.backoff, clock.nowMs());
+      const limits = restartBackoffUpTo(settings.current.crashLoopBackOff?.maxContainerRestartPeriod);
+      if (step.afterExit) attempts.backoff = nextBackoff(attempts.backoff, clock.nowMs(), limits);
     };
     starting.add(name);
     try {

@@ -3,17 +3,21 @@ import { readFile } from "node:fs/promises";
 import { recordPodEvent } from "../container-starter.ts";
 import type { StartInput } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
-import type { SandboxConfig } from "../cri/messages.ts";
+import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hostsFile, podDns } from "../plan/dns-config.ts";
+import { userNamespaceObjection } from "../plan/runtime-abilities.ts";
 import type { SyncPlan } from "../plan/sync-plan.ts";
-import { unsupportedFeature } from "../plan/unsupported.ts";
-import type { Pod } from "../types.ts";
+import { runtimeClasses } from "../types.ts";
+import type { Pod, RuntimeClass } from "../types.ts";
 import { writeHosts } from "../volumes/container-mounts.ts";
 import { VolumeError } from "../volumes/volume-manager.ts";
 
-export type PreparedSandbox = Pick<StartInput, "sandboxId" | "sandboxConfig" | "podIps" | "volumes">;
+export type PreparedSandbox = Pick<
+  StartInput,
+  "sandboxId" | "sandboxConfig" | "handler" | "ids" | "podIps" | "volumes"
+>;
 
 /** The plan's sandbox, or a new one. What goes wrong is told in an event and thrown. */
 export async function prepareSandbox(
@@ -23,8 +27,9 @@ export async function prepareSandbox(
 ): Promise<PreparedSandbox> {
   const { cache, cgroups, clusterDns, hostDns, paths } = context;
   const uid = pod.metadata.uid ?? "";
-  const lack = unsupportedFeature(pod);
-  if (lack !== undefined) failSandbox(context, pod, new Error(lack));
+  const { handler, ids } = await isolationOf(context, pod, plan).catch((error: unknown) =>
+    failSandbox(context, pod, error),
+  );
   let volumes = await prepareVolumes(context, pod);
   const config = sandboxConfig({
     pod,
@@ -33,8 +38,9 @@ export async function prepareSandbox(
     dns: podDns(pod, clusterDns, await hostDns()),
     clusterDomain: clusterDns.domain,
     cgroupParent: cgroups.podPath(pod),
+    ids,
   });
-  const sandboxId = plan.sandbox?.id ?? (await createSandbox(context, pod, config));
+  const sandboxId = plan.sandbox?.id ?? (await createSandbox(context, pod, config, handler));
   const { containers } = await cache.refresh(uid);
   const podIps = podAddresses(context, pod);
   // Also where an earlier agent got no further than the sandbox.
@@ -44,7 +50,7 @@ export async function prepareSandbox(
     // Now that the address is known, files that show it can be right.
     volumes = await prepareVolumes(context, pod);
   }
-  return { sandboxId, sandboxConfig: config, podIps, volumes };
+  return { sandboxId, sandboxConfig: config, handler, ids, podIps, volumes };
 }
 
 /** Also carries changed ConfigMaps, Secrets and tokens into a running pod. */
@@ -64,12 +70,40 @@ export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly 
   return pod.spec.hostNetwork ? node().hostIps : (cache.view(pod.metadata.uid ?? "").sandboxes[0]?.ips ?? []);
 }
 
-async function createSandbox(context: AgentContext, pod: Pod, config: SandboxConfig): Promise<string> {
+/** The runtime that runs the pod, and the ids of its user namespace. */
+async function isolationOf(
+  context: AgentContext,
+  pod: Pod,
+  { sandbox }: SyncPlan,
+): Promise<{ handler: string; ids: IdMapping | undefined }> {
+  const { client, runtime } = context;
+  const { runtimeClassName: name, hostUsers } = pod.spec;
+  // A sandbox outlives its class.
+  const handler =
+    sandbox?.handler ??
+    (name ? (await client.get<RuntimeClass>(runtimeClasses, undefined, name)).handler : "");
+  if (hostUsers !== false) return { handler, ids: undefined };
+  const objection = userNamespaceObjection(pod, runtime.abilities, handler);
+  if (objection !== undefined) {
+    await context.lookForRuntimes?.();
+    throw new Error(objection);
+  }
+  const { claimIds } = await import("../users/user-namespaces.ts");
+  return { handler, ids: await claimIds(context, pod.metadata.uid ?? "") };
+}
+
+async function createSandbox(
+  context: AgentContext,
+  pod: Pod,
+  config: SandboxConfig,
+  handler: string,
+): Promise<string> {
   const { cgroups, runtime, startLimit } = context;
   try {
     await context.meter.cgroup("create", () => cgroups.create(pod, context.settings.current.podPidsLimit));
-    return await startLimit.use(() => runtime.runSandbox(config));
+    return await startLimit.use(() => runtime.runSandbox(config, handler));
   } catch (error) {
+    if (/no runtime for .* is configured/.test(errorText(error))) await context.lookForRuntimes?.();
     return failSandbox(context, pod, error);
   }
 }

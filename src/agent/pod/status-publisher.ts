@@ -7,6 +7,7 @@ import type { Clock, Logger } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
 import { isOwnCondition } from "../plan/pod-conditions.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
+import { isStatic } from "../plan/static-pod.ts";
 import { pods } from "../types.ts";
 import type { Pod, PodStatus } from "../types.ts";
 
@@ -14,7 +15,9 @@ export class StatusPublisher {
   #client: Client;
   #clock: Clock;
   #logger: Logger;
-  #pod: Pod;
+  /** The API's. For a static pod its mirror, while it has one. */
+  #pod: Pod | undefined;
+  readonly #isStatic: boolean;
   #wanted: PodStatus | undefined;
   #sent: PodStatus | undefined;
   #sentText = "";
@@ -25,12 +28,23 @@ export class StatusPublisher {
     this.#client = client;
     this.#clock = clock;
     this.#logger = logger;
-    this.#pod = pod;
+    this.#isStatic = isStatic(pod);
+    this.#pod = this.#isStatic ? undefined : pod;
     this.#sent = pod.status;
+  }
+
+  /** The mirror pod that shows a static pod's status from now on. */
+  mirrorIn(mirror: Pod | undefined): void {
+    if (mirror && mirror.metadata.uid === this.#pod?.metadata.uid) return this.observe(mirror);
+    this.#pod = mirror;
+    this.#sent = mirror?.status;
+    this.#sentText = "";
+    if (this.#wanted) this.publish(this.#wanted);
   }
 
   /** The API's newest state of the pod, so that what others changed back is written again. */
   observe(pod: Pod): void {
+    if (isStatic(pod)) return;
     this.#pod = pod;
     if (this.#running || !this.#sent || !this.#wanted || agrees(pod.status, this.#sent)) return;
     if (isTerminal(pod.status?.phase)) return;
@@ -41,7 +55,7 @@ export class StatusPublisher {
 
   publish(status: PodStatus): void {
     this.#wanted = status;
-    if (JSON.stringify(status) === this.#sentText) return;
+    if (!this.#pod || JSON.stringify(status) === this.#sentText) return;
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
       if (!this.#gone && this.#wanted) this.publish(this.#wanted);
@@ -60,17 +74,20 @@ export class StatusPublisher {
 
   async #run(): Promise<void> {
     let failures = 0;
-    while (!this.#gone && this.#wanted) {
+    while (!this.#gone && this.#wanted && this.#pod) {
+      const { namespace, name, uid } = this.#pod.metadata;
       const status = this.#wanted;
       const text = JSON.stringify(status);
       if (text === this.#sentText) return;
       try {
         await this.patch(statusPatch(this.#sent, status));
+        if (uid !== this.#pod?.metadata.uid) continue;
         this.#sent = status;
         this.#sentText = text;
         failures = 0;
       } catch (error) {
-        if (error instanceof StatusError && (error.code === 404 || error.code === 409)) {
+        // The next mirror pod is on its way.
+        if (!this.#isStatic && error instanceof StatusError && (error.code === 404 || error.code === 409)) {
           this.#gone = error.code === 404;
           // A conflict means another pod of the same name: this one is gone.
           if (error.code === 409 && failures++ > 2) this.#gone = true;
@@ -79,7 +96,7 @@ export class StatusPublisher {
         failures++;
         const delayMs = Math.min(200 * 2 ** failures, 5_000);
         this.#logger.debug("writing a pod's status failed, will be tried again", {
-          pod: `${this.#pod.metadata.namespace}/${this.#pod.metadata.name}`,
+          pod: `${namespace}/${name}`,
           error: String(error),
         });
         await new Promise<void>((resolve) => {
@@ -91,6 +108,7 @@ export class StatusPublisher {
 
   /** One try with a strategic merge patch of the status. */
   async patch(status: object): Promise<void> {
+    if (!this.#pod) return;
     const { namespace, name, uid } = this.#pod.metadata;
     const patch = { metadata: { uid }, status };
     await this.#client.patch(pods, namespace, name ?? "", "strategic", patch, { subresource: "status" });

@@ -13,6 +13,7 @@ import type { Eviction } from "../plan/eviction.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
 import { preempted, preemptedCondition } from "../plan/preemption.ts";
 import { isRunning } from "../plan/runtime-view.ts";
+import { isStatic } from "../plan/static-pod.ts";
 import { deadlineExceeded, deadlineLeftMs, gracePeriodSeconds } from "../plan/termination.ts";
 import type { Pod, PodStatus } from "../types.ts";
 import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
@@ -105,6 +106,11 @@ export class PodWorker {
     }
     this.#watchDeadline();
     this.poke();
+  }
+
+  /** The mirror pod that shows this static pod from now on. */
+  mirrorIn(mirror: Pod | undefined): void {
+    this.#reporter.mirrorIn(mirror);
   }
 
   /** The API has removed the pod (or never had it): stop it and leave nothing behind. */
@@ -276,7 +282,7 @@ export class PodWorker {
     const { admission, cache } = this.#context;
     const view = await cache.refresh(this.uid);
     this.#reporter.report();
-    const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? 1;
+    const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? (isStatic(this.pod) ? undefined : 1);
     const ownGrace = this.#removed ? removedGrace : undefined;
     this.#stopGraceSeconds = this.#graceSeconds(ownGrace);
     await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);

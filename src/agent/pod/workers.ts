@@ -1,10 +1,11 @@
 /**
- * One worker per pod of this node. The pods come from the API, what runs comes from the runtime; a pod that only the
+ * One worker per pod of this node. The pods come from the API or from files, what runs comes from the runtime; a pod that only the
  * runtime knows is stopped and removed, one that both know is adopted as it is.
  */
 import type { Informer } from "#client/types.ts";
 import type { AgentContext } from "../context.ts";
 import { removeLogsExcept } from "../log-directories.ts";
+import { mirroredUid } from "../plan/static-pod.ts";
 import type { Pod } from "../types.ts";
 import { releasePod } from "./clean-up.ts";
 import { PodWorker } from "./worker.ts";
@@ -12,11 +13,18 @@ import { PodWorker } from "./worker.ts";
 export class PodWorkers {
   readonly #context: AgentContext;
   readonly #workers = new Map<string, PodWorker>();
+  /** By uid, who waits for the end of a static pod. */
+  readonly #dismissals = new Map<string, () => void>();
   #isFollowing = false;
   #closed = false;
 
   constructor(context: AgentContext) {
     this.#context = context;
+    context.cache.onChange((uid) => {
+      const worker = this.get(uid);
+      if (worker) worker.poke();
+      else if (this.#isFollowing) this.#removeOrphans();
+    });
   }
 
   /** Every pod of the node has its worker. */
@@ -46,24 +54,34 @@ export class PodWorkers {
     for (const worker of this.#workers.values()) worker.imageArrived(name);
   }
 
+  /** The pod as it is wanted now. */
+  run(pod: Pod): void {
+    (this.get(pod.metadata.uid ?? "") ?? this.#add(pod)).update(pod);
+  }
+
+  /** Ends a static pod. Resolves when nothing of it is left. */
+  dismiss(pod: Pod): Promise<void> {
+    const uid = pod.metadata.uid ?? "";
+    (this.get(uid) ?? this.#add(pod)).remove();
+    return new Promise((resolve) => {
+      this.#dismissals.set(uid, resolve);
+    });
+  }
+
   /** Begins with the informer's first list. Never rejects. */
   async follow(pods: Informer<Pod>): Promise<void> {
-    const { cache, logger, references } = this.#context;
+    const { logger, references } = this.#context;
     await pods.whenSynced();
     if (this.#closed) return;
     // All that were admitted before hold their share before the first new one is judged; of those the oldest goes first.
     const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? "");
     const workers = pods
       .list()
+      .filter((pod) => mirroredUid(pod) === undefined)
       .toSorted((a, b) => createdMs(a) - createdMs(b))
       .map((pod) => ({ pod, worker: this.#add(pod) }));
     for (const { pod, worker } of workers) worker.update(pod);
     pods.onChange((pod, old) => this.#onPod(pod, old));
-    cache.onChange((uid) => {
-      const worker = this.get(uid);
-      if (worker) worker.poke();
-      else this.#removeOrphans();
-    });
     references.onChange((uids) => {
       for (const uid of uids) this.get(uid)?.poke();
     });
@@ -84,12 +102,16 @@ export class PodWorkers {
     if (this.#closed) return;
     // Also where the name was deleted and made again between two looks.
     if (old && old.metadata.uid !== pod?.metadata.uid) this.get(old.metadata.uid ?? "")?.remove();
-    if (pod) (this.get(pod.metadata.uid ?? "") ?? this.#add(pod)).update(pod);
+    if (pod && mirroredUid(pod) === undefined) this.run(pod);
   }
 
   #add(pod: Pod): PodWorker {
     const uid = pod.metadata.uid ?? "";
-    const worker = new PodWorker(this.#context, pod, () => this.#workers.delete(uid));
+    const worker = new PodWorker(this.#context, pod, () => {
+      this.#workers.delete(uid);
+      this.#dismissals.get(uid)?.();
+      this.#dismissals.delete(uid);
+    });
     this.#workers.set(uid, worker);
     return worker;
   }

@@ -8,6 +8,7 @@ import type { Mount } from "../cri/messages.ts";
 import type { AgentPaths } from "../paths.ts";
 import { ContainerConfigError } from "../plan/environment.ts";
 import { expand } from "../plan/expansion.ts";
+import { isRecursiveReadOnly } from "../plan/runtime-abilities.ts";
 import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ImageVolumeError } from "./image-volumes.ts";
@@ -22,6 +23,7 @@ export interface ContainerMountsInput {
   volumes: ReadonlyMap<string, string>;
   environment: ReadonlyMap<string, string>;
   paths: AgentPaths;
+  hasRecursiveReadOnly?: boolean;
 }
 
 export async function containerMounts(input: ContainerMountsInput): Promise<Mount[]> {
@@ -32,10 +34,6 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
   for (const [index, wanted] of (container.volumeMounts ?? []).entries()) {
     const volume = pod.spec.volumes?.find(({ name }) => name === wanted.name);
     const isWritten = volume !== undefined && isMadeOfObjects(volume);
-    if (wanted.recursiveReadOnly === "Enabled")
-      throw new ContainerConfigError(
-        `volume ${JSON.stringify(wanted.name)} requested recursive read-only mode, which is not implemented`,
-      );
     const isImage = volume?.image !== undefined;
     const mount = {
       containerPath: resolve("/", wanted.mountPath),
@@ -43,6 +41,7 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
       readonly:
         isWritten || isImage || wanted.readOnly === true || volume?.persistentVolumeClaim?.readOnly === true,
       propagation: propagations[wanted.mountPropagation ?? "None"] ?? "PROPAGATION_PRIVATE",
+      ...(isRecursiveReadOnly(wanted, input.hasRecursiveReadOnly === true) && { recursiveReadOnly: true }),
     };
     mounts.push(mount);
     if (isWritten) written.add(mount);

@@ -1,5 +1,6 @@
 /** Settings of this node that change while it runs. A new node finds them in its data directory at its first start. */
 import { readConfigFile } from "#apiconfig/input-file.ts";
+import { isProgram } from "#client/host-paths.ts";
 import { changeNodeSettings } from "#cluster/node-settings.ts";
 import type { NodeTaint, TaintChange } from "#cluster/node-taints.ts";
 import { taintId, taintText } from "#cluster/node-taints.ts";
@@ -94,6 +95,26 @@ const registries: Group = {
   },
 };
 
+const runtimes: Group = {
+  name: "runtimes",
+  keys: ["runtimes"],
+  roles: runningPods,
+  prepare({ runtimes = {} }, { dataDir, warn }) {
+    for (const [handler, { program }] of Object.entries(runtimes))
+      if (program !== undefined && !isProgram(program))
+        warn(`runtime ${handler}: ${program} is no program; its pods wait until it is`);
+    return {
+      facts: Object.entries(runtimes).map(([id, each]) => ({
+        id,
+        text: `${id}=${each.program ?? each.type ?? "runc"}`,
+        digest: digestOf(each),
+      })),
+      needsRestart: true,
+      write: () => changeNodeSettings(dataDir, { runtimes }),
+    };
+  },
+};
+
 const kubeletConfig: Group = {
   name: "kubelet-config",
   keys: ["kubelet-config"],
@@ -111,4 +132,4 @@ const kubeletConfig: Group = {
   }),
 };
 
-export const nodeGroups = [labels, taints, certificateNames, registries, kubeletConfig];
+export const nodeGroups = [labels, taints, certificateNames, registries, runtimes, kubeletConfig];

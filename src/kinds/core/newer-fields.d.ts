@@ -62,7 +62,24 @@ declare module "kubernetes-types/core/v1.d.ts" {
   interface ServiceSpec {
     trafficDistribution?: string;
   }
+  interface LinuxContainerUser {
+    uid: number;
+    gid: number;
+    supplementalGroups?: number[];
+  }
+  interface ResourceStatus {
+    name: string;
+    resources?: { resourceID: string; health?: string; message?: string }[];
+  }
+  interface ContainerStatus {
+    user?: { linux?: LinuxContainerUser };
+    allocatedResourcesStatus?: ResourceStatus[];
+  }
+  interface NodeRuntimeHandlerFeatures {
+    userNamespaces?: boolean;
+  }
   interface NodeStatus {
+    features?: { supplementalGroupsPolicy?: boolean };
     declaredFeatures?: string[];
   }
 }

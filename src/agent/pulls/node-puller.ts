@@ -1,0 +1,41 @@
+/** The image puller of a real node: with the node's settings, its records of pulls, and its credential providers. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { isSwitchedOn, privateImagesKey } from "#client/cluster-settings.ts";
+import type { AgentContext } from "../context.ts";
+import { ImagePuller } from "../image-puller.ts";
+import type { NodeLogins, SharedImages } from "../image-puller.ts";
+import type { CredentialProviders } from "./credential-providers.ts";
+import { PullRecords } from "./pull-records.ts";
+
+export interface PullOptions {
+  registryLogins?: NodeLogins;
+  /** Has CredentialProviderConfig files, and their programs in `bin`. It need not exist. */
+  credentialProviderDir?: string;
+}
+
+export function nodePuller(
+  context: Pick<AgentContext, "client" | "clock" | "paths" | "runtime" | "settings" | "tokens">,
+  shared: SharedImages | undefined,
+  { registryLogins, credentialProviderDir: directory }: PullOptions,
+): ImagePuller {
+  const { client, clock, paths, runtime } = context;
+  const settings = () => context.settings.current;
+  let providers: Promise<CredentialProviders> | undefined;
+  return new ImagePuller(runtime, clock, shared, registryLogins, {
+    settings,
+    records: new PullRecords({
+      directory: join(paths.dataDir, "image_manager"),
+      settings,
+      isDefault: () => isSwitchedOn(client, privateImagesKey).catch(() => true),
+      imageIds: async () => (await runtime.listImages()).map(({ id }) => id),
+    }),
+    async provided(image, pod, onProblem) {
+      if (directory === undefined || !existsSync(directory)) return [];
+      providers ??= import("./credential-providers.ts").then(
+        (part) => new part.CredentialProviders(context, directory),
+      );
+      return (await providers).loginsFor(image, pod, onProblem);
+    },
+  });
+}

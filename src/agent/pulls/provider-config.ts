@@ -1,0 +1,73 @@
+/** Reads the kubelet's CredentialProviderConfig: which programs know logins for which images. */
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { choiceErrors, parseConfig } from "#apiconfig/config-file.ts";
+import { readConfigFile } from "#apiconfig/input-file.ts";
+import type { Decoded } from "#apiconfig/layout.ts";
+import type { FieldError } from "#kinds/field-error.ts";
+import { forbidden, invalid, required } from "#kinds/field-error.ts";
+
+const providerLayout = {
+  name: "string",
+  matchImages: ["string"],
+  defaultCacheDuration: "duration",
+  apiVersion: "string",
+  args: ["string"],
+  env: [{ name: "string", value: "string" }],
+  tokenAttributes: {
+    serviceAccountTokenAudience: "string",
+    cacheType: "string",
+    requireServiceAccount: "boolean",
+    requiredServiceAccountAnnotationKeys: ["string"],
+    optionalServiceAccountAnnotationKeys: ["string"],
+  },
+} as const;
+
+type Given = Decoded<typeof providerLayout>;
+export type Provider = Given &
+  Required<Pick<Given, "name" | "matchImages" | "defaultCacheDuration" | "apiVersion">>;
+
+const versions = ["v1", "v1beta1", "v1alpha1"];
+const protocols = versions.map((each) => `credentialprovider.kubelet.k8s.io/${each}`);
+
+/** Of all YAML and JSON files in the directory, in the order of their names. Throws ConfigFileError. */
+export function readProviders(directory: string): Provider[] {
+  const names = new Set<string>();
+  return readdirSync(directory)
+    .filter((name) => /^[^.].*\.(ya?ml|json)$/.test(name))
+    .sort()
+    .flatMap((name) => {
+      const { providers = [] } = parseConfig(readConfigFile(join(directory, name)), {
+        kind: "CredentialProviderConfig",
+        apiVersions: versions.map((each) => `kubelet.config.k8s.io/${each}`),
+        layout: { providers: [providerLayout] } as const,
+        validate: (value) =>
+          (value.providers ?? []).flatMap((each, index) => [...errorsOf(each, `providers[${index}]`, names)]),
+      });
+      return providers as Provider[];
+    });
+}
+
+function* errorsOf(provider: Given, path: string, names: Set<string>): Generator<FieldError> {
+  const {
+    name = "",
+    matchImages = [],
+    defaultCacheDuration = -1,
+    apiVersion,
+    tokenAttributes: token,
+  } = provider;
+  if (!/^[^/ ]+$/.test(name) || name === "." || name === "..")
+    yield invalid(`${path}.name`, name, "must be the name of a file");
+  if (names.has(name)) yield invalid(`${path}.name`, name, "another provider has this name");
+  names.add(name);
+  yield* choiceErrors(`${path}.apiVersion`, apiVersion, token ? protocols.slice(0, 1) : protocols);
+  if (matchImages.length === 0) yield required(`${path}.matchImages`, "at least one");
+  if (defaultCacheDuration < 0) yield required(`${path}.defaultCacheDuration`, "0s or more");
+  if (!token) return;
+  const below = `${path}.tokenAttributes`;
+  for (const field of ["serviceAccountTokenAudience", "requireServiceAccount"] as const)
+    if ((token[field] ?? "") === "") yield required(`${below}.${field}`, "");
+  yield* choiceErrors(`${below}.cacheType`, token.cacheType, ["ServiceAccount", "Token"]);
+  if (!token.requireServiceAccount && token.requiredServiceAccountAnnotationKeys?.length)
+    yield forbidden(`${below}.requiredServiceAccountAnnotationKeys`, "needs requireServiceAccount");
+}

@@ -1,0 +1,69 @@
+/** Makes a static pod of a file's text, as the kubelet does, and the mirror pod of that. */
+import { hash } from "node:crypto";
+import { referredResource } from "#auth/pod-references.ts";
+import type { ConfigFile } from "#apiconfig/input-file.ts";
+import { isObject } from "#base/json.ts";
+import { mirrorKey } from "#kinds/core/pod-annotations.ts";
+import { pod as podKind } from "#kinds/core/pod.ts";
+import { decode } from "#kinds/decode.ts";
+import { dnsLabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
+import { parseYaml } from "#wire/yaml/read.ts";
+import { fileSource, sourceAnnotation } from "../plan/static-pod.ts";
+import type { Node, Pod } from "../types.ts";
+
+/** Its uid follows from the path and from what the text says, so a changed file is another pod. Throws what is wrong. */
+export function staticPodOf({ path, text }: ConfigFile, nodeName: string): Pod {
+  const { value } = parseYaml(Buffer.from(text));
+  if (!isObject(value) || value["apiVersion"] !== "v1" || value["kind"] !== "Pod")
+    throw new Error("it must have apiVersion v1 and kind Pod");
+  const uid = hash("sha256", JSON.stringify([value, nodeName, path])).slice(0, 32);
+  const { object, errors } = decode(podKind.schemaName, value);
+  if (errors[0] !== undefined) throw new Error(errors[0]);
+  const { metadata: given = {}, spec } = object as Partial<Pod>;
+  if (!given.name) throw new Error("metadata.name: Required value");
+  const { [mirrorKey]: _, ...annotations } = given.annotations ?? {};
+  const pod: Pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: {
+      name: `${given.name}-${nodeName}`,
+      namespace: given.namespace || "default",
+      uid,
+      ...(given.labels && { labels: given.labels }),
+      annotations: { ...annotations, "kubernetes.io/config.hash": uid, [sourceAnnotation]: fileSource },
+    },
+    spec: {
+      containers: [],
+      ...spec,
+      nodeName,
+      tolerations: [...(spec?.tolerations ?? []), { operator: "Exists", effect: "NoExecute" }],
+    },
+  };
+  podKind.applyDefaults?.(pod);
+  podKind.dropDisabledFields?.(pod);
+  const [problem] = problemsOf(pod);
+  if (problem !== undefined) throw new Error(problem);
+  return pod;
+}
+
+export function mirrorPodOf(pod: Pod, node: Node): Pod {
+  const { uid = "", annotations, ...metadata } = pod.metadata;
+  const { name = "", uid: nodeUid = "" } = node.metadata;
+  return {
+    ...pod,
+    metadata: {
+      ...metadata,
+      annotations: { ...annotations, [mirrorKey]: uid },
+      ownerReferences: [{ apiVersion: "v1", kind: "Node", name, uid: nodeUid, controller: true }],
+    },
+  };
+}
+
+function* problemsOf(pod: Pod): Generator<string> {
+  const { name = "", namespace = "" } = pod.metadata;
+  for (const each of dnsSubdomainErrors(name)) yield `metadata.name: ${each}`;
+  for (const each of dnsLabelErrors(namespace)) yield `metadata.namespace: ${each}`;
+  for (const { field, message } of podKind.validate?.(pod) ?? []) yield `${field}: ${message}`;
+  const referred = referredResource(pod);
+  if (referred !== undefined) yield `static pods may not reference ${referred}`;
+}
