@@ -9,6 +9,7 @@ import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
 import { bringEarlierCommits } from "../e2e/upgrade/releases.ts";
 import { clients, commandLines, objectStorage } from "./clients.ts";
+import { bringContainerd2, ociRuntimes } from "./newer-runtimes.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
 import { registryCache } from "./registry-program.ts";
@@ -43,6 +44,10 @@ bring(commandLines, "kubectl and Helm (30 MB)");
 bring(objectStorage, "MinIO (33 MB)");
 bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
 bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
+if (process.env["TRIVET_TESTS"] === "long" && canHavePrograms) {
+  bring(ociRuntimes, "runc and crun (10 MB)");
+  await bringContainerd2();
+}
 await bringEarlierCommits();
 
 console.log("the programs that Trivet's packages carry:");

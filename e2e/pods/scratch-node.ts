@@ -6,9 +6,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { startAgent } from "#agent/agent.ts";
 import { Cgroups } from "#agent/cgroups.ts";
+import type { Containerd } from "#agent/containerd.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { nodes, serviceAccounts } from "#agent/types.ts";
 import { freePort } from "#base/free-port.test-suite.ts";
+import type { HttpHandler } from "#base/http.ts";
 import { trivetNodesGroup } from "#base/node-users.ts";
 import { createClient } from "#client/client.ts";
 import type { Client } from "#client/types.ts";
@@ -34,6 +36,8 @@ export interface ScratchNode {
   directory: string;
   /** Stops the agent, does the work, and starts another agent. */
   withoutAgent(work: () => Promise<unknown>): Promise<void>;
+  /** Does the work while the API refuses the agent's connections. */
+  withoutApi(work: (withoutAgent: ScratchNode["withoutAgent"]) => Promise<unknown>): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -41,6 +45,8 @@ interface Ground {
   directory: string;
   plane: ControlPlane;
   socket: string;
+  containerd: Containerd;
+  isCutOff: boolean;
 }
 
 /** Resolves when the node takes pods. `settings`: more of its AgentOptions or KubeletConfiguration. */
@@ -53,7 +59,7 @@ export async function startScratchNode(program: "trivet" | "kubelet", settings =
     let agent = await start();
     undo.defer(() => agent.close());
     const runtime = undo.adopt(new RuntimeClient(ground.socket), (each) => each.close());
-    const client = clientOf(ground.plane, "admin", "system:masters");
+    const client = clientOf(ground.plane.api.handler, "admin", "system:masters");
     await waitFor("the node is Ready", async () => {
       await client.get(serviceAccounts, "default", "default");
       return !JSON.stringify((await client.get(nodes, undefined, nodeName))["spec"]).includes("not-ready");
@@ -63,15 +69,20 @@ export async function startScratchNode(program: "trivet" | "kubelet", settings =
         cause: error,
       });
     });
+    const withoutAgent: ScratchNode["withoutAgent"] = async (work) => {
+      await agent.close();
+      await work();
+      agent = await start();
+    };
     return {
       client,
       kubeconfigPath: ground.plane.kubeconfigPath,
       runtime,
       directory: ground.directory,
-      async withoutAgent(work) {
-        await agent.close();
-        await work();
-        agent = await start();
+      withoutAgent,
+      async withoutApi(work) {
+        ground.isCutOff = true;
+        await work(withoutAgent).finally(() => (ground.isCutOff = false));
       },
       close: () => undo.disposeAsync(),
     };
@@ -109,23 +120,30 @@ async function prepare(undo: AsyncDisposableStack): Promise<Ground> {
   await onLoopback("add");
   undo.defer(() => onLoopback("del"));
   mkdirSync(join(directory, "logs"));
-  return { directory, plane, socket: containers.containerd.socket };
+  return {
+    directory,
+    plane,
+    socket: containers.containerd.socket,
+    containerd: containers.containerd,
+    isCutOff: false,
+  };
 }
 
-function clientOf(plane: ControlPlane, name: string, ...groups: string[]): Client {
+function clientOf(transport: HttpHandler, name: string, ...groups: string[]): Client {
   const user = { name, groups: [...groups, "system:authenticated"] };
-  return createClient({ transport: plane.api.handler, userAgent: "test", user });
+  return createClient({ transport, userAgent: "test", user });
 }
 
-function startTrivet(
-  { directory, plane, socket }: Ground,
-  settings: object,
-): Promise<{ close(): Promise<void> }> {
+function startTrivet(ground: Ground, settings: object): Promise<{ close(): Promise<void> }> {
+  const { directory, plane, socket, containerd } = ground;
+  const transport: HttpHandler = (request) =>
+    ground.isCutOff ? Promise.reject(new Error("connection refused")) : plane.api.handler(request);
   return startAgent({
-    client: clientOf(plane, `system:node:${nodeName}`, "system:nodes", trivetNodesGroup),
+    client: clientOf(transport, `system:node:${nodeName}`, "system:nodes", trivetNodesGroup),
     nodeName,
     nodeIPs: [nodeAddress],
     containerdSocket: socket,
+    lookForRuntimes: () => containerd.renew(),
     dataDir: join(directory, "agent"),
     logDir: join(directory, "logs"),
     cgroupParent,

@@ -18,7 +18,11 @@ export interface Apt {
 const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const opened = new Map<string, Promise<Apt>>();
 
-export function openApt(build: Build, suite: string, architecture: Architecture): Promise<Apt> {
+export function openApt(
+  build: Pick<Build, "workDir">,
+  suite: string,
+  architecture: Architecture,
+): Promise<Apt> {
   const home = join(build.workDir, `apt-${suite}-${architecture}`);
   const apt = opened.get(home) ?? readIndex(home, suite, architecture);
   opened.set(home, apt);

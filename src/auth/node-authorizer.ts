@@ -3,6 +3,7 @@
  * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). What it writes is limited by NodeRestriction.
  */
 import { addonsName, addonsNamespace } from "#base/node-addons.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import { nodeNameOf, trivetNodesGroup } from "#base/node-users.ts";
 import { catalogueName, catalogueNamespace } from "#base/shared-images.ts";
 import { qualified } from "#base/status.ts";
@@ -17,7 +18,7 @@ import { selectedValue } from "./selectors.ts";
 
 const kubeletRules = defaultClusterRoles.find(({ name }) => name === "system:node")!.rules.map(expandRule);
 
-/** For the overlay, Services, network policies, the node's own part of the DNS Service, shared images, and which add-ons are enabled. */
+/** For the overlay, Services, network policies, the node's own part of the DNS Service, shared images, and which add-ons and defaults are on. */
 const trivetRules = [
   ["get,list,watch | core | namespaces,nodes,pods"],
   ["get,list,watch | discovery.k8s.io | endpointslices"],
@@ -25,6 +26,7 @@ const trivetRules = [
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
   [`get | core | configmaps | ${addonsName}`, addonsNamespace],
+  [`get | core | configmaps | ${settingsName}`, settingsNamespace],
 ].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));
 
 const reads = ["get", "list", "watch"];

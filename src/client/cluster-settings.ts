@@ -20,8 +20,14 @@ export async function readPodFailover(client: Client): Promise<number | undefine
   return podFailoverIn(await readSettings(client));
 }
 
+/** For a node. API servers of 0.1.0 don't let it read the settings, and have no such switches. */
 export async function isSwitchedOn(client: Client, key: string): Promise<boolean> {
-  return (await readSettings(client))?.[key] === "on";
+  try {
+    return (await readSettings(client))?.[key] === "on";
+  } catch (error) {
+    if (error instanceof StatusError && error.reason === "Forbidden") return false;
+    throw error;
+  }
 }
 
 export async function readSettings(client: Client): Promise<Settings["data"]> {

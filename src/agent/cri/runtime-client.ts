@@ -54,13 +54,21 @@ export class RuntimeClient {
   /** The runtime's conditions: RuntimeReady, NetworkReady, and any of its own. */
   async conditions(): Promise<RuntimeCondition[]> {
     type Status = RuntimeAbilities & { status: { conditions: RuntimeCondition[] } | null };
-    const { status, runtimeHandlers, features } = await call<Status>(this.#runtime, "Status", { verbose: false }, 5_000);
+    const { status, runtimeHandlers, features } = await call<Status>(
+      this.#runtime,
+      "Status",
+      { verbose: false },
+      5_000,
+    );
     this.abilities = { runtimeHandlers, features };
     return status?.conditions ?? [];
   }
 
   async runSandbox(config: SandboxConfig, runtimeHandler = ""): Promise<string> {
-    const response = await call<{ podSandboxId: string }>(this.#runtime, "RunPodSandbox", { config, runtimeHandler });
+    const response = await call<{ podSandboxId: string }>(this.#runtime, "RunPodSandbox", {
+      config,
+      runtimeHandler,
+    });
     return response.podSandboxId;
   }
 

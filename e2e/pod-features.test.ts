@@ -1,0 +1,171 @@
+/** Static pods, RuntimeClasses and the logins of pulls, on the machine's own containerd. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { podNameLabel } from "#agent/cri/labels.ts";
+import { pods, runtimeClasses, secrets } from "#agent/types.ts";
+import type { Pod } from "#agent/types.ts";
+import { privateImagesKey, writeSetting } from "#client/cluster-settings.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { missingContainers } from "./containers.ts";
+import { waitFor } from "./harness.ts";
+import { startRegistry } from "./pod-files/registry.ts";
+import { eventOf, podWhen, removePod, runPod, shellIn } from "./pods/observing.ts";
+import { createPod } from "./pods/play.ts";
+import { nodeName, startScratchNode } from "./pods/scratch-node.ts";
+import type { ScratchNode } from "./pods/scratch-node.ts";
+import { has, idle, isReady, main, waits } from "./pods/story.ts";
+
+describe("a node's pods", { skip: missingContainers }, () => {
+  const stack = new AsyncDisposableStack();
+  let node: ScratchNode;
+  let own: string;
+
+  before(async () => {
+    own = stack.adopt(mkdtempSync("/tmp/trivet-features-"), (path) => rmSync(path, { recursive: true }));
+    for (const name of ["manifests", "bin"]) mkdirSync(join(own, name));
+    process.env["PATH"] += `:${own}/bin`;
+    const settings = { staticPodPath: join(own, "manifests"), seccompDefault: true };
+    node = await startScratchNode("trivet", { settings, credentialProviderDir: join(own, "providers") });
+    stack.defer(() => node.close());
+  });
+  after(() => stack.disposeAsync());
+
+  function writeManifest(word: string): void {
+    const spec = main(idle, { env: [{ name: "WORD", value: word }] });
+    const pod = { apiVersion: "v1", kind: "Pod", metadata: { name: "own" }, spec };
+    writeFileSync(join(own, "manifests/own.json"), JSON.stringify(pod));
+  }
+
+  test("from files have mirror pods, follow their files, and need no API", async () => {
+    const name = `own-${nodeName}`;
+    const says = (word: string) =>
+      waitFor(word, async () => {
+        const pod = await podWhen(node, name, isReady);
+        return (await shellIn(node, pod, "echo $WORD")) === word && pod;
+      });
+    const containerOf = (pod: Pod) => pod.status?.containerStatuses?.[0]?.containerID;
+    const running = async () =>
+      (await node.runtime.listContainers({ [podNameLabel]: name })).filter(
+        ({ state }) => state === "CONTAINER_RUNNING",
+      );
+    writeManifest("one");
+    const first = await says("one");
+    assert.equal(first.metadata.ownerReferences?.[0]?.name, nodeName);
+    assert.equal(await shellIn(node, first, "grep ^Seccomp: /proc/1/status"), "Seccomp:\t2");
+
+    await node.client.delete(pods, "default", name);
+    const again = await waitFor("the next mirror pod", async () => {
+      const pod = await says("one");
+      return pod.metadata.uid !== first.metadata.uid && pod;
+    });
+    assert.equal(containerOf(again), containerOf(first));
+
+    writeFileSync(join(own, "manifests/own.json"), "{");
+    assert.match(
+      await eventOf(node, nodeName, "InvalidStaticPod"),
+      /^can't process config file ".*own.json"/,
+    );
+    assert.equal(containerOf(await says("one")), containerOf(first));
+
+    await node.withoutApi(async (restartAgent) => {
+      await restartAgent(async () => writeManifest("two"));
+      await waitFor("the changed pod", async () => {
+        const now = await running();
+        return now.length === 1 && `containerd://${now[0]!.id}` !== containerOf(first);
+      });
+    });
+    const second = await says("two");
+    await node.withoutAgent(() => Promise.resolve());
+    assert.equal(containerOf(await says("two")), containerOf(second));
+
+    rmSync(join(own, "manifests/own.json"));
+    await waitFor(
+      "its end",
+      async () => (await running()).length + (await node.client.list(pods)).items.length === 0,
+    );
+  });
+
+  test("run with the runtime of their class, also one that is installed later", async () => {
+    const bystander = await runPod(node, "bystander", {});
+    await node.client.create(runtimeClasses, { metadata: { name: "gpu" }, handler: "nvidia" });
+    await createPod(node, "classy", { spec: { runtimeClassName: "gpu" } });
+    assert.match(
+      await eventOf(node, "classy", "FailedCreatePodSandBox"),
+      /no runtime for "nvidia" is configured/,
+    );
+    const script = `#!/bin/sh\necho "$@" >> ${own}/calls\nexec ${findProgram("runc")} "$@"\n`;
+    writeFileSync(join(own, "bin/nvidia-container-runtime"), script, { mode: 0o755 });
+    const { status } = await podWhen(node, "classy", isReady);
+    const id = status!.containerStatuses![0]!.containerID!.replace("containerd://", "");
+    assert.match(readFileSync(join(own, "calls"), "utf8"), new RegExp(`create .*${id}`));
+    assert.equal(await shellIn(node, bystander, "echo alive"), "alive");
+    await removePod(node, "classy");
+  });
+
+  test("wait with the reason where the runtime is too old for them", async (t) => {
+    if ((await node.runtime.version()).runtimeVersion.match(/^v?[2-9]/)) return t.skip("needs containerd 1");
+    const mounting = (recursiveReadOnly: string) => ({
+      volumes: [{ name: "v", emptyDir: {} }],
+      ...main(idle, { volumeMounts: [{ name: "v", mountPath: "/v", readOnly: true, recursiveReadOnly }] }),
+    });
+    await createPod(node, "users", { spec: { hostUsers: false } });
+    const [must, may] = await Promise.all([
+      runPod(node, "must", mounting("Enabled"), waits("CreateContainerConfigError")),
+      runPod(node, "may", mounting("IfPossible")),
+    ]);
+    assert.match(
+      JSON.stringify(must.status),
+      /recursive read-only mode, but it is not supported by the runtime/,
+    );
+    assert.equal(may.status?.containerStatuses?.[0]?.volumeMounts?.[0]?.recursiveReadOnly, "Disabled");
+    assert.equal(
+      await eventOf(node, "users", "FailedCreatePodSandBox"),
+      "Failed to create pod sandbox: can't set `spec.hostUsers: false`, runtime does not support user namespaces",
+    );
+  });
+
+  test("get a private image by a login of their own or of a provider, not by another pod's", async () => {
+    const registry = await startRegistry(stack, "me:secret");
+    const hosts = join(node.directory, "containerd/certs.d", registry);
+    mkdirSync(hosts, { recursive: true });
+    writeFileSync(join(hosts, "hosts.toml"), `server = "http://${registry}"\n[host]\n`);
+    const auths = { [registry]: { username: "me", password: "secret" } };
+    const data = { ".dockerconfigjson": btoa(JSON.stringify({ auths })) };
+    await node.client.create(secrets, { metadata: { name: "login", namespace: "default" }, data });
+    const image = `${registry}/private:1`;
+    const of = (imagePullPolicy: string, wanted = image) => ({
+      containers: [{ name: "main", image: wanted, imagePullPolicy }],
+    });
+    const imagePullSecrets = [{ name: "login" }];
+    await runPod(node, "owner", { ...of("IfNotPresent"), imagePullSecrets });
+    await runPod(node, "of-an-older-cluster", of("Never"));
+
+    await writeSetting(node.client, privateImagesKey, "on");
+    const { id } = (await node.runtime.imageStatus(image))!;
+    await Promise.all([
+      runPod(node, "friend", { ...of("Never"), imagePullSecrets }),
+      runPod(node, "stranger", of("Never"), waits("ErrImageNeverPull")),
+      runPod(node, "stranger-by-id", of("Never", id), waits("ErrImageNeverPull")),
+      runPod(
+        node,
+        "puller",
+        of("IfNotPresent"),
+        has("main", ({ state }) => /401|no basic auth/.test(state?.waiting?.message ?? "")),
+      ),
+    ]);
+
+    const apiVersion = "credentialprovider.kubelet.k8s.io/v1";
+    const answer = { apiVersion, kind: "CredentialProviderResponse", cacheKeyType: "Registry", auth: auths };
+    mkdirSync(join(own, "providers/bin"), { recursive: true });
+    writeFileSync(join(own, "providers/bin/site"), `#!/bin/sh\necho '${JSON.stringify(answer)}'\n`, {
+      mode: 0o755,
+    });
+    const providers = [{ name: "site", apiVersion, matchImages: [registry], defaultCacheDuration: "1m" }];
+    const config = { apiVersion: "kubelet.config.k8s.io/v1", kind: "CredentialProviderConfig", providers };
+    writeFileSync(join(own, "providers/config.json"), JSON.stringify(config));
+    await runPod(node, "provided", of("IfNotPresent"));
+    assert.match(await eventOf(node, "provided", "Pulled"), /^Successfully pulled|^Container image/);
+  });
+});

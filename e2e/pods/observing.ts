@@ -1,0 +1,62 @@
+/** Looks at the pods of a scratch node. */
+import { pods } from "#agent/types.ts";
+import type { Pod } from "#agent/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { waitFor } from "../harness.ts";
+import { createPod } from "./play.ts";
+import type { ScratchNode } from "./scratch-node.ts";
+import { isReady } from "./story.ts";
+import type { State, Story } from "./story.ts";
+
+export function podWhen({ client }: ScratchNode, name: string, state: State): Promise<Pod> {
+  return waitFor(`the state of ${name}`, async () => {
+    const pod = await client.get<Pod>(pods, "default", name);
+    if (!state(pod.status ?? {})) throw new Error(JSON.stringify(pod.status));
+    return pod;
+  });
+}
+
+/** Creates it, and waits until it is in the state. */
+export async function runPod(
+  node: ScratchNode,
+  name: string,
+  spec: Story["spec"],
+  state = isReady,
+): Promise<Pod> {
+  await createPod(node, name, spec && { spec });
+  return podWhen(node, name, state);
+}
+
+/** Resolves when it has gone from the node and the API. */
+export async function removePod({ client }: ScratchNode, name: string): Promise<void> {
+  await client.delete(pods, "default", name, { gracePeriodSeconds: 1 });
+  const fieldSelector = `metadata.name=${name}`;
+  await waitFor(
+    `the end of ${name}`,
+    async () => (await client.list(pods, { fieldSelector })).items.length === 0,
+  );
+}
+
+/** The message of an event about the object of this name. */
+export function eventOf({ client }: ScratchNode, name: string, reason: string): Promise<string> {
+  const fieldSelector = `involvedObject.name=${name},reason=${reason}`;
+  return waitFor(`the event ${reason} of ${name}`, async () => {
+    const { items } = await client.list<KubeObject & { message: string }>(
+      { ...pods, plural: "events" },
+      { fieldSelector },
+    );
+    return items[0]?.message;
+  });
+}
+
+/** What the script prints in an app container, without the last line's end. */
+export async function shellIn(
+  { runtime }: ScratchNode,
+  { status }: Pod,
+  script: string,
+  index = 0,
+): Promise<string> {
+  const id = status?.containerStatuses?.[index]?.containerID?.replace("containerd://", "") ?? "";
+  const { stdout, stderr } = await runtime.execSync(id, ["sh", "-c", script], 0);
+  return `${stdout.toString()}${stderr.toString()}`.trimEnd();
+}
