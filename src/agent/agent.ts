@@ -5,6 +5,7 @@ import { LiveSettings } from "#agentconfig/settings.ts";
 import type { GivenSettings } from "#agentconfig/settings.ts";
 import { Metrics } from "#base/metrics.ts";
 import { kubernetesVersion } from "#base/version.ts";
+import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock, Logger, Random } from "#base/ports.ts";
@@ -14,6 +15,9 @@ import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { Client, Informer } from "#client/types.ts";
 import { PluginRegistry } from "#plugins/registry.ts";
+import type { VolumeContext } from "#volumes/context.ts";
+import { VolumeLayout } from "#volumes/layout.ts";
+import { PluginVolumes } from "#volumes/on-demand.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import { Cgroups } from "./cgroups.ts";
 import type { AgentContext } from "./context.ts";
@@ -69,6 +73,7 @@ export interface AgentOptions extends PullOptions {
   dataDir: string;
   /** What plugins know as /var/lib/kubelet. Default: `dataDir`. */
   kubeletDir?: string;
+  volumePlugins?: VolumeContext["morePlugins"];
   logger: Logger;
   clock?: Clock;
   random?: Random;
@@ -187,6 +192,20 @@ class NodeAgent implements Agent {
     this.#imageSharing =
       options.imageSharing &&
       new ImageSharing({ ...options.imageSharing, client, clock, logger, runtime, onImage });
+    const plugins = new PluginVolumes({
+      client,
+      clock,
+      logger,
+      recorder,
+      nodeName: options.nodeName,
+      layout: new VolumeLayout(paths.kubeletDir, paths.dataDir),
+      hasSeLinux: existsSync("/sys/fs/selinux/enforce"),
+      morePlugins: options.volumePlugins,
+      token: (pod, request) => tokens.withExpiry(pod, request),
+      meter: (operation, plugin) => meter.volumeMount(plugin, operation),
+      onMounted: (uid) => this.#workers.get(uid)?.poke(),
+      onRefusal: (uid, failure) => this.#workers.get(uid)?.reject(failure),
+    });
     this.#context = {
       client,
       clock,
@@ -227,7 +246,7 @@ class NodeAgent implements Agent {
         onWarning: (pod, name, reason, message) =>
           recordContainerEvent(this.#context, pod, name, { type: "Warning", reason, message }),
       }),
-      volumes: new VolumeManager({ client, runtime, paths, references, tokens, node, meter }),
+      volumes: new VolumeManager({ plugins, runtime, paths, references, tokens, node, meter }),
       references,
       tokens,
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
@@ -249,7 +268,7 @@ class NodeAgent implements Agent {
     this.#workers = new PodWorkers(this.#context);
     this.#plugins = new PluginRegistry({
       directory: join(paths.kubeletDir, "plugins_registry"),
-      handlers: {},
+      handlers: { CSIPlugin: () => plugins.csiHandler() },
       clock,
       logger,
     });
@@ -277,6 +296,7 @@ class NodeAgent implements Agent {
       statusIntervalMs: options.statusIntervalMs ?? 10_000,
       fencing: options.fencing,
       status: (old) => this.#status(old),
+      onNode: (node) => plugins.observe(node),
       onStatus: (before, after) => {
         for (const event of nodeEvents(options.nodeName, before, after)) this.#tell(event);
       },
@@ -354,6 +374,7 @@ class NodeAgent implements Agent {
     this.#services.stop();
     this.#registration.close();
     this.#plugins.close();
+    this.#context.volumes.plugins.close();
     const { cache, probes, references, runtime, recorder } = this.#context;
     cache.close();
     probes.close();

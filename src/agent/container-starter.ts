@@ -21,7 +21,7 @@ import { isStatic } from "./plan/static-pod.ts";
 import type { StartStep } from "./plan/sync-plan.ts";
 import { heldByFencing } from "./plan/sync-plan.ts";
 import type { Pod } from "./types.ts";
-import { containerMounts } from "./volumes/container-mounts.ts";
+import { containerMounts, volumeDevices } from "./volumes/container-mounts.ts";
 import { readEnvFiles } from "./volumes/env-files.ts";
 
 /** The container can't be started now. `reason` and message are shown in the pod's status. */
@@ -193,7 +193,7 @@ async function describe(
     environment,
     // Files keep their owners, whichever range the pod has got.
     mounts: mounts.map((mount) => ({ ...mount, ...(ids && { uidMappings: [ids], gidMappings: [ids] }) })),
-    devices: [],
+    devices: volumeDevices({ pod, container, volumes }),
     security,
     limits: containerLimits(pod.spec, container),
     oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),

@@ -47,14 +47,13 @@ export class AgentPaths {
     return join(this.pod(uid), "volumes", `kubernetes.io~${plugin}`, name);
   }
 
-  /** Exists once the volume has been given to the pod's fsGroup. */
-  ownershipMark(uid: string, volume: string): string {
-    return join(this.pod(uid), "owned-volumes", volume);
+  subPaths(uid: string): string {
+    return join(this.pod(uid), "volume-subpaths");
   }
 
   /** Where the sub-path of a container's mount number `index` is bound. */
   subPath(uid: string, volume: string, container: string, index: number): string {
-    return join(this.pod(uid), "volume-subpaths", volume, container, String(index));
+    return join(this.subPaths(uid), volume, container, String(index));
   }
 
   hosts(uid: string): string {

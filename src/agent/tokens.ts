@@ -5,6 +5,7 @@
 import type { Client } from "#client/types.ts";
 import type { Clock } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { timestamp } from "./plan/timestamp.ts";
 import { serviceAccounts } from "./types.ts";
 import type { Pod } from "./types.ts";
 
@@ -48,6 +49,12 @@ export class Tokens {
       if (kept && kept.expiresAtMs > nowMs) return kept.token;
       throw error;
     }
+  }
+
+  /** With its end, as CSI drivers are given it. */
+  async withExpiry(pod: Pod, source: TokenSource): Promise<{ token: string; expirationTimestamp: string }> {
+    const token = await this.get(pod, source);
+    return { token, expirationTimestamp: timestamp(this.#kept.get(tokenKey(pod, source))?.expiresAtMs ?? 0) };
   }
 
   /** The token that `get` fetched last. */

@@ -66,11 +66,5 @@ export const configMaps: ResourceName = { group: "", version: "v1", plural: "con
 export const secrets: ResourceName = { group: "", version: "v1", plural: "secrets" };
 export const services: ResourceName = { group: "", version: "v1", plural: "services" };
 export const serviceAccounts: ResourceName = { group: "", version: "v1", plural: "serviceaccounts" };
-export const persistentVolumes: ResourceName = { group: "", version: "v1", plural: "persistentvolumes" };
-export const persistentVolumeClaims: ResourceName = {
-  group: "",
-  version: "v1",
-  plural: "persistentvolumeclaims",
-};
 export const runtimeClasses: ResourceName = { group: "node.k8s.io", version: "v1", plural: "runtimeclasses" };
 export const leases: ResourceName = { group: "coordination.k8s.io", version: "v1", plural: "leases" };

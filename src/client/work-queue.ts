@@ -123,6 +123,20 @@ export class WorkQueue {
     }
   }
 
+  /** Works on each key as it comes, so that none waits for another. One whose work rejects comes back after its pause. */
+  async serve(work: (key: string) => Promise<void>): Promise<void> {
+    for (;;) {
+      const key = await this.take();
+      if (key === undefined) return;
+      void work(key)
+        .then(
+          () => this.forget(key),
+          () => this.addRateLimited(key),
+        )
+        .finally(() => this.done(key));
+    }
+  }
+
   #first(): string | undefined {
     const next = this.#next.next();
     if (next.done !== true) return next.value;

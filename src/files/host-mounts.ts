@@ -6,10 +6,12 @@ import { execFile } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, realpathSync } from "node:fs";
 import { promisify } from "node:util";
 
-interface Mount {
+export interface Mount {
   id: string;
   parent: string;
   point: string;
+  /** Of the file system. */
+  type: string;
   isShared: boolean;
 }
 
@@ -64,7 +66,8 @@ export function mountTable(mountinfo = readFileSync("/proc/self/mountinfo", "utf
       const plain = point.replaceAll(/\\(\d{3})/g, (_, octal: string) =>
         String.fromCharCode(parseInt(octal, 8)),
       );
-      return { id, parent, point: plain, isShared: line.includes(" shared:") };
+      const [type = ""] = line.slice(line.indexOf(" - ") + 3).split(" ");
+      return { id, parent, point: plain, type, isShared: line.includes(" shared:") };
     });
 }
 

@@ -17,6 +17,8 @@ import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
 import { removeNetwork } from "#network/start.ts";
+import { VolumeLayout } from "#volumes/layout.ts";
+import { removePluginSockets, removeVolumeRemains } from "#volumes/remains.ts";
 import { nodePaths } from "./paths.ts";
 import { stopPods } from "./stop-pods.ts";
 
@@ -24,7 +26,7 @@ import { stopPods } from "./stop-pods.ts";
 const sharedDirectories = [
   "/var/log/pods",
   "/var/log/containers",
-  join(machineKubeletDir, "plugins_registry"),
+  ...["plugins_registry", "plugins", "pods"].map((name) => join(machineKubeletDir, name)),
   machineKubeletDir,
   "/var/lib/cni/results",
   "/var/lib/cni",
@@ -47,8 +49,12 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   }
   if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
   await attempt("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
+  const layout = new VolumeLayout(machineKubeletDir, paths.agent);
+  await attempt("unmounting volumes", report, () => removeVolumeRemains(layout));
   if (nodeThatShares("mnt") === undefined)
-    await attempt("removing directories", report, tidySharedDirectories);
+    await attempt("removing directories", report, () =>
+      removePluginSockets(layout).then(tidySharedDirectories),
+    );
   await detachMountsBelow(dataDir);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);

@@ -35,6 +35,7 @@ await Promise.all([
   import("#agent/static/static-pods.ts"),
   import("#plugins/handshake.ts"),
   import("#agent/users/user-namespaces.ts"),
+  import("#volumes/node-volumes.ts"),
   import("#agent/image-sharing/member.ts"),
   import("#agent/image-sharing/catalogue-route.ts"),
   import("#addons/registry/registry.ts"),

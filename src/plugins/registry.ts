@@ -39,7 +39,7 @@ export class PluginRegistry {
 
   start(): void {
     this.#queue.add(this.#options.directory);
-    void this.#serve();
+    void this.#queue.serve((path) => this.#work(path));
   }
 
   /** Plugins stay registered in the API: the next agent finds their sockets. */
@@ -49,16 +49,9 @@ export class PluginRegistry {
     for (const watcher of this.#watchers) watcher.close();
   }
 
-  /** No plugin waits for another. */
-  async #serve(): Promise<void> {
-    for (let path = await this.#queue.take(); path !== undefined; path = await this.#queue.take())
-      void this.#work(path);
-  }
-
   async #work(path: string): Promise<void> {
     try {
       await (path === this.#options.directory ? this.#look() : this.#settle(path));
-      this.#queue.forget(path);
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       // The socket of a plugin that was killed stays for good.
@@ -67,9 +60,7 @@ export class PluginRegistry {
         path,
         error: errorText(error),
       });
-      this.#queue.addRateLimited(path);
-    } finally {
-      this.#queue.done(path);
+      throw error;
     }
   }
 

@@ -7,12 +7,14 @@ import { open, readlink, stat } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { getSystemErrorMessage } from "node:util";
 import { Pinned, ignoring } from "#files/pinned.ts";
+import { requireAnswer } from "./hanging.ts";
 
 /** The kernel's limit. */
 const linksMax = 40;
 
 /** Resolves to the path. Rejects when what is there isn't what the type says. */
 export async function ensureHostPath(path: string, type = ""): Promise<string> {
+  await requireAnswer(path);
   const look = () => stat(path).catch(ignoring("ENOENT", "ENOTDIR"));
   const info = (await look()) ?? (await make(path, type).then(look));
   if (type === "") return path;

@@ -1,21 +1,56 @@
 /** The kernel's mount table and the mount command: all that the agent mounts or unmounts goes through here. */
-import { execFile } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
-import { dirname, relative } from "node:path";
-import { promisify } from "node:util";
-import { ignoring, Pinned } from "#files/pinned.ts";
+import { basename, dirname, join, relative } from "node:path";
 import { mountTable } from "#files/host-mounts.ts";
+import type { Mount } from "#files/host-mounts.ts";
+import { ignoring, Pinned } from "#files/pinned.ts";
+import { ToolError, explained, runTool } from "./tools.ts";
+import type { ToolOptions } from "./tools.ts";
 
-const run = promisify(execFile);
+export async function readMountTable(): Promise<Mount[]> {
+  return mountTable(await readFile("/proc/self/mountinfo", "utf8"));
+}
 
 /** Mount points at or below the path, deepest first, as the kernel names them: without links. */
 export async function mountsBelow(path: string): Promise<string[]> {
-  const real = await realpath(path).catch(ignoring("ENOENT"));
+  const [points, name] = [await mountPoints(), await nameInTable(path)];
+  const real = name && points.includes(name) ? name : await realpath(path).catch(ignoring("ENOENT"));
   if (real === undefined) return [];
-  return mountTable(await readFile("/proc/self/mountinfo", "utf8"))
-    .map(({ point }) => point)
+  return points
     .filter((point) => point === real || point.startsWith(`${real}/`))
     .sort((a, b) => b.length - a.length);
+}
+
+/** By the table, so it answers also where the file system doesn't. */
+export async function isMounted(path: string): Promise<boolean> {
+  return (await mountPoints()).includes((await nameInTable(path)) ?? "");
+}
+
+async function mountPoints(): Promise<string[]> {
+  return (await readMountTable()).map(({ point }) => point);
+}
+
+/** Without a look at what is mounted there. */
+async function nameInTable(path: string): Promise<string | undefined> {
+  const parent = await realpath(dirname(path)).catch(ignoring("ENOENT"));
+  return parent && join(parent, basename(path));
+}
+
+/** Rejects in the words of upstream's events. */
+export async function mount(words: readonly string[], options?: ToolOptions): Promise<void> {
+  await runTool("mount", words, options).catch((cause: unknown) => {
+    if (!(cause instanceof ToolError)) throw cause;
+    const command = `Mounting command: mount\nMounting arguments: ${words.join(" ")}`;
+    throw new Error(`mount failed: ${cause.message}\n${command}\nOutput: ${cause.output}`, { cause });
+  });
+}
+
+/** Not lazily: when it resolves, the disk has everything. Fine where nothing is mounted. */
+export async function unmount(path: string): Promise<void> {
+  while (await isMounted(path))
+    await runTool("umount", ["--no-canonicalize", (await nameInTable(path))!]).catch(
+      explained("unmount failed"),
+    );
 }
 
 /** Not by the table, which also has mounts that lie hidden under later ones. */
@@ -28,7 +63,7 @@ export async function isMountPoint(directory: string): Promise<boolean> {
 /** `sizeBytes` undefined: half of the memory, the kernel's default. */
 export async function mountTmpfs(path: string, sizeBytes: number | undefined, mode: string): Promise<void> {
   const options = [`mode=${mode}`, ...(sizeBytes === undefined ? [] : [`size=${sizeBytes}`])].join(",");
-  await run("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path]);
+  await mount(["-t", "tmpfs", "-o", options, "tmpfs", path]);
 }
 
 /** Read-only, and nothing in it acts as a device or runs as its owner. */
@@ -49,7 +84,7 @@ export async function mountSnapshot(
   ];
   // With the kernel's newer calls, mount(8) takes no more than 256 bytes for one option.
   const env = { ...process.env, LIBMOUNT_FORCE_MOUNT2: "always" };
-  await run("mount", ["-t", type === "bind" ? "none" : type, "-o", all.join(","), source, target], {
+  await mount(["-t", type === "bind" ? "none" : type, "-o", all.join(","), source, target], {
     cwd,
     env,
   });
@@ -62,7 +97,7 @@ export async function mountSnapshot(
 export async function bindMount(source: Pinned, target: string, isBidirectional: boolean): Promise<void> {
   const descriptor = source.path.replace("self", String(process.pid));
   // Else mount(8) would turn the descriptor into a path again.
-  await run("mount", [
+  await mount([
     "--no-canonicalize",
     "--bind",
     ...(isBidirectional ? [] : ["--make-slave"]),
@@ -77,7 +112,9 @@ export async function unmountBelow(path: string): Promise<void> {
     const top = points.pop()!;
     // Below a shared bind mount, an unmount would propagate to the source and take the node's own mounts.
     if (points.some((point) => point.startsWith(`${top}/`)))
-      await run("mount", ["--no-canonicalize", "--make-rprivate", top]);
-    await run("umount", ["--no-canonicalize", "--lazy", top]);
+      await mount(["--no-canonicalize", "--make-rprivate", top]);
+    await runTool("umount", ["--no-canonicalize", "--internal-only", "--lazy", top]).catch(
+      explained("unmount failed"),
+    );
   }
 }

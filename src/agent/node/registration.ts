@@ -25,6 +25,8 @@ export interface RegistrationOptions extends LeaseOptions {
   statusIntervalMs: number;
   /** Is shown the Node, and renews the lease itself while it is bound. */
   fencing?: { readonly isBound: boolean; observe(node: Node): void } | undefined;
+  /** Is shown each version of the Node. */
+  onNode?(node: Node): void;
   /** The status as it is now. */
   status(old: NodeStatus | undefined): Promise<NodeStatus>;
   /** The API has a new status. `before`: what it had, undefined for a new node. */
@@ -85,6 +87,7 @@ export class Registration {
     this.#informer.onChange((node) => {
       this.#observe(node);
       if (node) this.#options.fencing?.observe(node);
+      if (node) this.#options.onNode?.(node);
     });
     this.#repeat(
       "status",

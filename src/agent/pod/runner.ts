@@ -82,7 +82,12 @@ export class PodRunner {
     const resizeLeftMs = await this.#resizer.apply(this.#reporter.view);
     const due = plan.start.filter((step) => this.#retryLeftMs(step) === 0);
     const starts = due.length > 0 || plan.createSandbox !== undefined;
+    const hasVolumes = await context.volumes.plugins.want(pod);
     if (this.#signal.aborted) return Infinity;
+    if (starts && !hasVolumes) {
+      await prepareVolumes(context, pod);
+      return tokenLookMs;
+    }
     if (starts) await this.#start(plan, due);
     else if ((pod.spec.volumes ?? []).length > 0) await prepareVolumes(context, pod);
     if (starts || plan.stop.length > 0) {

@@ -128,6 +128,11 @@ export class PodWorker {
     this.#fail("Warning", preempted);
   }
 
+  /** The pod can never have what it needs on this node. */
+  reject(failure: Failure): void {
+    this.#fail("Warning", failure);
+  }
+
   /** Ends the pod, whether or not the API answers. Resolves once its room is free, or that has failed. */
   async evict({ failure, graceSeconds, isDisruption }: Omit<Eviction, "pod" | "signal">): Promise<void> {
     if (!this.isRunning) return;

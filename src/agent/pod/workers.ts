@@ -128,7 +128,11 @@ export class PodWorkers {
   async #removeLeftovers(): Promise<void> {
     const { paths, volumes } = this.#context;
     const stays = (uid: string) => this.#closed || this.#workers.has(uid);
-    for (const uid of await volumes.leftovers()) if (!stays(uid)) await releasePod(this.#context, uid);
-    await removeLogsExcept(paths, stays);
+    const leftovers = (await volumes.leftovers()).filter((uid) => !stays(uid));
+    // Side by side: one may have to wait for a driver.
+    await Promise.all([
+      ...leftovers.map((uid) => releasePod(this.#context, uid)),
+      removeLogsExcept(paths, stays),
+    ]);
   }
 }

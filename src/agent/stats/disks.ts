@@ -1,6 +1,7 @@
 /** How full file systems are, and how much directories hold. What pods can reach is asked by a program, which may hang in the agent's stead. */
 import { execFile } from "node:child_process";
 import { statfs } from "node:fs/promises";
+import { usageOf } from "#volumes/hanging.ts";
 import type { Stored } from "../plan/storage-limits.ts";
 
 export interface DiskUsage extends Stored {
@@ -14,15 +15,7 @@ const limitMs = 120_000;
 
 /** For the node's own disks. */
 export async function diskUsage(path: string): Promise<DiskUsage> {
-  const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
-  return usageOf([bsize, blocks, bavail, bfree, files, ffree]);
-}
-
-/** For a volume. */
-export async function mountUsage(path: string): Promise<DiskUsage> {
-  const output = await outputOf("stat", ["--file-system", "--format=%S %b %a %f %c %d", "--", path]);
-  if (output === "") throw new Error(`${path} can't be measured`);
-  return usageOf(output.split(" ").map(Number));
+  return usageOf(await statfs(path));
 }
 
 /** By path, of those that exist. du(1) follows no link below them, and enters no other file system. */
@@ -37,24 +30,6 @@ export async function directoryUsage(paths: readonly string[]): Promise<Map<stri
   return new Map(
     [...bytes].map(([path, usedBytes]) => [path, { usedBytes, inodesUsed: inodes.get(path) ?? 0 }]),
   );
-}
-
-function usageOf([
-  size = 0,
-  blocks = 0,
-  available = 0,
-  free = 0,
-  inodes = 0,
-  inodesFree = 0,
-]: number[]): DiskUsage {
-  return {
-    availableBytes: available * size,
-    capacityBytes: blocks * size,
-    usedBytes: (blocks - free) * size,
-    inodesFree,
-    inodes,
-    inodesUsed: inodes - inodesFree,
-  };
 }
 
 /** Whatever its exit code: du fails for files that vanish under it, and tells the sums nevertheless. */

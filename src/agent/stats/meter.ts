@@ -60,11 +60,11 @@ export class AgentMeter {
   }
 
   /** Call what it returns with the outcome. */
-  volumeMount(plugin: string): (hasFailed: boolean) => void {
+  volumeMount(plugin: string, operation = "volume_mount"): (hasFailed: boolean) => void {
     const seconds = stopwatch(this.#clock);
     return (hasFailed) => {
       const status = hasFailed ? "fail-unknown" : "success";
-      const labels = { operation_name: "volume_mount", status, volume_plugin: plugin };
+      const labels = { operation_name: operation, status, volume_plugin: plugin };
       this.#series.mounts(labels).observe(seconds());
     };
   }

@@ -12,7 +12,7 @@ import type { PodStorage, Stored } from "../plan/storage-limits.ts";
 import { Semaphore } from "../semaphore.ts";
 import type { Pod } from "../types.ts";
 import type { KnownVolume } from "../volumes/volume-manager.ts";
-import { directoryUsage, mountUsage } from "./disks.ts";
+import { directoryUsage } from "./disks.ts";
 import type { DiskUsage } from "./disks.ts";
 import { Readings } from "./readings.ts";
 import type { Freshness } from "./readings.ts";
@@ -23,13 +23,15 @@ export interface ClaimUsage extends KnownVolume {
 
 const scrapeWaitMs = 2_000;
 const nothing: Stored = { usedBytes: 0, inodesUsed: 0 };
+/** Of a block device only the capacity is known. */
+const unknown: DiskUsage = { ...nothing, availableBytes: 0, capacityBytes: 0, inodesFree: 0, inodes: 0 };
 
 export class StorageReader {
   readonly #context: AgentContext;
   /** By pod, and in that by volume. */
   readonly #volumes: Readings<Map<string, Stored>>;
   /** By path. */
-  readonly #claims: Readings<DiskUsage>;
+  readonly #claims: Readings<Partial<DiskUsage> | undefined>;
   readonly #walks = new Semaphore(4);
   #imageDirectory: string | undefined;
 
@@ -72,9 +74,9 @@ export class StorageReader {
     const mounted = this.#context.volumes.known().filter(({ claim }) => claim !== undefined);
     this.#claims.retain(new Set(mounted.map(({ path }) => path)));
     const found = mounted.map(async (volume) => {
-      const { path } = volume;
-      const disk = path && (await this.#claims.get(path, () => mountUsage(path), freshness));
-      return disk ? [{ ...volume, disk }] : [];
+      const { path, usage } = volume;
+      const disk = path && usage && (await this.#claims.get(path, usage, freshness));
+      return disk ? [{ ...volume, disk: { ...unknown, ...disk } }] : [];
     });
     return (await Promise.all(found)).flat();
   }

@@ -4,7 +4,7 @@
  */
 import { chmod, mkdir, stat, writeFile } from "node:fs/promises";
 import { dirname, relative, resolve } from "node:path";
-import type { Mount } from "../cri/messages.ts";
+import type { ContainerConfig, Mount } from "../cri/messages.ts";
 import type { AgentPaths } from "../paths.ts";
 import { ContainerConfigError } from "../plan/environment.ts";
 import { expand } from "../plan/expansion.ts";
@@ -12,6 +12,7 @@ import { isRecursiveReadOnly } from "../plan/runtime-abilities.ts";
 import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ImageVolumeError } from "./image-volumes.ts";
+import { requireAnswer, runFileTask } from "#volumes/hanging.ts";
 import { bindSubPath, ensureInside, findDirectoryInside } from "#volumes/sub-path.ts";
 
 type VolumeMount = NonNullable<AnyContainer["volumeMounts"]>[number];
@@ -60,6 +61,25 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
   return mounts;
 }
 
+/** The container's raw block volumes. */
+export function volumeDevices({
+  pod,
+  container,
+  volumes,
+}: Pick<ContainerMountsInput, "pod" | "container" | "volumes">): ContainerConfig["devices"] {
+  return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
+    const hostPath = volumes.get(name);
+    if (hostPath === undefined)
+      throw new ContainerConfigError(
+        `cannot find volume "${name}" to pass into container "${container.name}"`,
+      );
+    if (!devicePath.startsWith("/"))
+      throw new ContainerConfigError(`error DevicePath \`${devicePath}\` must be an absolute path`);
+    const isReadOnly = pod.spec.volumes?.find((each) => each.name === name)?.persistentVolumeClaim?.readOnly;
+    return { containerPath: devicePath, hostPath, permissions: isReadOnly ? "r" : "mrw" };
+  });
+}
+
 /** Writes in place: running containers have the file itself mounted. */
 export async function writeHosts(path: string, text: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
@@ -90,14 +110,16 @@ async function sourceOf(
     throw new ContainerConfigError(
       `cannot find volume ${volumeName} to mount into container ${containerName}`,
     );
+  await requireAnswer(volume);
   const subPath = subPathOf(mount, input.environment);
   if (subPath === "") return volume;
   const target = paths.subPath(pod.metadata.uid ?? "", mount.name, container.name, index);
   try {
-    await using source = await (isImage
-      ? findDirectoryInside(volume, subPath)
-      : ensureInside(volume, subPath, "directory"));
-    await bindSubPath(source, target, mount.mountPropagation === "Bidirectional");
+    const isBidirectional = mount.mountPropagation === "Bidirectional";
+    if (isImage) {
+      await using source = await findDirectoryInside(volume, subPath);
+      await bindSubPath(source, target, isBidirectional);
+    } else await runFileTask({ kind: "subPath", volume, subPath, target, isBidirectional });
   } catch (cause) {
     // The reason is not shown: it would tell the pod's owner of the node's files.
     if (isImage)

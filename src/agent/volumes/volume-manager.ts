@@ -4,25 +4,25 @@
  * Secrets and tokens into running pods.
  */
 import { createHash } from "node:crypto";
-import { chmod, mkdir, readdir, stat, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
-import type { Client } from "#client/types.ts";
-import type { KubeObject } from "#kinds/object.ts";
+import { chmod, mkdir, readdir, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { PodVolume } from "#volumes/node-volumes.ts";
+import type { PluginVolumes } from "#volumes/on-demand.ts";
+import { needsPlugin } from "#volumes/pod-volumes.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { Pinned, ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { NodeFacts } from "../plan/field-ref.ts";
 import { quantityBytes } from "../plan/quantity.ts";
-import { isMadeOfObjects, volumeFiles } from "../plan/volume-files.ts";
+import { volumeFiles } from "../plan/volume-files.ts";
 import type { VolumeFiles } from "../plan/volume-files.ts";
 import type { References } from "../references.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import type { Tokens } from "../tokens.ts";
-import { persistentVolumeClaims, persistentVolumes } from "../types.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
-import { ensureHostPath, pinHostPath } from "#volumes/host-path.ts";
+import { ensureHostPath } from "#volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
 import { isMountPoint, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
 import { giveToGroup } from "#volumes/ownership.ts";
@@ -40,7 +40,7 @@ export class VolumeError extends Error {
 }
 
 export interface VolumeManagerOptions {
-  client: Client;
+  plugins: PluginVolumes;
   runtime: RuntimeClient;
   paths: AgentPaths;
   references: References;
@@ -57,12 +57,16 @@ export interface KnownVolume {
   namespace: string;
   claim: string | undefined;
   /** Undefined until it has been made. */
-  path?: string;
+  path?: string | undefined;
+  /** Only plugins' volumes have it. Nothing else may look at their paths, which can hang. */
+  usage?: PodVolume["usage"];
 }
 
 export class VolumeManager {
   /** These are mounted only when a container needs them, since they may have to be pulled. */
   readonly images: ImageVolumes;
+  /** Claims, and inline volumes of CSI, NFS and the like. They are mounted in the background. */
+  readonly plugins: PluginVolumes;
   #options: VolumeManagerOptions;
   /** By pod and volume, the digest of what was written: a sync that changes nothing reads no files. */
   #written = new Map<string, Map<string, string>>();
@@ -71,6 +75,7 @@ export class VolumeManager {
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
+    this.plugins = options.plugins;
     this.images = new ImageVolumes(options.runtime, options.paths);
   }
 
@@ -82,17 +87,20 @@ export class VolumeManager {
     if (!(await isMountPoint(paths.memory))) await mountTmpfs(paths.memory, undefined, "0750");
     // Files below have the modes that containers need: only these two keep the machine's users out.
     for (const directory of [paths.pods, paths.memory]) await chmod(directory, 0o750);
+    await this.plugins.start();
   }
 
   /**
    * Host paths by volume name. Rejects with the first VolumeError, but only after all volumes had their
    * turn: a ConfigMap that was deleted must not let the token of a running pod expire.
+   * Of plugins' volumes it has those that are there.
    */
   async prepare(pod: Pod, podIps: readonly string[]): Promise<Map<string, string>> {
     const result = new Map<string, string>();
     if (pod.spec.volumes === undefined) return result;
     let failure: VolumeError | undefined;
-    for (const volume of pod.spec.volumes) {
+    for (const { name, path } of this.plugins.list(pod.metadata.uid)) if (path) result.set(name, path);
+    for (const volume of pod.spec.volumes.filter((each) => !needsPlugin(each))) {
       const known = this.#known
         .getOrInsert(pod.metadata.uid ?? "", new Map())
         .getOrInsertComputed(volume.name, () => describe(pod, volume));
@@ -111,7 +119,7 @@ export class VolumeManager {
   }
 
   known(): KnownVolume[] {
-    return [...this.#known.values()].flatMap((volumes) => [...volumes.values()]);
+    return [...this.#known.values().flatMap((volumes) => volumes.values()), ...this.plugins.list()];
   }
 
   /** Removes everything of the pod but its logs. What the pod only borrowed (hostPath) stays. */
@@ -119,16 +127,20 @@ export class VolumeManager {
     const { paths } = this.#options;
     this.#written.delete(uid);
     this.#known.delete(uid);
-    const directories = [paths.pod(uid), paths.podMemory(uid)];
-    for (const directory of directories) await unmountBelow(directory);
+    await unmountBelow(paths.subPaths(uid));
+    // Secrets don't wait for a driver.
+    await unmountBelow(paths.podMemory(uid));
+    await removeTree(paths.podMemory(uid));
+    await this.plugins.release(uid);
+    await unmountBelow(paths.pod(uid));
     await this.images.release(uid);
-    for (const directory of directories) await removeTree(directory);
+    await removeTree(paths.pod(uid));
   }
 
   /** Uids that still have something on this node's disk. */
   async leftovers(): Promise<string[]> {
     const { pods, memory } = this.#options.paths;
-    return [...new Set([...(await readdir(pods)), ...(await readdir(memory))])];
+    return [...new Set([...(await readdir(pods)), ...(await readdir(memory)), ...this.plugins.users()])];
   }
 
   async #prepareOne(pod: Pod, volume: Volume, podIps: readonly string[]): Promise<string> {
@@ -138,17 +150,12 @@ export class VolumeManager {
     if (volume.emptyDir) return this.#emptyDir(pod, volume);
     if (volume.image) return this.images.path(uid, volume.name);
     if (volume.hostPath) return ensureHostPath(volume.hostPath.path, volume.hostPath.type);
-    if (isMadeOfObjects(volume)) {
-      const directory =
-        volume.configMap || volume.downwardAPI
-          ? paths.volume(uid, volume.configMap ? "configmap" : "downward-api", volume.name)
-          : join(paths.podMemory(uid), volume.name);
-      await this.#writeFiles(pod, volume, podIps, directory, group);
-      return directory;
-    }
-    const claim = claimOf(pod, volume);
-    if (claim !== undefined) return this.#claim(pod, volume, claim);
-    throw new Error(`volume plugin ${sourceOf(volume)} is not implemented`);
+    const directory =
+      volume.configMap || volume.downwardAPI
+        ? paths.volume(uid, volume.configMap ? "configmap" : "downward-api", volume.name)
+        : join(paths.podMemory(uid), volume.name);
+    await this.#writeFiles(pod, volume, podIps, directory, group);
+    return directory;
   }
 
   async #emptyDir(pod: Pod, volume: Volume): Promise<string> {
@@ -193,44 +200,10 @@ export class VolumeManager {
     await writeFilesAtomically(directory, files, group);
     written.set(volume.name, digest);
   }
-
-  async #claim(pod: Pod, source: Volume, claimName: string): Promise<string> {
-    const { client } = this.#options;
-    const claim = await client.get<
-      KubeObject & { spec: { volumeName?: string }; status?: { phase?: string } }
-    >(persistentVolumeClaims, pod.metadata.namespace, claimName);
-    const volumeName = claim.spec.volumeName;
-    if (claim.status?.phase !== "Bound" || !volumeName)
-      throw new Error(`PVC ${pod.metadata.namespace}/${claimName} is not bound`);
-    const volume = await client.get<
-      KubeObject & { spec: { local?: { path: string }; hostPath?: { path: string; type?: string } } }
-    >(persistentVolumes, undefined, volumeName);
-    const { local, hostPath } = volume.spec;
-    if (hostPath) return ensureHostPath(hostPath.path, hostPath.type || "DirectoryOrCreate");
-    if (!local) throw new Error(`the source of persistent volume ${volumeName} is not implemented`);
-    if (!(await exists(local.path))) throw new Error(`path ${JSON.stringify(local.path)} does not exist`);
-    if (!source.persistentVolumeClaim?.readOnly) await this.#applyFsGroup(pod, source, local.path);
-    return local.path;
-  }
-
-  /** Once in a pod's life: the modes that its programs then give their files are theirs to keep. */
-  async #applyFsGroup(pod: Pod, volume: Volume, path: string): Promise<void> {
-    const { fsGroup, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
-    const mark = this.#options.paths.ownershipMark(pod.metadata.uid ?? "", volume.name);
-    if (fsGroup === undefined || (await exists(mark))) return;
-    await using root = await pinHostPath(path);
-    await giveToGroup(root, fsGroup, fsGroupChangePolicy);
-    await mkdir(dirname(mark), { recursive: true });
-    await writeFile(mark, "");
-  }
 }
 
 function sourceOf(volume: Volume): string {
   return Object.keys(volume).find((key) => key !== "name") ?? "unknown";
-}
-
-function claimOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }: Volume): string | undefined {
-  return ephemeral ? `${pod.metadata.name}-${name}` : persistentVolumeClaim?.claimName;
 }
 
 /** Upstream's names for its plugins, where they aren't the field's. */
@@ -242,10 +215,9 @@ const plugins: Readonly<Record<string, string>> = {
 };
 
 function describe(pod: Pod, volume: Volume): KnownVolume {
-  const [source, claim] = [sourceOf(volume), claimOf(pod, volume)];
-  const plugin = claim === undefined ? (plugins[source] ?? source) : "local-volume";
   const { uid = "", namespace = "" } = pod.metadata;
-  return { uid, name: volume.name, plugin: `kubernetes.io/${plugin}`, namespace, claim };
+  const plugin = `kubernetes.io/${plugins[sourceOf(volume)] ?? sourceOf(volume)}`;
+  return { uid, name: volume.name, plugin, namespace, claim: undefined };
 }
 
 function digestOf(files: VolumeFiles): string {

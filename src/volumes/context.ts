@@ -1,0 +1,47 @@
+/** What this room is given by the agent. */
+import type { Clock, Logger } from "#base/ports.ts";
+import type { EventRecorder } from "#client/event-recorder.ts";
+import type { Client } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { VolumeLayout } from "./layout.ts";
+import { secrets } from "./objects.ts";
+import type { Pod } from "./objects.ts";
+import type { VolumePlugin } from "./plugin.ts";
+
+export interface VolumeContext {
+  client: Client;
+  clock: Clock;
+  logger: Logger;
+  recorder: EventRecorder;
+  nodeName: string;
+  layout: VolumeLayout;
+  hasSeLinux: boolean;
+  /** Of other parts of the node. They are asked for a volume before this room's own, and have other names. */
+  morePlugins?: ((context: VolumeContext) => Promise<VolumePlugin[]>) | undefined;
+  /** Of the pod's service account, bound to the pod. */
+  token(
+    pod: Pod,
+    request: { audience?: string; expirationSeconds?: number },
+  ): Promise<{ token: string; expirationTimestamp: string }>;
+  /** An operation begins, by upstream's name for it. Call what it returns with the outcome. */
+  meter(operation: string, plugin: string): (hasFailed: boolean) => void;
+  /** All volumes of the pod are there now. */
+  onMounted(uid: string): void;
+  /** The pod can never have its volumes on this node. */
+  onRefusal(uid: string, failure: { reason: string; message: string }): void;
+}
+
+/** Its values as text. Read at each use and never kept. */
+export async function readSecret(
+  client: Client,
+  { namespace, name = "" }: { namespace?: string | undefined; name?: string },
+): Promise<Record<string, string>> {
+  const { data = {} } = await client.get<KubeObject & { data?: Record<string, string> }>(
+    secrets,
+    namespace,
+    name,
+  );
+  return Object.fromEntries(
+    Object.entries(data).map(([key, value]) => [key, Buffer.from(value, "base64").toString()]),
+  );
+}

@@ -1,0 +1,25 @@
+/** The work that the node does inside of volumes, as data. As a program it does the task that is its argument. */
+import { Pinned } from "#files/pinned.ts";
+import { giveToGroup } from "./ownership.ts";
+import { bindSubPath, ensureInside } from "./sub-path.ts";
+
+export type FileTask = { volume: string } & (
+  | { kind: "fsGroup"; group: number; changePolicy: string | undefined }
+  | { kind: "subPath"; subPath: string; target: string; isBidirectional: boolean }
+);
+
+export async function doFileTask(task: FileTask): Promise<void> {
+  if (task.kind === "fsGroup") {
+    await using root = await Pinned.trusted(task.volume);
+    await giveToGroup(root, task.group, task.changePolicy);
+  } else {
+    await using source = await ensureInside(task.volume, task.subPath, "directory");
+    await bindSubPath(source, task.target, task.isBidirectional);
+  }
+}
+
+if (import.meta.main)
+  await doFileTask(JSON.parse(process.argv[2] ?? "") as FileTask).catch((error: Error) => {
+    console.error(error.message);
+    process.exitCode = 1;
+  });

@@ -1,0 +1,19 @@
+/** The plugins that need no driver. */
+import type { VolumeContext } from "../context.ts";
+import type { VolumePlugin } from "../plugin.ts";
+import { diskPlugin } from "./disk-plugin.ts";
+import { fibreChannel } from "./fibre-channel.ts";
+import { hostPathPlugin } from "./host-path.ts";
+import { iscsi } from "./iscsi.ts";
+import { localPlugin } from "./local.ts";
+import { nfsPlugin } from "./nfs.ts";
+
+export function inTreePlugins({ layout, client }: VolumeContext): VolumePlugin[] {
+  return [
+    localPlugin(layout),
+    hostPathPlugin,
+    nfsPlugin(layout),
+    diskPlugin(layout, iscsi(layout, client)),
+    diskPlugin(layout, fibreChannel()),
+  ];
+}

@@ -1,0 +1,96 @@
+/** Which volumes of a pod are plugins' business, and what they are once their claims are followed. Errors are upstream's. */
+import type { Volume } from "kubernetes-types/core/v1.js";
+import { errorText } from "#client/grpc.ts";
+import type { Client } from "#client/types.ts";
+import { claims, persistentVolumes } from "./objects.ts";
+import type { Claim, PersistentVolume, Pod } from "./objects.ts";
+import type { VolumeSpec } from "./plugin.ts";
+
+/** The agent makes these by itself. */
+const ownSources = ["emptyDir", "image", "hostPath", "configMap", "secret", "downwardAPI", "projected"];
+
+export function needsPlugin(volume: Volume): boolean {
+  return !ownSources.some((source) => source in volume);
+}
+
+/** As upstream, a volume that no container has is not mounted. */
+export function pluginVolumesOf(pod: Pod): Volume[] {
+  const candidates = (pod.spec.volumes ?? []).filter(needsPlugin);
+  return candidates.filter(
+    ({ name }) => isNamedIn(pod, "volumeMounts", name) || isNamedIn(pod, "volumeDevices", name),
+  );
+}
+
+export async function resolveVolume(client: Client, pod: Pod, volume: Volume): Promise<VolumeSpec> {
+  const claimName = claimNameOf(pod, volume);
+  if (claimName === undefined) {
+    const readOnly = (volume.csi ?? volume.nfs ?? volume.iscsi ?? volume.fc)?.readOnly === true;
+    return { name: volume.name, inline: volume, isBlock: false, readOnly };
+  }
+  const persistent = await follow(client, pod, claimName, volume.ephemeral !== undefined).catch(
+    (cause: unknown) => {
+      throw new Error(`error processing PVC ${pod.metadata.namespace}/${claimName}: ${errorText(cause)}`, {
+        cause,
+      });
+    },
+  );
+  const { metadata, spec } = persistent.volume;
+  const isBlock = spec.volumeMode === "Block";
+  const wrongList = isBlock ? "volumeMounts" : "volumeDevices";
+  if (isNamedIn(pod, wrongList, volume.name))
+    throw new Error(
+      `volume ${volume.name} has volumeMode ${spec.volumeMode}, but is specified in ${wrongList}`,
+    );
+  // A claim that the pod names twice is mounted once. Each container's mount is read-only by itself.
+  const readOnly = pluginVolumesOf(pod)
+    .filter((each) => claimNameOf(pod, each) === claimName)
+    .every((each) => each.persistentVolumeClaim?.readOnly);
+  const isSourceReadOnly = (spec.csi ?? spec.nfs ?? spec.iscsi ?? spec.fc)?.readOnly === true;
+  return { name: metadata.name ?? "", persistent, isBlock, readOnly: readOnly || isSourceReadOnly };
+}
+
+export function containersOf({ spec }: Pod) {
+  return [...(spec.initContainers ?? []), ...spec.containers, ...(spec.ephemeralContainers ?? [])];
+}
+
+function isNamedIn(pod: Pod, list: "volumeMounts" | "volumeDevices", name: string): boolean {
+  return containersOf(pod).some((container) => container[list]?.some((each) => each.name === name));
+}
+
+function claimNameOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }: Volume): string | undefined {
+  return ephemeral ? `${pod.metadata.name}-${name}` : persistentVolumeClaim?.claimName;
+}
+
+async function follow(client: Client, pod: Pod, claimName: string, isEphemeral: boolean) {
+  const { namespace, name: podName, uid } = pod.metadata;
+  const failed = (what: string) => (cause: unknown) => {
+    throw new Error(`failed to fetch ${what} from API server: ${errorText(cause)}`, { cause });
+  };
+  const claim = await client.get<Claim>(claims, namespace, claimName).catch(failed("PVC"));
+  // With the finalizer it lasts as long as a pod has it, also across the agent's restart.
+  if (
+    claim.metadata.deletionTimestamp &&
+    !claim.metadata.finalizers?.includes("kubernetes.io/pvc-protection")
+  )
+    throw new Error("PVC is being deleted");
+  if (claim.status?.phase !== "Bound") throw new Error("PVC is not bound");
+  const name = claim.spec.volumeName;
+  if (!name) throw new Error("PVC has empty pvc.Spec.VolumeName");
+  if (isEphemeral && !claim.metadata.ownerReferences?.some((owner) => owner.controller && owner.uid === uid))
+    throw new Error(
+      `PVC ${namespace}/${claimName} was not created for pod ${namespace}/${podName} (pod is not owner)`,
+    );
+  const volume = await client
+    .get<PersistentVolume>(persistentVolumes, undefined, name)
+    .catch(failed(`PV ${name}`));
+  const { claimRef } = volume.spec;
+  if (!claimRef)
+    throw new Error(
+      `found PV object ${name} but it has a nil pv.Spec.ClaimRef indicating it is not yet bound to the claim`,
+    );
+  if (claimRef.uid !== claim.metadata.uid)
+    throw new Error(
+      `found PV object ${name} but its pv.Spec.ClaimRef.UID ${claimRef.uid} does not point to claim.UID ${claim.metadata.uid}`,
+    );
+  return { claim, volume };
+}

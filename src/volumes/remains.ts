@@ -1,0 +1,63 @@
+/** What is left of plugins' volumes on a node that is being reset, when its pods and drivers have ended. No data is removed. */
+import { once } from "node:events";
+import { readdir, rm } from "node:fs/promises";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { ignoring } from "#files/pinned.ts";
+import { csiPluginName, removeMountPoint, removeTarget } from "./csi/files.ts";
+import { takeFromPod } from "./in-tree/pod-mounts.ts";
+import type { VolumeLayout } from "./layout.ts";
+import { unmountBelow } from "./mounts.ts";
+import { readRecords } from "./records.ts";
+import type { VolumeRecord } from "./records.ts";
+
+/** Rejects with the first failure, after all volumes had their turn. */
+export async function removeVolumeRemains(layout: VolumeLayout): Promise<void> {
+  const failures: unknown[] = [];
+  for (const record of await readRecords(layout.records))
+    await remove(layout, record).catch((error: unknown) => void failures.push(error));
+  if (failures.length > 0) throw failures[0];
+}
+
+/** Of plugins that were killed, and the directories that they alone filled. */
+export async function removePluginSockets(layout: VolumeLayout): Promise<void> {
+  const { kubeletDir } = layout;
+  const entries = async (path: string) =>
+    (await readdir(path, { withFileTypes: true }).catch(ignoring("ENOENT"))) ?? [];
+  const own = (await entries(join(kubeletDir, "plugins"))).filter((each) => each.isDirectory());
+  for (const directory of [
+    join(kubeletDir, "plugins_registry"),
+    ...own.map(({ parentPath, name }) => join(parentPath, name)),
+  ]) {
+    for (const entry of await entries(directory))
+      if (entry.isSocket() && (await isDead(join(directory, entry.name))))
+        await rm(join(directory, entry.name));
+    await layout.prune(directory);
+  }
+}
+
+/** A kubelet on the same machine may have plugins of its own. */
+async function isDead(socketPath: string): Promise<boolean> {
+  const socket = connect(socketPath);
+  const isRefused = await once(socket, "connect").then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === "ECONNREFUSED",
+  );
+  socket.destroy();
+  return isRefused;
+}
+
+async function remove(layout: VolumeLayout, { plugin, handle, users }: VolumeRecord): Promise<void> {
+  // A hostPath volume's path is the host's own.
+  const places = Object.entries(users)
+    .map(([uid, user]) => ({ ...user, uid, handle }))
+    .filter(() => plugin !== "kubernetes.io/host-path");
+  for (const place of places) {
+    if (plugin !== csiPluginName) await takeFromPod(layout, place);
+    else await unmountBelow(place.path).then(() => removeTarget(layout, place));
+  }
+  const { stagingPath } = (handle ?? {}) as { stagingPath?: string };
+  if (stagingPath === undefined) return;
+  await unmountBelow(stagingPath);
+  await removeMountPoint(layout, stagingPath);
+}

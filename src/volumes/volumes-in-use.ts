@@ -1,0 +1,53 @@
+/**
+ * The node's side of attaching. It says in `status.volumesInUse` that it will mount a volume, and does so only if the same
+ * version of the Node says that the volume is attached: the control plane detaches nothing that it sees in use.
+ */
+import type { Client } from "#client/types.ts";
+import { nodes } from "./objects.ts";
+import type { Node } from "./objects.ts";
+
+export class VolumesInUse {
+  readonly #client: Client;
+  readonly #names: () => string[];
+  #node: Node | undefined;
+  #writing: Promise<unknown> = Promise.resolve();
+
+  /** @param names the unique names of all volumes that are in use now. */
+  constructor(client: Client, names: () => string[]) {
+    this.#client = client;
+    this.#names = names;
+  }
+
+  /** The newest that was seen. */
+  get node(): Node | undefined {
+    return this.#node;
+  }
+
+  observe(node: Node): void {
+    const version = (each: Node | undefined) => Number(each?.metadata.resourceVersion ?? 0);
+    if (version(node) > version(this.#node) || node.metadata.uid !== this.#node?.metadata.uid)
+      this.#node = node;
+  }
+
+  isAttached(uniqueName: string): boolean {
+    const { volumesInUse = [], volumesAttached = [] } = this.#node?.status ?? {};
+    return volumesInUse.includes(uniqueName) && volumesAttached.some(({ name }) => name === uniqueName);
+  }
+
+  /** Resolves once the API has the present list. */
+  report(): Promise<void> {
+    const write = this.#writing.then(() => this.#write());
+    this.#writing = write.catch(() => undefined);
+    return write;
+  }
+
+  async #write(): Promise<void> {
+    if (!this.#node) throw new Error("the node is not registered yet");
+    const names = this.#names().sort();
+    if (names.join() === (this.#node.status?.volumesInUse ?? []).join()) return;
+    const [{ name = "" }, status] = [this.#node.metadata, { volumesInUse: names.length > 0 ? names : null }];
+    this.observe(
+      await this.#client.patch<Node>(nodes, undefined, name, "merge", { status }, { subresource: "status" }),
+    );
+  }
+}
