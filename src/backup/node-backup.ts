@@ -1,11 +1,11 @@
 /** Asks the running node of a data directory for a backup, as its administrator. Nodes of every release answer. */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { NotRunningError, StatusError } from "#base/errors.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import { headerOf } from "#cluster/backup.ts";
 import { clusterTag } from "./names.ts";
 
@@ -16,7 +16,7 @@ export async function withBackup<T>(
   use: (source: AsyncIterable<Uint8Array>) => Promise<T>,
   signal = new AbortController().signal,
 ): Promise<T> {
-  const path = join(dataDir, "kubeconfig");
+  const path = ownKubeconfigPath(dataDir);
   if (!existsSync(path))
     throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
   const transport = httpsTransport({ ...readKubeconfig(path).transport, connectTimeoutMs: 3_000 });

@@ -1,6 +1,7 @@
 /** `trivet enable`, `disable` and `addons`. The node switches the built-in add-ons; `custom-addons` has the others. */
 import { existsSync } from "node:fs";
 import type { AddonState } from "#addons/host.ts";
+import { balancerAddonName } from "#kinds/core/load-balancing.ts";
 import { listAddons, stateOf } from "./addon-states.ts";
 import type { CommandContext } from "./context.ts";
 import { customAddonCalled, isSource } from "./custom-addons/source.ts";
@@ -35,18 +36,27 @@ export async function addonsCommand(
 
 export async function enableCommand(
   context: CommandContext,
-  words: string[],
+  typed: string[],
   flags: SwitchFlags & Omit<AddonSource, "source"> & { dryRun?: boolean },
 ): Promise<void> {
   const { dataDir, timeout, dryRun, hooks, ...ofSource } = flags;
   const timeoutMs = parseTimeoutMs(timeout);
+  const pool = poolAmong(typed);
+  const words = typed.filter((word) => !pool.includes(word));
   const sources = words.filter((word) => flags.repo !== undefined || isSource(word));
   const names = words.filter((word) => !sources.includes(word));
   if (names.length > 0) refuseMistakenNames(await listAddons(dataDir), names);
   const flag = dryRun ? "dry-run" : Object.keys(ofSource)[0]?.replace(/[A-Z]/g, "-$&").toLowerCase();
   if (flag !== undefined && (sources.length !== 1 || names.length > 0))
     throw new Error(`--${flag} goes with one directory or chart, and nothing beside it`);
+  const balancer = names.includes(balancerAddonName) ? await import("./addresses/pool.ts") : undefined;
+  // First, or Services would have the nodes' addresses for a moment.
+  if (pool.length > 0) {
+    const ranges = pool.join() === "nodes" ? undefined : pool.join();
+    await balancer?.setPool(dataDir, ranges, (text) => context.progress.line(text));
+  }
   if (names.length > 0) await switchBuiltIn(context, dataDir, "enable", names);
+  if (balancer !== undefined) context.print(`  ${await balancer.describePool(dataDir)}`);
   for (const source of sources) {
     const { planCustomAddon } = await import("./custom-addons/enable.ts");
     const plan = await planCustomAddon(context, dataDir, { ...ofSource, source, hooks });
@@ -72,6 +82,12 @@ export async function disableCommand(
     await disableCustomAddon(context, dataDir, name, { timeoutMs, hooks });
     context.print(`${name} is disabled`);
   }
+}
+
+/** What follows the load balancer's name and is meant as addresses, or the word "nodes". */
+function poolAmong(words: readonly string[]): string[] {
+  const following = words.includes(balancerAddonName) ? words.slice(words.indexOf(balancerAddonName)) : [];
+  return following.filter((word) => /^(nodes$|\d+\.|[\da-f]{0,4}:)/i.test(word));
 }
 
 function refuseMistakenNames(addons: readonly AddonState[], names: readonly string[]): void {

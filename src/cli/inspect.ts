@@ -16,7 +16,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { listCertificates } from "./certs.ts";
 import type { CommandContext } from "./context.ts";
 import { readTail } from "#client/file-tail.ts";
-import { kubeconfigPath } from "./management-client.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import { requireNode } from "./node-commands.ts";
 import { managerOf } from "./process-control.ts";
 import { readStatus } from "./status.ts";
@@ -116,7 +116,7 @@ function answers(dataDir: string): Collectors {
     (path: string, accept: string, query = "") =>
     async (): Promise<string> => {
       const transport = httpsTransport({
-        ...readKubeconfig(kubeconfigPath(dataDir)).transport,
+        ...readKubeconfig(ownKubeconfigPath(dataDir)).transport,
         connectTimeoutMs: answerMs,
       });
       try {

@@ -9,6 +9,7 @@ import type { CommandContext } from "./context.ts";
 import { defaultDataDir } from "./context.ts";
 import { kubeconfigPath } from "./management-client.ts";
 import { provideTool } from "./tools/provide.ts";
+import type { Detour } from "./working-server.ts";
 
 /** Subcommands that work on a machine without a node. */
 const needNoCluster: Record<Tool, RegExp> = {
@@ -22,12 +23,25 @@ export async function toolCommand(context: CommandContext, tool: Tool, args: str
     !needNoCluster[tool].test(args[0] ?? "help") &&
     !args.some((each) => /^(-h|--help|--kubeconfig|--server|--dry-run=client)(=|$)/.test(each));
   if (needsKubeconfig && findKubeconfig() === undefined) requireKubeconfig(toolDataDir());
-  const child = spawn(await provideTool(context, tool), args, { stdio: "inherit", env: toolEnvironment() });
+  const program = await provideTool(context, tool);
+  using detour = needsKubeconfig && !args.some(choosesServer) ? await detourOf(findKubeconfig()) : undefined;
+  const env = { ...toolEnvironment(), ...(detour && { KUBECONFIG: detour.kubeconfig }) };
+  const child = spawn(program, args, { stdio: "inherit", env });
   // The terminal sends Ctrl-C to both; the tool decides what it means.
   process.on("SIGINT", () => undefined);
   for (const signal of ["SIGTERM", "SIGHUP"] as const) process.on(signal, () => child.kill(signal));
   const [code, signal] = (await once(child, "exit")) as [number | null, NodeJS.Signals];
   process.exitCode = code ?? 128 + system.signals[signal];
+}
+
+function choosesServer(word: string, at: number): boolean {
+  return (at === 0 && word === "config") || /^(-s|--cluster|--(kube-)?context)(=|$)/.test(word);
+}
+
+/** With a single node there is nothing to try, and nothing is loaded. */
+async function detourOf(path = ""): Promise<Detour | undefined> {
+  if (!/name: trivet-/.test(readIfAllowed(path) ?? "")) return undefined;
+  return (await import("./working-server.ts")).findDetour(path);
 }
 
 /** Always names a kubeconfig, or the tool would take ~/.kube/config, which may be another cluster's. */

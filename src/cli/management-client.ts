@@ -7,6 +7,7 @@ import type { HttpResponse } from "#base/http.ts";
 import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 
 export { NotRunningError };
 
@@ -24,7 +25,7 @@ export async function callManagement<T>(
   /** host:port of other nodes to ask, instead of this one. */
   endpoints?: readonly string[],
 ): Promise<T> {
-  const path = kubeconfigPath(dataDir);
+  const path = ownKubeconfigPath(dataDir);
   if (!existsSync(path))
     throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
   const access = { ...readKubeconfig(path).transport, ...(endpoints === undefined ? {} : { endpoints }) };

@@ -5,12 +5,12 @@ import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 import type { ApiClient } from "#client/types.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readWorkerPki } from "#cluster/pki.ts";
-import { kubeconfigPath } from "./management-client.ts";
 
 export function accessOf(dataDir: string, { role, endpoints }: NodeIdentity): HttpsTransportOptions {
-  if (role !== "worker") return readKubeconfig(kubeconfigPath(dataDir)).transport;
+  if (role !== "worker") return readKubeconfig(ownKubeconfigPath(dataDir)).transport;
   const { authorityCertificate: ca, agent } = readWorkerPki(dataDir);
   return { endpoints, ca, cert: agent.certificate, key: agent.key, serverName: "kubernetes" };
 }
@@ -28,7 +28,7 @@ export async function withAdminClient<T>(
   dataDir: string,
   use: (client: ApiClient) => Promise<T>,
 ): Promise<T> {
-  return connected(readKubeconfig(kubeconfigPath(dataDir)).transport, use);
+  return connected(readKubeconfig(ownKubeconfigPath(dataDir)).transport, use);
 }
 
 async function connected<T>(

@@ -4,9 +4,9 @@ import { createClient } from "#client/client.ts";
 import { readPodFailover, writePodFailover } from "#client/cluster-settings.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
-import { kubeconfigPath } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
 import { parsePodFailover } from "./pod-failover-time.ts";
 import { findNode } from "./process-control.ts";
@@ -23,7 +23,7 @@ export async function podFailoverCommand(
     throw new Error(`this node is a ${role}: run the command on a control-plane node`);
   if (findNode(dataDir) === undefined)
     throw new Error(`the node is not running: start it with "trivet start"`);
-  const transport = httpsTransport(readKubeconfig(kubeconfigPath(dataDir)).transport);
+  const transport = httpsTransport(readKubeconfig(ownKubeconfigPath(dataDir)).transport);
   const client = createClient({ transport: transport.handler, userAgent: `trivet-cli/${context.version}` });
   try {
     const present = await readPodFailover(client);

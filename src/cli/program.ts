@@ -84,6 +84,13 @@ export function createProgram(context: CommandContext): Command {
   ).action(async (duration, flags) =>
     (await import("./pod-failover.ts")).podFailoverCommand(context, duration, flags),
   );
+  dataDir(
+    program
+      .command("api-address [address]")
+      .description('show or set the one address of the API that follows a healthy node, or "off"'),
+  ).action(async (address, flags) =>
+    (await import("./addresses/api-address.ts")).apiAddressCommand(context, address, flags),
+  );
   dataDir(program.command("drill").description("prove the high availability of the running cluster"))
     .option("--outage <seconds>", "how long the leading replica is stopped", "5")
     .option("--graceful", "only hand leadership over")

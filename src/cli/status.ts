@@ -2,10 +2,11 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { stringify } from "yaml";
 import { statusLines as backupLines } from "#backup/status-lines.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
-import { callManagement, kubeconfigPath, NotRunningError } from "./management-client.ts";
+import { callManagement, NotRunningError } from "./management-client.ts";
 import { findNode, managerOf, runningVersion } from "./process-control.ts";
 import { resilienceLines } from "./resilience-status.ts";
 import type { Resilience } from "./resilience-status.ts";
@@ -101,7 +102,7 @@ async function resilienceOf(
     return { notChecked: "the datastore has no majority" };
   try {
     return await context.hooks.checkResilience(
-      kubeconfigPath(dataDir),
+      ownKubeconfigPath(dataDir),
       status.addons.enabled.includes("fencing"),
     );
   } catch (error) {

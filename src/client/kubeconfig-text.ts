@@ -3,19 +3,22 @@
 /** The first line of those that Trivet may write anew. */
 export const kubeconfigHeader = "# written by trivet";
 
-/** A kubeconfig with one cluster, one user and one context. */
+/** A kubeconfig with one user. */
 export function formatKubeconfig(options: {
   name: string;
   user: string;
   server: string;
+  /** Further servers of the same cluster. Each gets a context of its name. */
+  moreServers?: Readonly<Record<string, string>>;
   ca?: string | Uint8Array;
   cert?: string | Uint8Array;
   key?: string | Uint8Array;
   token?: string;
 }): string {
   const base64 = (value: string | Uint8Array): string => Buffer.from(value).toString("base64");
-  const { name, user, server, ca, cert, key, token } = options;
+  const { name, user, server, moreServers = {}, ca, cert, key, token } = options;
   const context = `${user}@${name}`;
+  const clusters = Object.entries({ [name]: server, ...moreServers });
   const credentials = {
     "client-certificate-data": cert && base64(cert),
     "client-key-data": key && base64(key),
@@ -30,13 +33,17 @@ export function formatKubeconfig(options: {
     "apiVersion: v1",
     "kind: Config",
     "clusters:",
-    ...of({ "- name": name }, "  "),
-    "    cluster:",
-    ...of({ server, "certificate-authority-data": ca && base64(ca) }, "      "),
+    ...clusters.flatMap(([cluster, url]) => [
+      ...of({ "- name": cluster }, "  "),
+      "    cluster:",
+      ...of({ server: url, "certificate-authority-data": ca && base64(ca) }, "      "),
+    ]),
     "contexts:",
-    ...of({ "- name": context }, "  "),
-    "    context:",
-    ...of({ cluster: name, user }, "      "),
+    ...clusters.flatMap(([cluster]) => [
+      ...of({ "- name": cluster === name ? context : cluster }, "  "),
+      "    context:",
+      ...of({ cluster, user }, "      "),
+    ]),
     ...of({ "current-context": context }, ""),
     "users:",
     ...of({ "- name": user }, "  "),

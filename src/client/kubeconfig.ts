@@ -12,6 +12,9 @@ export interface Kubeconfig {
   namespace: string;
   context: string;
   user: string;
+  cluster: string;
+  /** Of all clusters in the file, by their names. */
+  servers: Record<string, string>;
 }
 
 interface Named<T> {
@@ -74,6 +77,10 @@ export function parseKubeconfig(text: string, directory: string, contextName?: s
     namespace: context.namespace ?? "default",
     context: name,
     user: context.user,
+    cluster: context.cluster,
+    servers: Object.fromEntries(
+      config!.clusters!.map((each) => [each.name, String(each.cluster?.["server"])]),
+    ),
   };
 }
 

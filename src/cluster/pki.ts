@@ -7,6 +7,7 @@ import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:cry
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
 import { addressInBlock } from "#kinds/ip-families.ts";
+import { readApiServers } from "./api-servers.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 import type { NodeIdentity } from "./identity.ts";
@@ -105,6 +106,11 @@ export function apiServerHosts(identity: NodeIdentity): string[] {
   ];
 }
 
+/** Those that its owner has added. */
+export function moreApiNames(dataDir: string): string[] {
+  return readNodeSettings(dataDir).tlsSans.concat(readApiServers(dataDir).address ?? []);
+}
+
 /**
  * Reads the node's key material and issues what is missing, near its end, or names another address; with `anew`
  * everything.
@@ -141,7 +147,7 @@ export async function ensureNodePki(
     return issued;
   }
   const { cluster, peer } = authorities;
-  const apiHosts = [...new Set([...apiServerHosts(identity), ...readNodeSettings(dataDir).tlsSans])];
+  const apiHosts = [...new Set([...apiServerHosts(identity), ...moreApiNames(dataDir)])];
   const nodeHosts = [identity.name, identity.address];
   return {
     authorities,

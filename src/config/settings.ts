@@ -82,6 +82,16 @@ export const settings = {
     value.addressBlock,
     `addresses of Services (default ${defaultSettings.serviceCidr})`,
   ),
+  "api-address": setting(
+    "<ip>",
+    value.apiAddress,
+    "a free address on the nodes' link, at which a healthy node serves the API",
+  ),
+  "load-balancer-pool": setting(
+    "<ranges>",
+    list(value.text),
+    "addresses for Services of type LoadBalancer: FIRST-LAST or blocks (default: the nodes' own)",
+  ),
   voters: setting(
     "<count>",
     oneOf(3, 5, 7),

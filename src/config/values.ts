@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { truthOf } from "#apiconfig/layout.ts";
 import { isPodFailover, podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/identity.ts";
+import { formatIp, parseIp } from "#kinds/ip.ts";
 import { dnsSubdomainErrors } from "#kinds/names.ts";
 import { parseDuration } from "#kinds/time.ts";
 import { scalar, ShapeError } from "./shapes.ts";
@@ -54,6 +55,12 @@ export const addressBlock = scalar(
   { ...string, pattern: blockPattern.source },
   (typed) => (isIPv4(blockPattern.exec(typed)?.[1] ?? "") ? typed : undefined),
 );
+
+export const apiAddress = scalar('an IP address, or "off"', { type: ["string", "boolean"] }, (typed) => {
+  if (truthOf(typed) === false) return "off";
+  const ip = isIP(typed) === 0 ? undefined : parseIp(typed);
+  return ip && formatIp(ip);
+});
 
 export const certificateName = scalar("a DNS name or an IP address", string, (typed) => {
   const name = typed.toLowerCase();

@@ -3,6 +3,7 @@ import { dashboardAddon } from "#addons/dashboard.ts";
 import { fencingAddon } from "#addons/fencing.ts";
 import { AddonHost } from "#addons/host.ts";
 import { imageSharingAddon } from "#addons/image-sharing.ts";
+import { loadBalancerAddon } from "#addons/load-balancer.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
@@ -22,6 +23,7 @@ const sameOnAllNodes = [
   imageSharingAddon(async ({ client, clock }) =>
     (await import("#agent/image-sharing/catalogue-route.ts")).catalogueRoute(client, clock),
   ),
+  loadBalancerAddon,
   metricsAddon,
   rebalanceAddon,
 ];

@@ -13,6 +13,7 @@ import { removeTree } from "#files/remove-tree.ts";
 import { detachMountsBelow } from "#files/host-mounts.ts";
 import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths, machineKubeletDir } from "#agent/paths.ts";
+import { removeBalancer } from "#balancer/start.ts";
 import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
@@ -44,8 +45,10 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   // Only a node that had set up its network has anything to remove there.
   if (existsSync(paths.cniData) || existsSync(paths.cniConf)) {
     const other = nodeThatShares("net");
-    if (other === undefined) await attempt("removing the network", report, () => removeNetwork());
-    else report(`interfaces and rules stay for the node in ${other}`);
+    if (other === undefined) {
+      await attempt("giving up addresses", report, removeBalancer);
+      await attempt("removing the network", report, () => removeNetwork());
+    } else report(`interfaces and rules stay for the node in ${other}`);
   }
   if (existsSync(paths.agent)) await attempt("removing cgroups", report, () => removeCgroups(uids));
   await attempt("removing logs", report, () => removeLogsExcept(agentPaths, () => false));

@@ -22,7 +22,6 @@ import { createManagement } from "#cluster/management.ts";
 import { createRecoveryRoute } from "#cluster/recovery.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
-import { readNodeSettings } from "#cluster/node-settings.ts";
 import { noteApiNames } from "#cluster/taken-hosts.ts";
 import type { Encryption } from "#encryption/encryption.ts";
 import { allKinds } from "#kinds/all.ts";
@@ -58,6 +57,8 @@ import { startRoleEvents } from "./role-events.ts";
 import type { Running } from "./serve.ts";
 import { nodeSignOn } from "./sign-on.ts";
 import { version } from "#base/version.ts";
+import { moreApiNames } from "#cluster/pki.ts";
+import { followApiAddress } from "./api-address.ts";
 
 const masters: HttpUser = { name: "system:trivet", groups: ["system:masters", "system:authenticated"] };
 
@@ -115,7 +116,7 @@ export async function startControlPlane(
       present,
       api,
       replica,
-      writeKubeconfig: (now) => writeKubeconfig(paths.kubeconfig, apiUrl, now),
+      writeKubeconfig: (now) => writeKubeconfig(dataDir, apiUrl, now),
     };
     renewal.writeKubeconfig(pki);
     await api.ready();
@@ -190,16 +191,23 @@ export async function startControlPlane(
       onFailure = components.renewalFailed;
       running.push(components);
     }
+    let renewing = Promise.resolve<string[]>([]);
     const renew = (nowMs: number, anew = false): Promise<string[]> => {
       // Not awaited: certificates are renewed without a quorum too.
-      noteApiNames(replica.backend, identity.name, readNodeSettings(dataDir).tlsSans).catch(
-        (error: unknown) =>
-          logger.warn("the other nodes could not be told this one's tls-sans", { error: String(error) }),
+      noteApiNames(replica.backend, identity.name, moreApiNames(dataDir)).catch((error: unknown) =>
+        logger.warn("the other nodes could not be told this one's tls-sans", { error: String(error) }),
       );
-      return renewNode(renewal, nowMs, anew);
+      // One at a time: each writes the same files.
+      return (renewing = renewing.catch(() => []).then(() => renewNode(renewal, nowMs, anew)));
     };
     serving.renew = () => renew(systemClock.nowMs(), true);
     running.push(keepCertificates({ clock: systemClock, logger, renew, onFailure }));
+    if (!options.apiOnly) {
+      const renewBoth = () => renew(systemClock.nowMs()).then(() => renewal.writeKubeconfig(present.pki));
+      running.push(
+        followApiAddress({ dataDir, identity, client: as(masters), replica, renew: renewBoth, logger }),
+      );
+    }
     if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
     // From here on it may call itself Ready, and commands count on all the routes above.
     serving.hasStarted = true;

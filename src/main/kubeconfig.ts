@@ -1,16 +1,36 @@
 /** The administrator's kubeconfig of a node. */
+import { rmSync } from "node:fs";
+import { joinHostPort } from "#base/host-port.ts";
 import { formatKubeconfig } from "#client/kubeconfig-text.ts";
-import { writePrivateFile } from "#cluster/files.ts";
+import { localKubeconfigPath, readApiServers } from "#cluster/api-servers.ts";
+import { readIfThere, writePrivateFile } from "#cluster/files.ts";
 import type { NodePki } from "#cluster/pki.ts";
+import { nodePaths } from "./paths.ts";
 
-export function writeKubeconfig(path: string, server: string, pki: NodePki): void {
-  const text = formatKubeconfig({
-    name: "trivet",
-    user: "kubernetes-admin",
-    server,
-    ca: pki.authorities.cluster.certificate,
-    cert: pki.admin.certificate,
-    key: pki.admin.key,
-  });
-  writePrivateFile(path, text);
+/** It leads to the API's address, or else to `ownServer`, and has a context for each node where there are several. */
+export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki): void {
+  const { address, nodes } = readApiServers(dataDir);
+  const each = Object.entries(nodes).map(
+    ([name, endpoint]) => [`trivet-${name}`, `https://${endpoint}`] as const,
+  );
+  const write = (path: string, server: string): void => {
+    const text = formatKubeconfig({
+      name: "trivet",
+      user: "kubernetes-admin",
+      server,
+      moreServers: Object.fromEntries(each.length > 1 ? each : []),
+      ca: pki.authorities.cluster.certificate,
+      cert: pki.admin.certificate,
+      key: pki.admin.key,
+    });
+    if (text !== readIfThere(path)) writePrivateFile(path, text);
+  };
+  const { kubeconfig } = nodePaths(dataDir);
+  if (address === undefined) {
+    write(kubeconfig, ownServer);
+    rmSync(localKubeconfigPath(dataDir), { force: true });
+  } else {
+    write(localKubeconfigPath(dataDir), ownServer);
+    write(kubeconfig, `https://${joinHostPort(address, new URL(ownServer).port || 443)}`);
+  }
 }

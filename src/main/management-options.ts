@@ -1,8 +1,11 @@
 /** What the management API of a node does its work with: the replica, the Node objects, the add-ons. */
 import type { AddonHost } from "#addons/host.ts";
+import { apiAddressKey } from "#base/api-address.ts";
 import { StatusError } from "#base/errors.ts";
+import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { version } from "#base/version.ts";
+import { readSettings } from "#client/cluster-settings.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient, ResourceName } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -113,7 +116,11 @@ export function managementOptions(
         const { members, memberId } = await replica.status();
         const own = members.filter((each) => each.id === memberId);
         const others = members.filter((each) => each.id !== memberId && each.online);
-        return [...own, ...others].map((each) => each.apiAddress).filter((each) => each !== "");
+        const steady = (await readSettings(started()))?.[apiAddressKey];
+        return [
+          ...(steady === undefined ? [] : [joinHostPort(steady, identity.ports.api)]),
+          ...[...own, ...others].map((each) => each.apiAddress).filter((each) => each !== ""),
+        ];
       },
     },
     status: async () => {

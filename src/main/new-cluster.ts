@@ -12,7 +12,7 @@ import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { retentionKey, retentionOfNewClusters } from "#undo/journal/retention.ts";
 
-const enabledAddons = ["eviction", "image-collection", "image-sharing", "rebalance"];
+const enabledAddons = ["eviction", "image-collection", "image-sharing", "loadbalancer", "rebalance"];
 
 /**
  * Call it before the kubelet starts. A start that crashes earlier is repeated in full, and a datastore that has a Node

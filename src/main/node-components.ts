@@ -28,6 +28,7 @@ import type { NodePaths } from "./paths.ts";
 import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
 import { kubernetesVersion } from "#base/version.ts";
+import { followBalancer } from "./balancer.ts";
 
 export interface NodeComponentsOptions {
   identity: NodeIdentity;
@@ -134,6 +135,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     logger,
   });
   const registry = followRegistry(options, agent.services, network);
+  const balancer = followBalancer(options, systemClient, agent.services, network.ready);
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
@@ -143,6 +145,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       agent.setCertificate(renewed.certificate, renewed.key);
     },
     async close() {
+      await balancer.close();
       await dns.close();
       await agent.close();
       await registry.close();

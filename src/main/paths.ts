@@ -15,6 +15,8 @@ export interface NodePaths {
   cniConf: string;
   cniData: string;
   kubeconfig: string;
+  /** Is there while the load balancer has something on this machine. */
+  balancerMark: string;
 }
 
 export function nodePaths(dataDir: string): NodePaths {
@@ -31,6 +33,7 @@ export function nodePaths(dataDir: string): NodePaths {
     cniConf: join(dataDir, "cni", "net.d"),
     cniData: join(dataDir, "cni", "data"),
     kubeconfig: join(dataDir, "kubeconfig"),
+    balancerMark: join(dataDir, "balancing"),
   };
 }
 

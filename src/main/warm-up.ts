@@ -40,6 +40,8 @@ await Promise.all([
   import("#agent/image-sharing/catalogue-route.ts"),
   import("#addons/registry/registry.ts"),
   import("#addons/registry/node-access.ts"),
+  import("#balancer/start.ts"),
+  import("#balancer/api-bearer.ts"),
   import("./query.ts"),
   import("./release-facts.ts"),
   import("#store/stored-format.ts"),

@@ -44,6 +44,7 @@ import { statefulSetController } from "#controllers/workloads/stateful-set.ts";
 import { taintEvictionController } from "#controllers/nodes/taint-eviction.ts";
 import { ttlAfterFinishedController } from "#controllers/workloads/ttl-after-finished.ts";
 import { validatingPolicyStatusController } from "#controllers/access/validating-policy-status.ts";
+import { loadBalancerController } from "#controllers/load-balancer/load-balancer.ts";
 import { volumeBinderController } from "#controllers/volumes/volume-binder.ts";
 import { volumeExpanderController } from "#controllers/volumes/volume-expander.ts";
 import {
@@ -109,6 +110,7 @@ export function controllersFor(options: ManagerOptions, term: number, signs?: No
       nodePorts: options.nodePorts ?? { first: 30000, last: 32767 },
     }),
     serviceCidrController,
+    loadBalancerController,
     leaderLeaseController(`${options.nodeName}_${term}`),
   ];
 }

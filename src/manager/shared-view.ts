@@ -133,7 +133,13 @@ const kindsWithoutStatus = new Set([
   "LimitRange",
 ]);
 
-const readConfigMaps = new Set(["kube-root-ca.crt", "cluster-info", "trivet-addons", "trivet-rebalance"]);
+const readConfigMaps = new Set([
+  "kube-root-ca.crt",
+  "cluster-info",
+  "trivet-addons",
+  "trivet-settings",
+  "trivet-rebalance",
+]);
 const readSecretTypes = new Set(["kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"]);
 
 /** Whole objects, but for field managers and the contents of ConfigMaps and Secrets that no controller reads. */

@@ -6,6 +6,7 @@ const { createServer } = process.getBuiltinModule("node:http");
 export interface Page {
   status: number;
   type: string;
+  headers?: Record<string, string>;
   body: string;
 }
 
@@ -21,8 +22,9 @@ export function serveWhenFree(
   logger: Logger,
 ): { close(): Promise<void> } {
   const server = createServer((request, response) => {
-    const { status, type, body } = answer(request.url!.split("?")[0]!);
+    const { status, type, headers = {}, body } = answer(request.url!.split("?")[0]!);
     response.statusCode = status;
+    response.setHeaders(new Map(Object.entries(headers)));
     response.setHeader("Content-Type", type).setHeader("X-Content-Type-Options", "nosniff").end(body);
   });
   server.maxConnections = connectionsMax;

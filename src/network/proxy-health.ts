@@ -30,6 +30,10 @@ export class ProxyHealth {
       for (const status of [200, 503]) this.#answers(check, status);
   }
 
+  get isAlive(): boolean {
+    return this.#clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) < updateLimitMs;
+  }
+
   beginUpdate(): void {
     this.#waitingSinceMs ??= this.#clock.monotonicMs();
   }
@@ -50,9 +54,8 @@ export class ProxyHealth {
   }
 
   #check(check: Check): Page {
-    const waitedMs = this.#clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity);
     const nodeEligible = check === "healthz" ? isEligible(this.#node()) : undefined;
-    const status = waitedMs < updateLimitMs && nodeEligible !== false ? 200 : 503;
+    const status = this.isAlive && nodeEligible !== false ? 200 : 503;
     this.#answers(check, status).value++;
     const nowMs = this.#clock.nowMs();
     const times = `"lastUpdated": "${goTime(status === 200 ? nowMs : this.#updatedAtMs)}","currentTime": "${goTime(nowMs)}"`;

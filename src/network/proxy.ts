@@ -13,6 +13,7 @@ import type { AddedRanges } from "./added-ranges.ts";
 import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
+import { HealthChecks } from "./health-checks.ts";
 import { serveWhenFree } from "./health-server.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
@@ -95,6 +96,14 @@ export function startProxy({
     service: (key: string) => services.get(key),
     slicesOf: (key: string) => slices.byIndex("service", key),
   };
+  const checks = new HealthChecks({
+    nodeName: node.name,
+    host: healthAddress.host,
+    slicesOf: source.slicesOf,
+    isProxyHealthy: () => health.isAlive,
+    clock,
+    logger,
+  });
   /** Keys of the Services that are to be compiled again. */
   const changed = new Set<string>();
 
@@ -111,6 +120,7 @@ export function startProxy({
         const change = table.update(changed, source, view);
         for (const each of flows) each.note(change);
       }
+      for (const key of changed) checks.follow(key, services.get(key));
       changed.clear();
       await attemptAll(
         families.map(({ applier, table, flows }) => async () => {
@@ -157,6 +167,7 @@ export function startProxy({
       services.stop();
       slices.stop();
       await Promise.all([reconciler, ...servers].map((each) => each.close()));
+      await checks.close();
     },
   };
 }

@@ -3,6 +3,7 @@
  * Joins Services and EndpointSlices; the rules themselves are made in compile-rules.ts. Pure.
  */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { isGranted, sourceRangesOf } from "#kinds/core/load-balancing.ts";
 import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { protocolOf } from "./objects.ts";
 import type { EndpointSlice, Protocol, Service } from "./objects.ts";
@@ -109,13 +110,12 @@ function servicePort(
     clusterIP,
     externalIPs: addressesOf(node, spec.externalIPs ?? []),
     nodePort: externallyReachable && port.nodePort ? port.nodePort : undefined,
-    sourceRanges: addressesOf(
-      node,
-      (spec.loadBalancerSourceRanges ?? []).map((range) => range.trim()),
-    ),
+    sourceRanges: addressesOf(node, sourceRangesOf(service)),
     loadBalancerIPs: addressesOf(
       node,
-      ingress.flatMap(({ ip, ipMode }) => (ipMode === "Proxy" ? [] : (ip ?? []))),
+      ingress.flatMap((each) =>
+        each.ipMode === "Proxy" || !isGranted(service, each, port) ? [] : (each.ip ?? []),
+      ),
     ),
     internalLocal: spec.internalTrafficPolicy === "Local",
     externalLocal: spec.externalTrafficPolicy === "Local",

@@ -10,6 +10,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "leave",
     "remove-node",
     "voters",
+    "api-address",
     "pod-failover",
     "drill",
     "encryption",

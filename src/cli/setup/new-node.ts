@@ -46,7 +46,13 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
         `${originOf("role")} is ${role}, which can't make a cluster: name a control-plane node in "join"`,
       );
     const initial = initialSettings(all["pod-failover"]?.toString());
-    return { node, role, endpoints: [], make: () => createCluster(node, clusterSettings(all), initial) };
+    const make = async (): Promise<unknown> => {
+      const { "api-address": address = "off" } = all;
+      if (address !== "off")
+        await (await import("../addresses/api-address.ts")).requireUsable(address, clusterSettings(all));
+      return createCluster(node, clusterSettings(all), initial);
+    };
+    return { node, role, endpoints: [], make };
   }
   const endpoints = join.filter(
     (each) => ![node.address, node.name].some((host) => each === joinHostPort(host, node.ports.api)),

@@ -7,6 +7,7 @@ import { differenceOf, nothingApplied, wantedValues } from "#config/changes.ts";
 import { MissingFileError } from "#apiconfig/input-file.ts";
 import type { Given } from "#config/sources.ts";
 import { isLeftAlone } from "../not-taken.ts";
+import { addressGroups } from "./address-groups.ts";
 import { apiServerGroups } from "./api-server-groups.ts";
 import { backupGroups } from "./backup-groups.ts";
 import { clusterGroups } from "./cluster-groups.ts";
@@ -38,6 +39,7 @@ export const groups: readonly Group[] = [
   ...nodeGroups,
   ...apiServerGroups,
   releaseSource,
+  ...addressGroups,
   ...clusterGroups,
   ...backupGroups,
   customAddons,

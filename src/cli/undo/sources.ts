@@ -6,6 +6,7 @@ import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 import { systemClock as clock } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { BackupSecrets } from "#cluster/backup.ts";
 import { readBackupValues } from "#cluster/backup.ts";
 import { readIdentity } from "#cluster/identity.ts";
@@ -18,7 +19,7 @@ import type { BackupInput, PassphraseFlags } from "../backup-command.ts";
 import { fileInput } from "../backup-command.ts";
 import type { CommandContext } from "../context.ts";
 import { readNodeJournal } from "../encryption/stored-values.ts";
-import { callManagement, kubeconfigPath } from "../management-client.ts";
+import { callManagement } from "../management-client.ts";
 import { requireNode } from "../node-commands.ts";
 import { requireRoot } from "../system.ts";
 
@@ -38,7 +39,7 @@ export async function withCluster<T>(
     throw new Error(`this machine is a ${role}: run "trivet ${command}" on a control-plane node`);
   // For its clear words where the node does not run.
   await callManagement(dataDir, "GET", "status");
-  const transport = httpsTransport(readKubeconfig(kubeconfigPath(dataDir)).transport);
+  const transport = httpsTransport(readKubeconfig(ownKubeconfigPath(dataDir)).transport);
   try {
     return await use(
       createClient({ transport: transport.handler, userAgent: `trivet-cli/${context.version}`, deadlineMs }),

@@ -22,6 +22,7 @@ import { clashingPortErrors, sharedPortErrors } from "./service-ports.ts";
 import { balancerWarnings, serviceWarnings } from "./service-warnings.ts";
 import { nonSpecialIpErrors } from "./special-ip.ts";
 import { allVerbs, clearStatus, keepField, proxyVerbs, statusSubresource } from "../strategy.ts";
+import { sourceRangesKey } from "./load-balancing.ts";
 
 const schemaName = "io.k8s.api.core.v1.Service";
 
@@ -204,7 +205,6 @@ function dropForType(spec: ServiceSpec, old: ServiceSpec): void {
     delete spec.externalTrafficPolicy;
 }
 
-const rangesKey = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const modeKey = "service.kubernetes.io/topology-mode";
 const hintsKey = "service.kubernetes.io/topology-aware-hints";
 
@@ -283,7 +283,7 @@ function validateService({ metadata: { annotations = {} }, spec }: ServiceObject
         "must be greater than 0 and less than 86400",
       ),
     );
-  return [...errors, ...exposureErrors(spec, annotations[rangesKey])];
+  return [...errors, ...exposureErrors(spec, annotations[sourceRangesKey])];
 }
 
 interface BalancerAddress {
@@ -323,7 +323,7 @@ function sourceRangeErrors(spec: ServiceSpec, annotation: string | undefined): F
     at: `spec.LoadBalancerSourceRanges[${index}]`,
   }));
   if (own.length === 0 && annotation === undefined) return [];
-  const path = own.length > 0 ? "spec.LoadBalancerSourceRanges" : `metadata.annotations[${rangesKey}]`;
+  const path = own.length > 0 ? "spec.LoadBalancerSourceRanges" : `metadata.annotations[${sourceRangesKey}]`;
   const listed = annotation?.trim() ? annotation.split(",") : [];
   const ranges = own.length > 0 ? own : listed.map((range) => ({ range: range.trim(), at: path }));
   return [

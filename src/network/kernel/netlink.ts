@@ -1,4 +1,4 @@
-/** Requests to netfilter and their answers, as netlink(7) frames them. Knows neither nftables nor conntrack. */
+/** Requests to the kernel and their answers, as netlink(7) frames them. Knows neither nftables nor conntrack. */
 import { readSync, writeSync } from "node:fs";
 
 import { systemError } from "./socket.ts";
@@ -11,11 +11,16 @@ export interface Request {
   family?: number;
   /** Asks for all objects, not for one. */
   dump?: boolean;
+  /** Makes the object, or replaces it. */
+  replace?: boolean;
+  /** What stands before the attributes, in answers too. Default: netfilter's, with `family`. */
+  header?: Buffer;
   attributes?: Buffer[];
 }
 
 export interface Answer {
   family: number;
+  header: Buffer;
   attributes: Attributes;
 }
 
@@ -24,17 +29,18 @@ export type Attributes = ReadonlyMap<number, Buffer>;
 /** Set in the type of an attribute that holds attributes. */
 export const nested = 0x8000;
 
-const flags = { request: 0x1, acknowledge: 0x4, dump: 0x300 };
+const flags = { request: 0x1, acknowledge: 0x4, dump: 0x300, replace: 0x500 };
 const lastMessages = { error: 2, done: 3 };
-/** struct nlmsghdr, and behind it struct nfgenmsg. */
+/** struct nlmsghdr */
 const netlinkHeaderBytes = 16;
-const headerBytes = netlinkHeaderBytes + 4;
 /** The kernel makes no larger datagram. */
 const received = Buffer.allocUnsafeSlow(32 * 1024);
 
 /** Read all answers before the socket is asked again. Throws the kernel's refusal. */
 export function* ask(socket: KernelSocket, request: Request): Generator<Answer> {
-  writeSync(socket.descriptor, encode(request));
+  const header = request.header ?? Buffer.of(request.family ?? 0, 0, 0, 0);
+  const headerBytes = netlinkHeaderBytes + header.length;
+  writeSync(socket.descriptor, encode(request, header));
   for (;;) {
     let rest = Buffer.from(received.subarray(0, readSync(socket.descriptor, received)));
     while (rest.length > 0) {
@@ -47,6 +53,7 @@ export function* ask(socket: KernelSocket, request: Request): Generator<Answer> 
       }
       yield {
         family: rest[netlinkHeaderBytes]!,
+        header: rest.subarray(netlinkHeaderBytes, headerBytes),
         attributes: attributesOf(rest.subarray(headerBytes, length)),
       };
       rest = rest.subarray(aligned(length));
@@ -72,12 +79,14 @@ export function attributesOf(bytes: Buffer): Attributes {
   return found;
 }
 
-function encode({ type, family = 0, dump, attributes = [] }: Request): Buffer {
-  const bytes = Buffer.concat([Buffer.alloc(headerBytes), ...attributes]);
+function encode({ type, dump, replace, attributes = [] }: Request, header: Buffer): Buffer {
+  const bytes = Buffer.concat([Buffer.alloc(netlinkHeaderBytes), header, ...attributes]);
   bytes.writeUInt32LE(bytes.length, 0);
   bytes.writeUInt16LE(type, 4);
-  bytes.writeUInt16LE(flags.request | (dump ? flags.dump : flags.acknowledge), 6);
-  bytes[netlinkHeaderBytes] = family;
+  bytes.writeUInt16LE(
+    flags.request | (dump ? flags.dump : flags.acknowledge) | (replace ? flags.replace : 0),
+    6,
+  );
   return bytes;
 }
 

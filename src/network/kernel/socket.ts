@@ -22,6 +22,10 @@ const errnoAddress = libc.__errno_location();
 const kinds = {
   /** AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER */
   netfilter: [16, 3, 12],
+  /** AF_NETLINK, SOCK_RAW, NETLINK_ROUTE */
+  route: [16, 3, 0],
+  /** AF_PACKET, SOCK_DGRAM, ETH_P_ARP in the network's byte order */
+  arp: [17, 2, 0x0608],
   /** AF_INET, SOCK_RAW, IPPROTO_RAW: receives nothing. */
   ip: [2, 3, 255],
   /** AF_INET, SOCK_RAW, IPPROTO_ICMP */
@@ -52,9 +56,9 @@ export class KernelSocket implements Disposable {
     checked("getsockopt", libc.getsockopt(this.descriptor, level, option, value, length));
   }
 
-  /** An option of the level SOL_SOCKET. */
-  setOption(option: number, value: Buffer): void {
-    checked("setsockopt", libc.setsockopt(this.descriptor, 1, option, value, value.length));
+  /** An option of the level SOL_SOCKET, unless another is named. */
+  setOption(option: number, value: Buffer, level = 1): void {
+    checked("setsockopt", libc.setsockopt(this.descriptor, level, option, value, value.length));
   }
 
   /** Sends a datagram. One that the kernel refuses, for want of a route or by a firewall's rule, is lost like any other. */

@@ -1,0 +1,75 @@
+/** A web server in a pod that tells who asks it, and its clients. */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { get } from "node:http";
+import { get as getSecurely } from "node:https";
+import { text } from "node:stream/consumers";
+import { joinHostPort, splitHostPort, unmapped } from "#base/host-port.ts";
+import { demoImage } from "#cli/demo.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+
+const script = `mkdir -p /tmp/www/cgi-bin && cd /tmp/www
+printf '#!/bin/sh\\nprintf "Content-Type: text/plain\\\\r\\\\n\\\\r\\\\n"; echo "$HOSTNAME $REMOTE_ADDR:0"' > cgi-bin/who && chmod +x cgi-bin/who
+echo ok > index.html && exec httpd -f -p 8080`;
+
+export function webPod(name: string, nodeName: string, labels: Record<string, string> = {}): object {
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name, labels: { app: "web", ...labels } },
+    spec: {
+      nodeName,
+      terminationGracePeriodSeconds: 0,
+      containers: [{ name: "web", image: demoImage, command: ["sh", "-c", script] }],
+    },
+  };
+}
+
+export function balanced(name: string, port: number, spec: object = {}, annotations: object = {}): object {
+  return {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name, annotations },
+    spec: { type: "LoadBalancer", selector: { app: "web" }, ports: [{ port, targetPort: 8080 }], ...spec },
+  };
+}
+
+/** Over a connection of its own. */
+export async function page(
+  host: string,
+  port: number,
+  signal = AbortSignal.timeout(2000),
+  path = "/",
+): Promise<string> {
+  const request = get(`http://${joinHostPort(host, port)}${path}`, { agent: false, signal });
+  const [response] = (await once(request, "response")) as [IncomingMessage];
+  request.on("error", (error) => response.destroy(error));
+  return text(response);
+}
+
+/** The pod that answers, and the address that it sees. */
+export async function who(host: string, port: number): Promise<{ pod: string; client: string }> {
+  const [pod = "", client = ""] = (await page(host, port, undefined, "/cgi-bin/who")).trim().split(" ");
+  return { pod, client: unmapped(splitHostPort(client).host) };
+}
+
+/** A read that needs a majority, from the kubeconfig's server, whose certificate must name it. */
+export function apiReader(kubeconfig: string): (signal: AbortSignal) => Promise<void> {
+  const { server, transport } = readKubeconfig(kubeconfig);
+  const [ca, cert, key] = [transport.ca, transport.cert, transport.key].map((pem) =>
+    Buffer.from(pem as Uint8Array),
+  );
+  return async (signal) => {
+    const request = getSecurely(`${server}/api/v1/namespaces/default`, {
+      agent: false,
+      signal,
+      ca,
+      cert,
+      key,
+    });
+    const [response] = (await once(request, "response")) as [IncomingMessage];
+    request.on("error", (error) => response.destroy(error));
+    const body = await text(response);
+    if (response.statusCode !== 200) throw new Error(body);
+  };
+}

@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { listenersIn } from "./listeners.ts";
+
+const table = (...rows: string[]) =>
+  [
+    "  sl  local_address rem_address   st",
+    ...rows.map((row, at) => `   ${at}: ${row} 00000000:00000000`),
+  ].join("\n");
+
+test("a port is a program's where it waits at any address or at the node's", () => {
+  const tcp = table(
+    "00000000:08AE 00000000:0000 0A",
+    "0100007F:0035 00000000:0000 0A",
+    "070200C0:0050 00000000:0000 0A",
+    "070200C0:9C40 080200C0:01BB 01",
+  );
+  assert.deepEqual(listenersIn(tcp, "TCP", ["192.0.2.7"]), ["2222/TCP", "80/TCP"]);
+  const none = "0".repeat(32);
+  const udp = table(
+    `${none}:007B ${none}:0000 07`,
+    `B80D0120000000000000000007000000:0035 ${none}:0000 07`,
+    `00000000000000000000000001000000:0143 ${none}:0000 07`,
+  );
+  assert.deepEqual(listenersIn(udp, "UDP", ["2001:db8::7"]), ["123/UDP", "53/UDP"]);
+});

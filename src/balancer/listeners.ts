@@ -1,0 +1,27 @@
+/** The ports on which programs of this machine wait at the node's addresses, from the kernel's tables of sockets. */
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+
+import { portName } from "#kinds/core/load-balancing.ts";
+import { addressText } from "#network/kernel/addresses.ts";
+
+/** TCP_LISTEN, and TCP_CLOSE, which a UDP socket without a peer has. */
+const waitingStates = { TCP: "0A", UDP: "07" };
+
+/** As "22/TCP". */
+export async function readListeners(addresses: readonly string[]): Promise<string[]> {
+  const found: string[][] = [];
+  for (const protocol of ["TCP", "UDP"] as const)
+    for (const path of ["", "6"].map((suffix) => `/proc/net/${protocol.toLowerCase()}${suffix}`))
+      if (existsSync(path)) found.push(listenersIn(await readFile(path, "utf8"), protocol, addresses));
+  return found.flat();
+}
+
+export function listenersIn(table: string, protocol: "TCP" | "UDP", addresses: readonly string[]): string[] {
+  const waiting = new RegExp(`^ *\\d+: (\\w+):(\\w{4}) \\S+ ${waitingStates[protocol]} `, "gm");
+  return [...table.matchAll(waiting)].flatMap(([, words, port]) => {
+    const address = addressText(Buffer.from(words!, "hex").swap32());
+    const isReached = ["0.0.0.0", "::", ...addresses].includes(address);
+    return isReached ? portName({ port: Number.parseInt(port!, 16), protocol }) : [];
+  });
+}

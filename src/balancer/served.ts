@@ -1,0 +1,37 @@
+/** What the Services of the load balancer ask of the nodes. Pure. */
+import { balancerReasonOf, portName } from "#kinds/core/load-balancing.ts";
+import { formatIp, parseIp } from "#kinds/ip.ts";
+import type { Service } from "#network/objects.ts";
+
+export interface PoolAddress {
+  ports: string[];
+  services: Service[];
+}
+
+export function poolAddresses(services: readonly Service[]): Map<string, PoolAddress> {
+  const found = new Map<string, PoolAddress>();
+  for (const service of services.filter((each) => balancerReasonOf(each) === "PoolAddress")) {
+    for (const { ip = "" } of service.status?.loadBalancer?.ingress ?? []) {
+      const parsed = parseIp(ip);
+      if (parsed === undefined) continue;
+      const address = formatIp(parsed);
+      const { ports = [], services: others = [] } = found.get(address) ?? {};
+      found.set(address, { ports: [...ports, ...portsOf(service)], services: [...others, service] });
+    }
+  }
+  return found;
+}
+
+/** The ports that are wanted at the nodes' own addresses, sorted. */
+export function wantedPorts(services: readonly Service[]): string[] {
+  const atNodes = services.filter((each) => !["PoolAddress", "NoAddress"].includes(balancerReasonOf(each)!));
+  return [...new Set(atNodes.flatMap(portsOf))].sort();
+}
+
+export function isLocal({ spec }: Service): boolean {
+  return spec?.externalTrafficPolicy === "Local";
+}
+
+function portsOf({ spec }: Service): string[] {
+  return (spec?.ports ?? []).map(portName);
+}

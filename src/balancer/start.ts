@@ -1,0 +1,174 @@
+/**
+ * The load balancer's part on a node, which is loaded when the first Service needs it: tells the controller what the
+ * node can offer, and has it answer for its share of the pool.
+ */
+import { rmSync, writeFileSync } from "node:fs";
+
+import type { Machines } from "#base/machines.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
+import { createInformer } from "#client/informer.ts";
+import type { IndexedInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import type { Client } from "#client/types.ts";
+import * as balancing from "#kinds/core/load-balancing.ts";
+import { runCommand } from "#network/command.ts";
+import { resources } from "#network/objects.ts";
+import type { EndpointSlice, Node, Service } from "#network/objects.ts";
+import { removeTable } from "#network/ruleset-applier.ts";
+import { isBorrowed, readAddresses, readLinks, returnAddress } from "./link/devices.ts";
+import { readListeners } from "./listeners.ts";
+import { PoolBearer } from "./pool-bearer.ts";
+import type { PoolView } from "./pool-bearer.ts";
+import { isLocal, poolAddresses, wantedPorts } from "./served.ts";
+import { shieldTable } from "./shield.ts";
+import { Strangers } from "./strangers.ts";
+
+export interface BalancerOptions {
+  client: Client;
+  nodeName: string;
+  /** Those that the controller has marked. */
+  services(): Service[];
+  /** Whether the node needs this port ("22/TCP"), even while nothing listens there. */
+  needsPort(port: string): boolean;
+  /** Is there while the node has something to take back, so that the next process looks even without a Service. */
+  markPath: string;
+  machines: Machines;
+  clock: Clock;
+  logger: Logger;
+}
+
+export interface Balancer {
+  /** The Services have changed. */
+  follow(): void;
+  /** The addresses stay. */
+  close(): Promise<void>;
+}
+
+/** For programs that have begun to listen, links that have come, and strangers that have gone. */
+const reviewMs = 30_000;
+
+export function startBalancer(options: BalancerOptions): Balancer {
+  const { client, nodeName, machines, clock, logger } = options;
+  const nodes = createInformer<Node>({
+    client,
+    clock,
+    logger,
+    resource: resources.nodes,
+    transform: slimNode,
+  });
+  const bearers = () => nodes.list().map(balancing.bearerOf);
+  const recorder = createEventRecorder({ client, clock, logger, component: "load-balancer", host: nodeName });
+  let slices: IndexedInformer<EndpointSlice> | undefined;
+
+  const strangers = new Strangers(clock, (found) => {
+    offering.trigger();
+    if (found === undefined) return pool.trigger();
+    const message = `${found.address} is in use on the link (${found.mac}), and is not announced`;
+    for (const service of poolAddresses(options.services()).get(found.address)?.services ?? [])
+      recorder.event(targetOf(service), "Warning", "AddressInUse", message);
+  });
+  const pool = new PoolBearer({ nodeName, view, strangers, machines, clock, logger });
+  const offering = new Reconciler(
+    { name: "offering the node to the load balancer", clock, logger, gatherMs: 20, resyncMs: reviewMs },
+    async () => {
+      const node = nodes.get(nodeName);
+      if (node === undefined) return;
+      const isNeeded = options.services().length > 0;
+      if (isNeeded) writeFileSync(options.markPath, "", { flag: "a" });
+      await strangers.lookFor(strangers.list(), bearers());
+      const offer = isNeeded ? JSON.stringify(await makeOffer(node, strangers.list(), options)) : undefined;
+      if (offer !== node.metadata.annotations?.[balancing.offerAnnotation]) {
+        const metadata = { annotations: { [balancing.offerAnnotation]: offer ?? null } };
+        await client.patch(resources.nodes, undefined, nodeName, "merge", { metadata });
+      }
+      if (!isNeeded && pool.isIdle) rmSync(options.markPath, { force: true });
+    },
+  );
+
+  function view(): PoolView | undefined {
+    const addresses = poolAddresses(options.services());
+    if ([...addresses.values()].some(({ services }) => services.some(isLocal))) slices ??= watchSlices();
+    if (!nodes.synced || slices?.synced === false) return undefined;
+    const servingNodes = ({ metadata }: Service) =>
+      balancing.servingNodes(slices!.byIndex("service", `${metadata.namespace}/${metadata.name}`));
+    return { addresses, nodes: bearers(), servingNodes };
+  }
+
+  function watchSlices(): IndexedInformer<EndpointSlice> {
+    const resource = resources.endpointSlices;
+    const indexes = { service: (slice: EndpointSlice) => [serviceOf(slice)] };
+    const informer = createInformer({ client, clock, logger, resource, indexes, transform: slimSlice });
+    const followed = () =>
+      new Set(options.services().map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+    informer.onChange((slice, old) => {
+      if (informer.synced && followed().has(serviceOf((slice ?? old)!))) pool.trigger();
+    });
+    informer.whenSynced().then(follow, () => {});
+    return informer;
+  }
+
+  function follow(): void {
+    pool.trigger();
+    offering.trigger();
+  }
+
+  nodes.onChange((node, old) => {
+    if (!balancing.changesBearer(node, old)) return;
+    pool.trigger();
+    if (node?.metadata.name === nodeName) offering.trigger();
+  });
+  // Either informer gives up only when it is stopped.
+  nodes.whenSynced().then(follow, () => {});
+  return {
+    follow,
+    async close() {
+      await Promise.all([pool.close(), offering.close()]);
+      nodes.stop();
+      slices?.stop();
+    },
+  };
+}
+
+/** Takes away the addresses and rules that this room has put on the machine. */
+export async function removeBalancer(): Promise<void> {
+  for (const address of readAddresses().filter(isBorrowed)) returnAddress(address);
+  await removeTable(runCommand, shieldTable);
+}
+
+async function makeOffer(
+  node: Node,
+  foreignAddresses: string[],
+  options: BalancerOptions,
+): Promise<balancing.Offer> {
+  const links = readLinks();
+  const wanted = wantedPorts(options.services());
+  const listeners = wanted.length === 0 ? [] : await readListeners(balancing.bearerOf(node).addresses);
+  const isBusy = (port: string): boolean => options.needsPort(port) || listeners.includes(port);
+  return {
+    subnets: [...new Set(links.flatMap(({ subnets }) => subnets))].sort(),
+    macs: [...new Set(links.map(({ mac }) => mac))].sort(),
+    freePorts: wanted.filter((port) => !isBusy(port)),
+    busyPorts: wanted.filter(isBusy),
+    foreignAddresses,
+  };
+}
+
+function serviceOf({ metadata }: EndpointSlice): string {
+  return `${metadata.namespace}/${metadata.labels?.["kubernetes.io/service-name"]}`;
+}
+
+function slimNode({ metadata, status: { conditions = [], addresses = [] } = {} }: Node): Node {
+  delete metadata.managedFields;
+  return { metadata, status: { conditions, addresses } };
+}
+
+function slimSlice({ metadata, addressType, endpoints }: EndpointSlice): EndpointSlice {
+  delete metadata.managedFields;
+  const slim = (endpoints ?? []).map(({ nodeName = "", conditions = {} }) => ({
+    addresses: [],
+    nodeName,
+    conditions,
+  }));
+  return { metadata, addressType, endpoints: slim };
+}

@@ -1,0 +1,33 @@
+/** The cluster's addresses that move. What asks the link is loaded only where one of them is set. */
+import { single } from "#config/changes.ts";
+import { parseRanges } from "#kinds/ip-ranges.ts";
+import { ofCluster } from "./cluster-groups.ts";
+import type { Group } from "./group.ts";
+
+const apiAddress: Group = {
+  ...ofCluster,
+  name: "api-address",
+  keys: ["api-address"],
+  prepare: ({ "api-address": address }, { dataDir, warn }) => ({
+    facts: single(address),
+    send: async () =>
+      (await import("../addresses/api-address.ts")).setApiAddress(dataDir, address ?? "off", warn),
+  }),
+};
+
+const pool: Group = {
+  ...ofCluster,
+  name: "load-balancer-pool",
+  keys: ["load-balancer-pool"],
+  check: ({ "load-balancer-pool": ranges }) => ranges?.map(parseRanges),
+  prepare({ "load-balancer-pool": ranges = [] }, { dataDir, warn }) {
+    const text = ranges.join(",") || undefined;
+    return {
+      facts: single(text),
+      isAtomic: true,
+      send: async () => (await import("../addresses/pool.ts")).setPool(dataDir, text, warn),
+    };
+  },
+};
+
+export const addressGroups = [apiAddress, pool];

@@ -1,0 +1,175 @@
+/**
+ * Gives Services of type LoadBalancer their addresses, while the add-on is enabled. Addresses and ports are the whole
+ * cluster's, so there is one key for all Services. Their status is the only record of who has what.
+ */
+import { apiAddressKey } from "#base/api-address.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import * as balancing from "#kinds/core/load-balancing.ts";
+import { parseRanges } from "#kinds/ip-ranges.ts";
+import type { IpRange } from "#kinds/ip-ranges.ts";
+import { isAddonEnabled } from "../addons.ts";
+import { setCondition } from "../conditions.ts";
+import type { Condition } from "../conditions.ts";
+import { keyOf, on, record, splitKey, updateStatus } from "../controller.ts";
+import type { Controller, Plan, View } from "../controller.ts";
+import { equal } from "../equality.ts";
+import { configMaps, endpointSlices, nodes, pods, services } from "../kubernetes.ts";
+import type { EndpointSlice, Pod, Service } from "../kubernetes.ts";
+import { selectsMap } from "../selector.ts";
+import { grantNodeAddresses } from "./node-addresses.ts";
+import { grantPoolAddresses } from "./pool-addresses.ts";
+import { refusal, requestOf } from "./request.ts";
+import type { Grant, Request } from "./request.ts";
+
+const all = ["all"];
+const serviceNameLabel = "kubernetes.io/service-name";
+
+export const loadBalancerController: Controller = {
+  name: "service-lb-controller",
+  eventSource: "service-controller",
+  triggers: [
+    on(services, (service) => (service.spec.type === "LoadBalancer" || isMarked(service) ? all : [])),
+    on(nodes, () => all, balancing.changesBearer),
+    on(configMaps, ({ metadata }) => (metadata.namespace === settingsNamespace ? all : [])),
+    on(endpointSlices, (slice, view) => (isLocal(serviceOf(slice, view)) ? all : [])),
+    on(pods, (pod) => (hostPortsOf(pod).length > 0 ? all : [])),
+  ],
+  writes: [services],
+  restMs: 100,
+  plan,
+};
+
+function* plan(view: View, _key: string, nowMs: number): Plan {
+  const isEnabled = isAddonEnabled(view, balancing.balancerAddonName);
+  const everyService = view.list(services);
+  const own = new Set(isEnabled ? everyService.filter(isOwn).toSorted(byAge) : []);
+  const requests = new Map([...own].map((service) => [service, requestOf(service)]));
+  const others = everyService.filter((service) => !own.has(service));
+  const grants = own.size === 0 ? undefined : grantAll(view, [...requests.values()], others);
+  // A Service that can't be written holds up no other, unless that one is to get its address.
+  const failures: unknown[] = [];
+  const stuck = new Set<string>();
+  const losesAddress = (service: Service): boolean =>
+    addressesIn(service).some((each) => !grants?.get(requests.get(service)!)?.addresses.includes(each));
+  const concerned = [...others.filter(isMarked), ...own];
+  for (const service of concerned.toSorted((a, b) => Number(losesAddress(b)) - Number(losesAddress(a)))) {
+    const grant = grants?.get(requests.get(service)!);
+    if (grant?.reason === "PoolAddress" && grant.addresses.some((each) => stuck.has(each))) continue;
+    try {
+      yield* grant === undefined ? withdraw(service) : publish(service, grant, nowMs);
+    } catch (error) {
+      failures.push(error);
+      for (const address of addressesIn(service)) stuck.add(address);
+    }
+  }
+  if (failures.length > 0) throw failures[0];
+}
+
+function grantAll(view: View, requests: Request[], others: Service[]): Map<Request, Grant> {
+  const bearers = view
+    .list(nodes)
+    .map(balancing.bearerOf)
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const settings = view.get(configMaps, settingsNamespace, settingsName)?.data ?? {};
+  const poolText = settings[balancing.poolKey];
+  if (poolText === undefined)
+    return grantNodeAddresses(requests, {
+      nodes: bearers,
+      servingNodes: ({ key }) => balancing.servingNodes(slicesOf(view, key)),
+      hostPorts: hostPortLookup(view),
+    });
+  let pool: IpRange[];
+  try {
+    pool = parseRanges(poolText);
+  } catch (error) {
+    // A slip of the hand takes nobody's address away.
+    const refused = refusal("NoAddress", `the pool can't be read: ${(error as Error).message}`);
+    return new Map(requests.map((each) => [each, each.held.reason === "PoolAddress" ? each.held : refused]));
+  }
+  const reserved = new Map(
+    others.flatMap((other) => addressesIn(other).map((address) => [address, `Service ${keyOf(other)}`])),
+  ).set(settings[apiAddressKey] ?? "", "the API");
+  return grantPoolAddresses(requests, { pool, nodes: bearers, reserved });
+}
+
+function* publish(service: Service, { reason, problem, addresses, ports }: Grant, nowMs: number): Plan {
+  const granted = ports.map((name) => ({ port: Number.parseInt(name), protocol: name.split("/")[1]! }));
+  const ingress = addresses.map((ip) => ({ ip, ipMode: "VIP", ports: granted }));
+  const source = reason === "PoolAddress" ? "an address of the pool" : "the addresses of nodes";
+  const condition = {
+    type: balancing.balancerCondition,
+    status: problem === undefined ? "True" : "False",
+    reason,
+    message: problem ?? `the Service has ${source}`,
+  };
+  const conditions = setCondition<Condition>(service.status.conditions, condition, nowMs);
+  const status = { loadBalancer: ingress.length === 0 ? {} : { ingress }, conditions } as Service["status"];
+  if (equal(status, service.status)) return;
+  yield* updateStatus(services, { ...service, status });
+  if (problem === undefined) yield* record(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer");
+  else if (reason !== "WaitingForNodes")
+    yield* record(service, "Warning", "SyncLoadBalancerFailed", `Error syncing load balancer: ${problem}`);
+}
+
+function* withdraw(service: Service): Plan {
+  const conditions = service.status.conditions!.filter(({ type }) => type !== balancing.balancerCondition);
+  const status = { loadBalancer: {}, ...(conditions.length > 0 && { conditions }) };
+  yield* updateStatus(services, { ...service, status });
+  yield* record(service, "Normal", "DeletedLoadBalancer", "Deleted load balancer");
+}
+
+/** A Service that has its address from somebody else stays theirs. */
+function isOwn(service: Service): boolean {
+  const { type, loadBalancerClass = balancing.balancerClass } = service.spec;
+  if (type !== "LoadBalancer" || loadBalancerClass !== balancing.balancerClass) return false;
+  return isMarked(service) || (service.status.loadBalancer?.ingress ?? []).length === 0;
+}
+
+function isMarked(service: Service): boolean {
+  return balancing.balancerReasonOf(service) !== undefined;
+}
+
+function isLocal(service: Service | undefined): boolean {
+  return service?.spec.type === "LoadBalancer" && service.spec.externalTrafficPolicy === "Local";
+}
+
+function byAge(a: Service, b: Service): number {
+  const age = (service: Service) => `${service.metadata.creationTimestamp} ${keyOf(service)}`;
+  return age(a) < age(b) ? -1 : 1;
+}
+
+function addressesIn({ status }: Service): string[] {
+  return (status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
+}
+
+function serviceOf({ metadata }: EndpointSlice, view: View): Service | undefined {
+  return view.get(services, metadata.namespace, metadata.labels?.[serviceNameLabel] ?? "");
+}
+
+function slicesOf(view: View, key: string): EndpointSlice[] {
+  const { namespace, name } = splitKey(key);
+  return view
+    .list(endpointSlices, namespace)
+    .filter(({ metadata }) => metadata.labels?.[serviceNameLabel] === name);
+}
+
+function hostPortLookup(view: View): (node: string, request: Request) => string[] {
+  const withHostPorts = view.list(pods).filter((pod) => hostPortsOf(pod).length > 0);
+  const byNode = Map.groupBy(withHostPorts, ({ spec }) => spec.nodeName);
+  return (node, { key }) => {
+    const { namespace, name } = splitKey(key);
+    const { selector } = view.get(services, namespace, name)!.spec;
+    return (byNode.get(node) ?? [])
+      .filter(({ metadata }) => metadata.namespace !== namespace || !selectsMap(selector, metadata.labels))
+      .flatMap(hostPortsOf);
+  };
+}
+
+function hostPortsOf({ spec, status }: Pod): string[] {
+  if (status.phase === "Succeeded" || status.phase === "Failed") return [];
+  return (spec.containers ?? [])
+    .flatMap(({ ports = [] }) => ports)
+    .flatMap(({ hostPort, protocol = "TCP" }) =>
+      hostPort ? balancing.portName({ port: hostPort, protocol }) : [],
+    );
+}

@@ -1,0 +1,92 @@
+/**
+ * Has a control-plane node follow where the API is served: the other nodes, for its kubeconfig, and the one address,
+ * which it bears in its turn once its certificate names it.
+ */
+import { isIP } from "node:net";
+import type { ApiBearer } from "#balancer/api-bearer.ts";
+import { apiAddressKey } from "#base/api-address.ts";
+import { splitHostPort } from "#base/host-port.ts";
+import { equalJson } from "#base/json.ts";
+import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
+import type { Logger } from "#base/ports.ts";
+import { createInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import { readApiServers, writeApiServers } from "#cluster/api-servers.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { ReplicaHandle, ReplicaStatus } from "#replica/types.ts";
+import type { Running } from "./serve.ts";
+
+export interface ApiAddressOptions {
+  dataDir: string;
+  identity: NodeIdentity;
+  client: Client;
+  replica: Pick<ReplicaHandle, "onStatus">;
+  /** Brings certificate and kubeconfig in line with `api-servers.json`. */
+  renew(): Promise<unknown>;
+  logger: Logger;
+}
+
+export function followApiAddress(options: ApiAddressOptions): Running {
+  const { dataDir, identity, client, logger } = options;
+  const settings = createInformer<KubeObject & { data?: Record<string, string> }>({
+    client,
+    resource: { group: "", version: "v1", plural: "configmaps" },
+    namespace: settingsNamespace,
+    fieldSelector: `metadata.name=${settingsName}`,
+    clock,
+    logger,
+  });
+  let applied = readApiServers(dataDir);
+  let status: ReplicaStatus | undefined;
+  let bearer: ApiBearer | undefined;
+
+  const reconciler = new Reconciler(
+    { name: "following the API's addresses", clock, logger, gatherMs: 0, resyncMs: 86_400_000 },
+    async () => {
+      if (status === undefined) return;
+      const set = settings.list()[0]?.data?.[apiAddressKey] ?? "";
+      const address = settings.synced ? (isIP(set) === 0 ? undefined : set) : applied.address;
+      const serving = status.members.filter(({ apiAddress }) => apiAddress !== "");
+      const nodes = Object.fromEntries(serving.map(({ name, apiAddress }) => [name, apiAddress]));
+      const wanted = { ...(address !== undefined && { address }), nodes };
+      if (!equalJson(wanted, applied)) {
+        writeApiServers(dataDir, wanted);
+        await options.renew();
+        applied = wanted;
+      }
+      if (address === undefined) {
+        await bearer?.close();
+        bearer = undefined;
+      } else bearer ??= new (await import("#balancer/api-bearer.ts")).ApiBearer(identity, clock, logger);
+      tellBearer();
+    },
+  );
+
+  function tellBearer(): void {
+    if (status === undefined || applied.address === undefined) return;
+    const members = status.members.map((each) => ({ ...each, address: splitHostPort(each.apiAddress).host }));
+    bearer?.follow({ address: applied.address, isReady: status.ready, members });
+  }
+
+  settings.onChange(() => reconciler.trigger());
+  settings.whenSynced().then(
+    () => reconciler.trigger(),
+    () => logger.debug("the node has ended before it knew the cluster's settings"),
+  );
+  const unsubscribe = options.replica.onStatus((now) => {
+    status = now;
+    tellBearer();
+    reconciler.trigger();
+  });
+  return {
+    async close() {
+      unsubscribe();
+      settings.stop();
+      await reconciler.close();
+      await bearer?.close();
+    },
+  };
+}

@@ -1,0 +1,87 @@
+/** Composes the load balancer's part on a node, which is loaded when the first Service has a use for it. */
+import { existsSync } from "node:fs";
+import type { Balancer } from "#balancer/start.ts";
+import type { Machines } from "#base/machines.ts";
+import type { Logger } from "#base/ports.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { Client, Informer } from "#client/types.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { balancerReasonOf } from "#kinds/core/load-balancing.ts";
+import { overlay } from "#network/compile-overlay.ts";
+import type { Service } from "#network/objects.ts";
+import type { NodePaths } from "./paths.ts";
+import type { Running } from "./serve.ts";
+
+interface Node {
+  identity: NodeIdentity;
+  paths: NodePaths;
+  machines: Machines;
+  logger: Logger;
+}
+
+/** `watched` are the Services that the kubelet watches. `rulesStand` resolves when the node can pass traffic on. */
+export function followBalancer(
+  { identity, paths, machines, logger }: Node,
+  client: Client,
+  watched: Informer,
+  rulesStand: Promise<unknown>,
+): Running {
+  const services = watched as Informer<Service>;
+  const marked = new Map<string, Service>();
+  let balancer: Promise<Balancer> | undefined;
+  let isOpen = false;
+  let isClosed = false;
+
+  function follow(): void {
+    if (!isOpen || isClosed) return;
+    if (balancer === undefined && marked.size === 0 && !existsSync(paths.balancerMark)) return;
+    balancer ??= import("#balancer/start.ts").then(({ startBalancer }) =>
+      startBalancer({
+        client,
+        nodeName: identity.name,
+        services: () => [...marked.values()],
+        needsPort: (port) => needsPort(identity, port),
+        markPath: paths.balancerMark,
+        machines,
+        clock,
+        logger,
+      }),
+    );
+    void balancer.then((started) => started.follow());
+  }
+
+  function note(service: Service | undefined, old?: Service): void {
+    const { namespace, name } = (service ?? old)!.metadata;
+    const key = `${namespace}/${name}`;
+    if (service !== undefined && balancerReasonOf(service) !== undefined) marked.set(key, service);
+    else if (!marked.delete(key)) return;
+    follow();
+  }
+
+  for (const service of services.list()) note(service);
+  services.onChange(note);
+  Promise.all([services.whenSynced(), rulesStand]).then(
+    () => {
+      isOpen = true;
+      follow();
+    },
+    () => logger.debug("the node has ended before its load balancer began"),
+  );
+  return {
+    async close() {
+      isClosed = true;
+      await (await balancer)?.close();
+    },
+  };
+}
+
+/** Also while its own server restarts, or before ssh's has started. `name` is written "22/TCP". */
+export function needsPort({ ports, settings }: NodeIdentity, name: string): boolean {
+  const port = Number.parseInt(name);
+  const [first = 0, last = 0] = settings.nodePortRange.split("-").map(Number);
+  const [ssh, proxyHealth] = [22, 10_256];
+  const own = name.endsWith("/UDP")
+    ? [overlay.port]
+    : [ssh, proxyHealth, ports.api, ports.peer, ports.agent, settings.etcdApiPort];
+  return own.includes(port) || (first <= port && port <= last);
+}
