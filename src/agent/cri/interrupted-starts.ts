@@ -1,6 +1,7 @@
 /**
  * containerd gives up the start of a container when its caller dies, and records that as the container's failure. It
- * would count as a restart, and fail a pod that never restarts. So the next agent removes what has never run.
+ * would count as a restart, and fail a pod that never restarts. So the next agent removes what has never run,
+ * and so does this one after containerd itself has died between making a container and starting it.
  */
 import type { AgentContext } from "../context.ts";
 import type { ContainerView } from "../plan/runtime-view.ts";
@@ -14,8 +15,7 @@ const pauseMs = 100;
 
 /** Before any pod is worked on. Never rejects: what stays is a failed container like any other. */
 export async function undoInterruptedStarts(context: Context): Promise<void> {
-  const concerned = context.cache.all().filter(({ containers }) => containers.some(isInterrupted));
-  await Promise.all(concerned.map(({ uid }) => undo(context, uid)));
+  await Promise.all(context.cache.all().map(({ uid }) => undoInterruptedStartsOf(context, uid)));
 }
 
 /** Not so once its task was told to start: the program may have run for a moment. */
@@ -28,7 +28,12 @@ export function isInterrupted({
   return phase === "created" || (reason === "StartError" && givenUp.test(message));
 }
 
-async function undo({ cache, clock, logger, runtime }: Context, uid: string): Promise<void> {
+/** While none of the pod's containers is being started. */
+export async function undoInterruptedStartsOf(
+  { cache, clock, logger, runtime }: Context,
+  uid: string,
+): Promise<void> {
+  if (!cache.view(uid).containers.some(isInterrupted)) return;
   const endMs = clock.monotonicMs() + patienceMs;
   for (;;) {
     try {

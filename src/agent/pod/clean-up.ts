@@ -26,8 +26,16 @@ export async function releasePod(context: AgentContext, uid: string): Promise<vo
   context.references.release(uid);
   context.tokens.release(uid);
   context.images.release(uid);
+  // Before its files: by them the next agent knows of a pod that was half removed.
+  await context.meter.cgroup("destroy", () => destroyCgroup(context, uid));
   await context.volumes.remove(uid);
-  await context.meter.cgroup("destroy", () => context.cgroups.remove(uid));
+}
+
+/** With the processes that the runtime has lost sight of, as it does when it dies while a sandbox starts. */
+async function destroyCgroup({ cgroups, clock }: AgentContext, uid: string): Promise<void> {
+  for (let tries = 0; cgroups.kill(uid) > 0 && tries < 50; tries++)
+    await new Promise<void>((resolve) => void clock.setTimer(20, resolve));
+  await cgroups.remove(uid);
 }
 
 /** Of a pod that is deleted or was evicted: containers, sandboxes and logs. */

@@ -1,6 +1,7 @@
 /** Keeps the containers of one pod running: asks the plan what to do, does it, and remembers what has to wait. */
 import { StartError, recordPodEvent, startContainer } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
+import { undoInterruptedStartsOf } from "../cri/interrupted-starts.ts";
 import { nextBackoff, restartBackoffUpTo } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
 import { findContainer, imagesOf } from "../plan/containers.ts";
@@ -58,6 +59,7 @@ export class PodRunner {
   /** One round. Resolves to the milliseconds until the next is due, or to "over" when the pod has run its course. */
   async sync(): Promise<number | "over"> {
     const context = this.#context;
+    await undoInterruptedStartsOf(context, this.#reporter.pod.metadata.uid ?? "");
     const { pod, view } = this.#reporter;
     const plan = this.#plan();
     if (plan.stopPod && plan.createSandbox === undefined) return "over";
