@@ -111,7 +111,14 @@ taints: [gpu=a100:NoSchedule]
     });
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
     const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;
-    assert.deepEqual(enabled, ["dashboard", "eviction", "image-collection", "image-sharing", "metrics"]);
+    assert.deepEqual(enabled, [
+      "dashboard",
+      "eviction",
+      "image-collection",
+      "image-sharing",
+      "metrics",
+      "storage",
+    ]);
     assert.deepEqual(new Set([...enabled, ...disabled]), new Set(builtInAddons));
     assert.ok(await answersAs("old.test"));
   });
@@ -147,6 +154,7 @@ taints: [gpu=a100:NoSchedule]
       "eviction",
       "image-collection",
       "image-sharing",
+      "storage",
     ]);
     assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "off", ...backups });

@@ -23,6 +23,7 @@ const missing = [
   ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
   ...(findProgram("chromium") === undefined ? ["chromium"] : []),
   ...(findProgram("openssl") === undefined ? ["openssl"] : []),
+  ...(findProgram("mkfs.xfs") === undefined ? ["xfsprogs"] : []),
   ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),
   ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
 ];

@@ -21,5 +21,6 @@ export const rooms: readonly Room[] = [...rows].map(([, name = "", pure, imports
 export const pureFolders: readonly string[] = [
   ...rooms.filter((room) => room.isPure).map((room) => room.name),
   "agent/plan",
+  "storage/plan",
   "undo/plan",
 ];

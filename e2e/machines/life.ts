@@ -7,6 +7,7 @@ import { after, before, describe, test } from "node:test";
 import { skipUnlessRoot, waitFor } from "../harness.ts";
 import { Machine } from "./machine.ts";
 import { NodeOnMachine, install, trivet } from "./node.ts";
+import { localVolumes } from "./storage.ts";
 
 export function describeLife(version: 12 | 13): void {
   describe(`Debian ${version}`, { skip: skipUnlessRoot }, () => {
@@ -17,6 +18,7 @@ export function describeLife(version: 12 | 13): void {
     describe("with nothing installed", () => {
       firstMinutes(machine, node);
       confinement(machine, node);
+      localVolumes(machine, node);
       failures(machine, node);
     });
     describe("beside Docker and firewalls", () => besideOthers(machine, node));

@@ -33,7 +33,7 @@ spec:
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: data, namespace: shop }
-spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+spec: { storageClassName: "", accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
 ---
 apiVersion: v1
 kind: Service

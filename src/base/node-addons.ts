@@ -6,3 +6,4 @@ export const enabledValue = "enabled";
 
 export const imageCollectionAddonName = "image-collection";
 export const evictionAddonName = "eviction";
+export const storageAddonName = "storage";

@@ -3,7 +3,7 @@ import { readIdentity } from "#cluster/identity.ts";
 import type { NodeRole } from "#cluster/token.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement } from "./management-client.ts";
-import { removeNodeFromMachine, requireNode } from "./node-commands.ts";
+import { removeNodeFromMachine, requireNode, volumeLines } from "./node-commands.ts";
 import { refuseLeavingPrimary } from "./registry/actions.ts";
 import { readStatus } from "./status.ts";
 import { requireRoot } from "./system.ts";
@@ -44,7 +44,10 @@ export async function addNodeCommand(
     );
 }
 
-export async function leaveCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
+export async function leaveCommand(
+  context: CommandContext,
+  flags: { dataDir: string; yes?: boolean },
+): Promise<void> {
   requireRoot("leave");
   requireNode(flags.dataDir);
   const identity = readIdentity(flags.dataDir);
@@ -56,6 +59,11 @@ export async function leaveCommand(context: CommandContext, flags: { dataDir: st
   if (status.highAvailability.members.length < 2)
     throw new Error(
       `node "${status.node}" is the only one of its cluster and can't leave: "trivet reset --yes" removes it with all its data`,
+    );
+  const volumes = flags.yes === true ? "" : await volumeLines(flags.dataDir);
+  if (volumes !== "")
+    throw new Error(
+      `this node has local volumes, which the cluster would lose: move their data, or say so with "trivet leave --yes"${volumes}`,
     );
   if (status.addons.enabled.includes("registry")) await refuseLeavingPrimary(flags.dataDir, status.node);
   await context.progress.step(`removing node ${status.node} from the cluster`, async () => {

@@ -3,6 +3,7 @@ import { existsSync, lstatSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { readIdentity } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
+import { deleteVolumes, volumeFates } from "#storage/node/removal.ts";
 import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import type { CommandContext } from "./context.ts";
 import { stopIdleContainerd } from "./idle-containerd.ts";
@@ -81,7 +82,7 @@ export async function resetCommand(
   }
   if (flags.yes !== true)
     throw new Error(
-      `reset removes this node with all its containers and data (${flags.dataDir}) for good: say so with "trivet reset --yes"`,
+      `reset removes this node with all its containers and data (${flags.dataDir}) for good: say so with "trivet reset --yes"${await volumeLines(flags.dataDir)}`,
     );
   await removeNodeFromMachine(context, flags.dataDir);
   unlinkCommands(context.launcher, flags.dataDir);
@@ -90,7 +91,16 @@ export async function resetCommand(
 /** Stops the node and removes everything of it from this machine. */
 export async function removeNodeFromMachine(context: CommandContext, dataDir: string): Promise<void> {
   await removeAllButData(context, dataDir);
-  await context.progress.step("removing the data", () => `${dataDir} ${removeDirectory(dataDir)}`);
+  for (const line of await volumeFates(dataDir, true)) context.progress.line(line);
+  await context.progress.step("removing the data", async (report) => {
+    await attempt("removing local volumes", report, () => deleteVolumes(dataDir));
+    return `${dataDir} ${removeDirectory(dataDir)}`;
+  });
+}
+
+/** For the end of a refusal. Empty where the node has no volumes. */
+export async function volumeLines(dataDir: string): Promise<string> {
+  return (await volumeFates(dataDir)).map((line) => `\n  ${line}`).join("");
 }
 
 /** The node can be started again, and then makes its pods anew. */

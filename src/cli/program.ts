@@ -64,9 +64,9 @@ export function createProgram(context: CommandContext): Command {
     .option("--witness", "for a node that only votes")
     .addOption(formats(["pretty", "json", "short"]))
     .action(async (flags) => (await import("./membership-commands.ts")).addNodeCommand(context, flags));
-  dataDir(
-    program.command("leave").description("take this node out of its cluster and remove its data"),
-  ).action(async (flags) => (await import("./membership-commands.ts")).leaveCommand(context, flags));
+  dataDir(program.command("leave").description("take this node out of its cluster and remove its data"))
+    .option("--yes", "also when it has local volumes")
+    .action(async (flags) => (await import("./membership-commands.ts")).leaveCommand(context, flags));
   dataDir(program.command("remove-node <name>").description("remove another node from the cluster"))
     .option("--force", "also when it is online")
     .action(async (name, flags) =>

@@ -54,6 +54,9 @@ export function missingPackages(): string[] {
     existsSync("/sys/kernel/security/apparmor");
   if (hasAppArmor && carriedRuntime() === undefined && findProgram("apparmor_parser") === undefined)
     packages.add("apparmor");
+  // For local volumes, which do without it where it can't be had, and say so.
+  if (carriedRuntime() === undefined && findProgram("mkfs.ext4") === undefined && findProgram("apt-get"))
+    packages.add("e2fsprogs");
   return [...packages];
 }
 

@@ -55,6 +55,7 @@ export const builtInAddons = [
   "metrics",
   "rebalance",
   "registry",
+  "storage",
 ];
 
 const addonName = checked({ ...value.text, schema: { enum: builtInAddons } }, (name) =>

@@ -74,6 +74,7 @@ export type ClusterRole = Stored<rbac.ClusterRole>;
 export type CertificateSigningRequest = Stored<certificates.CertificateSigningRequest>;
 export type StorageClass = Stored<storage.StorageClass>;
 export type ValidatingAdmissionPolicy = Stored<admission.ValidatingAdmissionPolicy>;
+export type CsiStorageCapacity = Stored<storage.CSIStorageCapacity>;
 export type CsiDriver = Stored<storage.CSIDriver>;
 export type VolumeAttachment = Stored<storage.VolumeAttachment>;
 export type FlowSchema = Stored<flowcontrol.FlowSchema>;
@@ -185,6 +186,12 @@ export const validatingAdmissionPolicies = resource<ValidatingAdmissionPolicy>(
   false,
 );
 export const csiDrivers = resource<CsiDriver>("storage.k8s.io", "v1", "csidrivers", "CSIDriver", false);
+export const storageCapacities = resource<CsiStorageCapacity>(
+  "storage.k8s.io",
+  "v1",
+  "csistoragecapacities",
+  "CSIStorageCapacity",
+);
 export const volumeAttachments = resource<VolumeAttachment>(
   "storage.k8s.io",
   "v1",

@@ -7,6 +7,7 @@ import { loadBalancerAddon } from "#addons/load-balancer.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { rebalanceAddon } from "#addons/rebalance.ts";
 import { addonRoute, addonsPath } from "#addons/route.ts";
+import { storageAddon } from "#addons/storage.ts";
 import { evictionAddon, imageCollectionAddon } from "#addons/upkeep.ts";
 import type { ApiServer } from "#api/server.ts";
 import type { Backend } from "#base/backend.ts";
@@ -26,6 +27,7 @@ const sameOnAllNodes = [
   loadBalancerAddon,
   metricsAddon,
   rebalanceAddon,
+  storageAddon,
 ];
 
 /** `apiUrl` is where users reach this API. The server must be ready. */

@@ -18,6 +18,7 @@ import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
 import { removeNetwork } from "#network/start.ts";
+import { closeVolumes } from "#storage/node/removal.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
 import { removePluginSockets, removeVolumeRemains } from "#volumes/remains.ts";
 import { nodePaths } from "./paths.ts";
@@ -58,6 +59,7 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
     await attempt("removing directories", report, () =>
       removePluginSockets(layout).then(tidySharedDirectories),
     );
+  await attempt("closing local volumes", report, () => closeVolumes(dataDir));
   await detachMountsBelow(dataDir);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);

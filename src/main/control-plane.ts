@@ -332,6 +332,7 @@ async function startControllers(
   { machines, logger }: { machines: KnownMachines; logger: Logger },
 ): Promise<Running> {
   const { startManager } = await import("#manager/manager.ts");
+  const { storageControllers } = await import("#storage/plan/controllers.ts");
   const metrics = { controllers: componentMetrics(), scheduler: componentMetrics() };
   for (const [name, each] of Object.entries(metrics))
     api.addRoute({
@@ -368,6 +369,7 @@ async function startControllers(
       : {}),
     machines,
     probePort,
+    moreControllers: storageControllers,
     checkPolicyTypes: (policy) => policyTypeWarnings(api.registry, policy),
     certificates: {
       read: readRequest,

@@ -49,7 +49,7 @@ test("a new cluster gets the quick defaults, also when its first start is repeat
   assert.equal((await readSettings(client))?.["priority-and-fairness"], "on");
   assert.deepEqual(
     [...enabledIn(await client.get(configMaps, "kube-system", "trivet-addons"))],
-    ["eviction", "image-collection", "image-sharing", "loadbalancer", "rebalance"],
+    ["eviction", "image-collection", "image-sharing", "loadbalancer", "rebalance", "storage"],
   );
   const own = { key: "node.kubernetes.io/unreachable", operator: "Exists", effect: "NoExecute" };
   assert.deepEqual(await tolerated(client, { ...own, tolerationSeconds: 90 }), [90, 300]);

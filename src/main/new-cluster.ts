@@ -12,7 +12,14 @@ import type { Client } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { retentionKey, retentionOfNewClusters } from "#undo/journal/retention.ts";
 
-const enabledAddons = ["eviction", "image-collection", "image-sharing", "loadbalancer", "rebalance"];
+const enabledAddons = [
+  "eviction",
+  "image-collection",
+  "image-sharing",
+  "loadbalancer",
+  "rebalance",
+  "storage",
+];
 
 /**
  * Call it before the kubelet starts. A start that crashes earlier is repeated in full, and a datastore that has a Node

@@ -27,6 +27,7 @@ import { clientOver, componentMetrics, meterCertificate, pageOf } from "./metric
 import type { NodePaths } from "./paths.ts";
 import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
+import { nodeStorage } from "./storage.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { followBalancer } from "./balancer.ts";
 
@@ -69,12 +70,14 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const systemClient = clientOver(options.system.transport, options.system.program, metrics.proxy);
   await ensurePauseImage(containerd.socket);
+  const storage = nodeStorage(paths.storage, logger);
   const agent = await startAgent({
     client: clientOver(options.agentTransport, "kubelet", metrics.agent),
     metrics: metrics.agent,
     nodeName: identity.name,
     nodeIPs: [identity.address],
     containerdSocket: containerd.socket,
+    volumePlugins: storage.plugins,
     lookForRuntimes: () => containerd.renew(),
     dataDir: paths.agent,
     kubeletDir: machineKubeletDir,
@@ -92,6 +95,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
         "/metrics/dns": () => pageOf(metrics.dns),
       },
       ownLog: { unit: process.env["TRIVET_UNIT"], path: join(paths.dataDir, "trivet.log") },
+      calls: storage.calls,
       guest: { protocol: doorProtocol, accept: (socket) => openDoor(paths.dataDir, socket) },
     },
     imageSharing: {

@@ -12,6 +12,7 @@ export interface NodePaths {
   containerd: string;
   containerdSocket: string;
   sharedImages: string;
+  storage: string;
   cniConf: string;
   cniData: string;
   kubeconfig: string;
@@ -30,6 +31,7 @@ export function nodePaths(dataDir: string): NodePaths {
     // A socket's path is limited to 107 bytes.
     containerdSocket: join(dataDir, "containerd", "c.sock"),
     sharedImages: join(dataDir, "shared-images"),
+    storage: join(dataDir, "storage"),
     cniConf: join(dataDir, "cni", "net.d"),
     cniData: join(dataDir, "cni", "data"),
     kubeconfig: join(dataDir, "kubeconfig"),

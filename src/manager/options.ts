@@ -3,7 +3,12 @@ import type { Metrics } from "#base/metrics.ts";
 import type { Leadership } from "#base/backend.ts";
 import type { Machines } from "#base/machines.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
-import type { CertificateSubject, ExpressionWarning, PortAnswer } from "#controllers/controller.ts";
+import type {
+  CertificateSubject,
+  Controller,
+  ExpressionWarning,
+  PortAnswer,
+} from "#controllers/controller.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ApiClient } from "#client/types.ts";
 
@@ -35,6 +40,8 @@ export interface ManagerOptions {
   probePort?: (address: string, port: number) => Promise<PortAnswer>;
   /** What is wrong with the types of a policy's expressions, as far as the API knows them. Absent: not checked. */
   checkPolicyTypes?: (policy: KubeObject) => readonly ExpressionWarning[];
+  /** Those of add-ons, which run beside the built-in ones. */
+  moreControllers?: readonly Controller[];
   /** The authority behind the built-in signers of certificate requests. Absent: nothing is signed. */
   certificates?: CertificateSigner;
 }

@@ -61,7 +61,7 @@ export class Reign {
       probePort: options.probePort,
       discover: () => this.#discover(),
     });
-    this.#loops = controllersFor(options, term, signs).map(
+    this.#loops = [...controllersFor(options, term, signs), ...(options.moreControllers ?? [])].map(
       (controller) =>
         new ControlLoop({
           controller,

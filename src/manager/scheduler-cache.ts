@@ -17,6 +17,7 @@ import {
   replicationControllers,
   services,
   statefulSets,
+  storageCapacities,
   storageClasses,
   volumeAttachments,
 } from "#controllers/kubernetes.ts";
@@ -26,7 +27,7 @@ import { isPodFinished } from "#controllers/pod.ts";
 import { selects, selectsMap } from "#controllers/selector.ts";
 import { assignedTo, isAlike, keepAsked, makeNodeInfo, renewPod, withPods } from "#scheduler/node-info.ts";
 import { priorityOf } from "#scheduler/types.ts";
-import type { CsiNode, CsiStorageCapacity, Node, NodeInfo, Pod, Snapshot } from "#scheduler/types.ts";
+import type { CsiNode, Node, NodeInfo, Pod, Snapshot } from "#scheduler/types.ts";
 
 export const csiNodes: Resource<CsiNode> = {
   group: "storage.k8s.io",
@@ -34,14 +35,6 @@ export const csiNodes: Resource<CsiNode> = {
   plural: "csinodes",
   kind: "CSINode",
   namespaced: false,
-};
-
-export const storageCapacities: Resource<CsiStorageCapacity> = {
-  group: "storage.k8s.io",
-  version: "v1",
-  plural: "csistoragecapacities",
-  kind: "CSIStorageCapacity",
-  namespaced: true,
 };
 
 export const schedulerReads: readonly Resource[] = [

@@ -9,6 +9,8 @@ import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metr
 import { statsSummary } from "../stats/summary.ts";
 import type { SummarySources } from "../stats/summary.ts";
 import { answer, answerJson, answerMetrics } from "./answers.ts";
+import { answerCall } from "./calls.ts";
+import type { Callee } from "./calls.ts";
 import { sendNodeLogs } from "./log-browser.ts";
 import { checkpoint, route, runCommand, sendLogs } from "./pod-requests.ts";
 
@@ -17,6 +19,8 @@ export interface Sources extends SummarySources {
   pages?: Readonly<Record<string, () => Family[]>> | undefined;
   /** What a query for the kubelet's log is given: systemd's unit, or else this file. */
   ownLog?: { unit: string | undefined; path: string } | undefined;
+  /** Other parts of the node that take calls, by the first step of the path. */
+  calls?: Readonly<Record<string, Callee>> | undefined;
 }
 
 const sessions = ["exec", "attach", "portForward"];
@@ -31,12 +35,14 @@ export async function handle(
   response: ServerResponse,
 ): Promise<void> {
   const url = new URL(request.url ?? "/", "https://agent");
-  const [, first = ""] = url.pathname.split("/");
+  const [, first = "", second = ""] = url.pathname.split("/");
+  const callee = own(sources.calls, first);
   if (debugging.includes(first)) requireDebugging(context);
   if (sessions.includes(first)) throw new StatusError("BadRequest", "Upgrade request required");
-  const methods = actions.includes(first) ? ["POST"] : ["GET", "HEAD"];
+  const methods = actions.includes(first) || callee ? ["POST"] : ["GET", "HEAD"];
   if (!methods.includes(request.method ?? ""))
     answer(response.setHeader("allow", methods.join(", ")), 405, "405: Method Not Allowed");
+  else if (callee) answerJson(response, await answerCall(callee, second, request));
   else if (first === "containerLogs") await sendLogs(context, route(sources, url), response);
   else if (first === "run") await runCommand(context, route(sources, url), request, response);
   else if (first === "checkpoint") await checkpoint(context, route(sources, url), response);

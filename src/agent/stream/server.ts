@@ -21,7 +21,7 @@ import { handle, requireDebugging } from "./routes.ts";
 import type { Sources } from "./routes.ts";
 import { openSession } from "./sessions.ts";
 
-export interface ServingOptions extends Pick<Sources, "pages" | "ownLog"> {
+export interface ServingOptions extends Pick<Sources, "pages" | "ownLog" | "calls"> {
   port: number;
   /** Default: all addresses. */
   host?: string;
@@ -62,8 +62,8 @@ export async function startAgentServer(
     shouldUpgradeCallback: ({ headers }) => !announcesBody(headers),
   });
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
-  const { pages, ownLog } = options;
-  const sources = { ...node, pages, ownLog, usage: new UsageReader(context, node) };
+  const { pages, ownLog, calls } = options;
+  const sources = { ...node, pages, ownLog, calls, usage: new UsageReader(context, node) };
   const admit = async (request: IncomingMessage): Promise<void> => {
     await authorizer.check(request);
     if (aboutPods.test(request.url ?? "")) await node.whenPodsKnown();

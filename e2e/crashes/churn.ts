@@ -1,0 +1,96 @@
+/** Keeps pods coming and going, and notes whatever their statuses say that must not be. */
+import { setTimeout as delay } from "node:timers/promises";
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Client, Informer } from "#client/types.ts";
+import { pods } from "#controllers/kubernetes.ts";
+import type { Pod } from "#controllers/kubernetes.ts";
+import { isPodFinished, isPodReady } from "#controllers/pod.ts";
+import { quiet } from "../containers.ts";
+import { waitFor } from "../harness.ts";
+import { namespace, podOf } from "./workload.ts";
+import type { Life } from "./workload.ts";
+
+export class Churn {
+  /** By pod, the first thing that was wrong with it. */
+  readonly findings = new Map<string, string>();
+  readonly pods: Informer<Pod>;
+  /** How many pods there have been. */
+  count = 0;
+  readonly #api: Client;
+  readonly #node: string;
+  #lanes: Promise<void>[] = [];
+  #isOver = false;
+
+  constructor(api: Client, node: string) {
+    this.#api = api;
+    this.#node = node;
+    this.pods = createInformer<Pod>({
+      client: api,
+      resource: pods,
+      namespace,
+      clock: systemClock,
+      logger: quiet,
+    });
+    this.pods.onChange((pod) => {
+      const finding = pod && faultOf(pod);
+      if (finding) this.findings.getOrInsert(pod.metadata.name ?? "", finding);
+    });
+  }
+
+  /** Resolves when the steady ones run: a quarter of all. */
+  async start(size: number): Promise<void> {
+    const steady = await Promise.all(
+      Array.from({ length: Math.ceil(size / 4) }, () => this.#create("steady")),
+    );
+    await waitFor("the steady pods", () => steady.every((name) => this.#has(name, isPodReady)));
+    this.#lanes = Array.from({ length: size - steady.length }, (_, at) =>
+      this.#churn(at % 3 === 0 ? "once" : "passing"),
+    );
+  }
+
+  /** The pods that there are stay. */
+  async stop(): Promise<void> {
+    this.#isOver = true;
+    await Promise.all(this.#lanes);
+  }
+
+  async #churn(life: Life): Promise<void> {
+    while (!this.#isOver) {
+      const name = await this.#create(life);
+      // Every third is deleted wherever it has got to.
+      if (Math.random() < 2 / 3)
+        await this.#until(() => this.#has(name, life === "once" ? isPodFinished : isPodReady));
+      await delay(Math.random() * 2000);
+      if (this.#isOver) return;
+      await this.#api.delete(pods, namespace, name);
+      await this.#until(() => !this.#has(name, () => true));
+    }
+  }
+
+  async #create(life: Life): Promise<string> {
+    const pod = podOf(this.count++, life, this.#node);
+    // The namespace's service account comes a moment after it.
+    await waitFor("a new pod", () => this.#api.create(pods, pod));
+    return pod.metadata.name ?? "";
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    while (!this.#isOver && !holds()) await delay(100);
+  }
+
+  #has(name: string, holds: (pod: Pod) => boolean): boolean {
+    const pod = this.pods.get(`${namespace}/${name}`);
+    return pod !== undefined && holds(pod);
+  }
+}
+
+function faultOf({ metadata, status }: Pod): string | undefined {
+  if (metadata.deletionTimestamp !== undefined) return undefined;
+  const [container] = status.containerStatuses ?? [];
+  const end = container?.lastState?.terminated ?? container?.state?.terminated;
+  if (container !== undefined && container.restartCount > 0) return `restarted after ${JSON.stringify(end)}`;
+  if (end !== undefined && (end.exitCode !== 0 || !metadata.name?.startsWith("once")))
+    return `ended: ${JSON.stringify(end)}`;
+  return status.phase === "Failed" ? `failed: ${status.reason} ${status.message}` : undefined;
+}

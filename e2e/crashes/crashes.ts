@@ -1,0 +1,123 @@
+/**
+ * Kills the agent or the containerd of a lab's worker again and again, at random moments, while pods come and go. Then no
+ * healthy container has been restarted, each status is true, and once the pods are deleted nothing of them is left.
+ */
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { listens } from "#cli/listens.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { ApiClient } from "#client/types.ts";
+import { namespaces, persistentVolumes, storageClasses } from "#controllers/kubernetes.ts";
+import { isPodFinished, isPodReady } from "#controllers/pod.ts";
+import { withApi } from "#lab/drill/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { findContainerd, findNodeProcess } from "#lab/node-process.ts";
+import { signal, waitForExit } from "#lab/processes.ts";
+import { quiet } from "../containers.ts";
+import { waitFor } from "../harness.ts";
+import { Churn } from "./churn.ts";
+import { tracesOn, untruths } from "./traces.ts";
+import { namespace, prepareWorkload, startsDirectory, staticDirectory } from "./workload.ts";
+
+export type Victim = "agent" | "containerd";
+
+export interface Crashes {
+  node: string;
+  /** One entry for each kill. */
+  victims: readonly Victim[];
+  pods: number;
+}
+
+/** Longer than a pod takes to start, so that a kill may fall on any step. */
+const lifeMsMax = 2500;
+
+/** In the lab that is up, on a node that has no pods. Resolves with how many pods there were. */
+export async function survive(crashes: Crashes): Promise<number> {
+  const lab = await openLab();
+  return withApi(lab, (api) => play(lab, api, crashes));
+}
+
+async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Crashes): Promise<number> {
+  for (const path of [startsDirectory, staticDirectory])
+    mkdirSync(lab.pathOf(node, path), { recursive: true });
+  const before = await tracesOn(lab, node, []);
+  const volumes = createInformer({
+    client: api,
+    resource: persistentVolumes,
+    clock: systemClock,
+    logger: quiet,
+  });
+  const volumeNames = new Set<string>();
+  volumes.onChange((volume) => volume && volumeNames.add(volume.metadata.name ?? ""));
+  const churn = new Churn(api, node);
+  try {
+    await prepareWorkload(api, node);
+    await churn.start(size);
+    for (const victim of victims) await crash(lab, node, victim);
+    await churn.stop();
+    await untilNone("pods that have not settled", async () =>
+      churn.pods
+        .list()
+        .filter(
+          (pod) =>
+            pod.metadata.deletionTimestamp !== undefined ||
+            !(isPodFinished(pod) || (isPodReady(pod) && pod.spec.restartPolicy !== "Never")),
+        )
+        .map(
+          ({ metadata, status }) =>
+            `${metadata.name} ${metadata.deletionTimestamp ?? ""} ${JSON.stringify(status)}`,
+        ),
+    );
+    await untilNone("statuses that are untrue", () => untruths(lab, node, churn.pods.list()));
+    await api.delete(namespaces, undefined, namespace);
+    await api.delete(persistentVolumes, undefined, "crashes-static");
+    await api.delete(storageClasses, undefined, "crashes-directories");
+    const left = untilNone("what is left over", async () => [
+      ...(await tracesOn(lab, node, volumeNames)).difference(before),
+      ...(await api.list(namespaces, { fieldSelector: `metadata.name=${namespace}` })).items.map(
+        () => "the namespace",
+      ),
+    ]);
+    const leftOver = await left.then(
+      () => [],
+      (error: Error) => [error.message],
+    );
+    const faults = [...churn.findings].map(([pod, finding]) => `${pod} ${finding}`);
+    assert.deepEqual([...faults, ...startedTwice(lab.pathOf(node, startsDirectory)), ...leftOver], []);
+    return churn.count;
+  } finally {
+    await churn.stop();
+    churn.pods.stop();
+    volumes.stop();
+  }
+}
+
+/** Most kills come while it works, and every fifth while it starts. */
+async function crash(lab: Lab, node: string, victim: Victim): Promise<void> {
+  const find = () => (victim === "agent" ? findNodeProcess : findContainerd)(lab.id, node);
+  await waitFor(`the ${victim}`, find);
+  if (Math.random() < 0.8) await waitFor("the agent listens", () => listens(lab.host(node).address, 10250));
+  await delay(Math.random() * lifeMsMax);
+  const found = await waitFor(`the ${victim}`, find);
+  signal(found, "SIGKILL");
+  await waitForExit(found, 60_000);
+  if (victim === "agent") await lab.start(node);
+}
+
+function startedTwice(directory: string): string[] {
+  return readdirSync(directory)
+    .filter((name) => readFileSync(join(directory, name), "utf8").split("started").length > 2)
+    .map((name) => `${name} was started twice`);
+}
+
+async function untilNone(what: string, look: () => Promise<string[]>): Promise<void> {
+  await waitFor(`no ${what}`, async () => {
+    const found = await look();
+    if (found.length > 0) throw new Error(`\n${found.join("\n")}`);
+    return true;
+  });
+}

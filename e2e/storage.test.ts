@@ -1,0 +1,202 @@
+/** Local volumes on a worker, on real loop devices, as a user meets them. Each test goes on where the one before it ended. */
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { demoImage } from "#cli/demo.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { survive } from "./crashes/crashes.ts";
+import { hasKubectl, must, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+
+const hasTools = hasKubectl && ["mkfs.ext4", "mkfs.xfs"].every(findProgram);
+const worker = "n2";
+
+function claim(name: string, storage: string, spec: object = {}): object {
+  const own = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec };
+  return { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name }, spec: own };
+}
+
+/** Has the claim of its name at /data. */
+function pod(
+  name: string,
+  securityContext: object = {},
+  use: object = { volumeMounts: [{ name: "data", mountPath: "/data" }] },
+): object {
+  const volumes = [{ name: "data", persistentVolumeClaim: { claimName: name } }];
+  const containers = [{ name: "main", image: demoImage, ...use }];
+  const spec = { nodeSelector: { "kubernetes.io/hostname": worker }, securityContext, containers, volumes };
+  return { apiVersion: "v1", kind: "Pod", metadata: { name }, spec };
+}
+
+describe("local volumes", { skip: skipUnlessRoot || (!hasTools && needs.debianPackages) }, () => {
+  let lab: TestLab;
+  const kubectl = (...args: string[]): Promise<string> => lab.kubectl.ok(args);
+  const sh = (name: string, script: string): Promise<string> =>
+    kubectl("exec", name, "--", "sh", "-ec", script);
+  const ready = (...names: string[]) =>
+    kubectl("wait", "--for=condition=Ready", "--timeout=180s", "pod", ...names);
+  const field = (object: string, path: string) => kubectl("get", object, "-o", `jsonpath={${path}}`);
+  const mebibytesOf = async (name: string) => Number((await sh(name, "df -Pm /data")).split(/\s+/).at(-6));
+  const nobody = { runAsUser: 65534, runAsGroup: 65534 };
+  const raw = { volumeDevices: [{ name: "data", devicePath: "/dev/data" }] };
+  const volumeNames: string[] = [];
+
+  async function grow(name: string, storage: string): Promise<void> {
+    await kubectl(
+      "patch",
+      "pvc",
+      name,
+      "-p",
+      JSON.stringify({ spec: { resources: { requests: { storage } } } }),
+    );
+  }
+
+  function grown(name: string, storage: string): Promise<boolean> {
+    return waitFor(
+      `${name} has ${storage}`,
+      async () => (await field(`pvc/${name}`, ".status.capacity.storage")) === storage,
+    );
+  }
+
+  async function loopDevices(): Promise<string[]> {
+    const all = (await must("losetup", ["--noheadings", "--output", "BACK-FILE"])).split("\n");
+    return all.filter((file) => volumeNames.some((name) => file.includes(name)));
+  }
+
+  before(async () => void (lab = await TestLab.up(1, 1)));
+  after(() => TestLab.down());
+
+  test("a claim without a class gets an empty volume that anyone may fill, up to its size", async () => {
+    const parameters = { fsType: "xfs", enforcement: "image" };
+    await lab.kubectl.apply(
+      {
+        apiVersion: "storage.k8s.io/v1",
+        kind: "StorageClass",
+        metadata: { name: "xfs" },
+        provisioner: "local.trivet.dev",
+        volumeBindingMode: "WaitForFirstConsumer",
+        allowVolumeExpansion: true,
+        parameters,
+      },
+      claim("plain", "20Mi"),
+      pod("plain", nobody),
+      claim("xfs", "300Mi", { storageClassName: "xfs" }),
+      pod("xfs", { ...nobody, fsGroup: 2000 }),
+      claim("raw", "4Mi", { volumeMode: "Block" }),
+      pod("raw", {}, raw),
+    );
+    await ready("plain", "xfs", "raw");
+    volumeNames.push(...(await field("pv", ".items[*].metadata.name")).split(" "));
+    assert.equal(
+      await sh("plain", "ls -A /data; echo one > /data/file; head -c 15000000 /dev/zero > /data/big"),
+      "",
+    );
+    await assert.rejects(
+      sh("plain", "dd if=/dev/zero of=/data/big bs=1M count=21"),
+      /No space left|quota exceeded/,
+    );
+    assert.equal(await sh("xfs", "touch /data/file; stat -c %g /data/file"), "2000\n");
+    await sh("raw", "echo raw > /dev/data");
+    assert.match(
+      await kubectl("describe", "pvc", "plain"),
+      /SizeEnforced .* The size of 20Mi is enforced by/,
+    );
+  });
+
+  test("a snapshot of a volume in use is restored into a larger one, and a block volume is cloned", async () => {
+    await sh("plain", "rm /data/big; echo two > /data/file");
+    const spec = { source: { persistentVolumeClaimName: "plain" } };
+    await lab.kubectl.apply({
+      apiVersion: "snapshot.storage.k8s.io/v1",
+      kind: "VolumeSnapshot",
+      metadata: { name: "moment" },
+      spec,
+    });
+    await waitFor(
+      "the snapshot",
+      async () => (await field("volumesnapshot/moment", ".status.readyToUse")) === "true",
+    );
+    await sh("plain", "echo three > /data/file");
+    const dataSource = { apiGroup: "snapshot.storage.k8s.io", kind: "VolumeSnapshot", name: "moment" };
+    await lab.kubectl.apply(
+      claim("restored", "60Mi", { dataSource }),
+      pod("restored", nobody),
+      claim("twin", "4Mi", {
+        volumeMode: "Block",
+        dataSource: { kind: "PersistentVolumeClaim", name: "raw" },
+      }),
+      pod("twin", {}, raw),
+    );
+    await ready("restored", "twin");
+    assert.equal(await sh("restored", "ls -A /data; cat /data/file"), "file\ntwo\n");
+    assert.ok((await mebibytesOf("restored")) > 50);
+    assert.equal(await sh("twin", "head -c 4 /dev/data"), "raw\n");
+  });
+
+  test("volumes grow under their pods; where the kernel does not let ext4, with the next pod", async () => {
+    await Promise.all([grow("xfs", "500Mi"), grow("raw", "8Mi"), grow("plain", "100Mi")]);
+    await Promise.all([grown("xfs", "500Mi"), grown("raw", "8Mi")]);
+    assert.ok((await mebibytesOf("xfs")) > 400);
+    assert.equal(await sh("raw", "blockdev --getsize64 /dev/data"), `${8 << 20}\n`);
+    const status = await waitFor(
+      "an outcome",
+      async () => /"100Mi"|FileSystemResizePending/.exec(await field("pvc/plain", ".status"))?.[0],
+    );
+    if (status === "FileSystemResizePending") {
+      await kubectl("delete", "pod", "plain");
+      await lab.kubectl.apply(pod("plain", nobody));
+      await Promise.all([ready("plain"), grown("plain", "100Mi")]);
+    }
+    assert.equal(
+      await sh("plain", "head -c 70000000 /dev/zero > /data/big; rm /data/big; cat /data/file"),
+      "three\n",
+    );
+  });
+
+  test("after a power cut they are there again", { skip: skipUnlessLong }, async () => {
+    await sh("plain", "echo four > /data/file; sync /data/file");
+    await lab.do("kill", worker);
+    await lab.do("start", worker);
+    assert.equal(await waitFor("the pod", () => sh("plain", "cat /data/file")), "four\n");
+    assert.equal(await waitFor("the pod", () => sh("raw", "head -c 4 /dev/data")), "raw\n");
+  });
+
+  test("deleted claims leave nothing", async () => {
+    await kubectl("delete", "pods,pvc,volumesnapshots", "--all");
+    await waitFor("the volumes are gone", async () => (await field("pv", ".items[*].metadata.name")) === "");
+    assert.equal(await lab.do("exec", worker, "--", "ls", "/var/lib/trivet/storage"), "");
+    assert.deepEqual(await loopDevices(), []);
+  });
+
+  test("crashes of the agent and of containerd restart nothing and leave nothing", async () => {
+    await survive({ node: worker, victims: ["agent", "containerd", "agent", "containerd"], pods: 6 });
+  });
+
+  test(
+    "reset names the volumes that it deletes, and leaves no loop device",
+    { skip: skipUnlessLong },
+    async () => {
+      await lab.kubectl.apply(
+        claim("plain", "20Mi"),
+        pod("plain"),
+        claim("raw", "4Mi", { volumeMode: "Block" }),
+        pod("raw", {}, raw),
+      );
+      await ready("plain", "raw");
+      volumeNames.push(...(await field("pv", ".items[*].metadata.name")).split(" "));
+      assert.equal((await loopDevices()).length, 2);
+      assert.match(
+        (await lab.exec(worker, "reset")).stderr,
+        /volume of claim default\/plain \(20Mi\) would be deleted/,
+      );
+      const { code, stdout, stderr } = await lab.exec(worker, "reset", "--yes");
+      assert.equal(code, 0, stderr);
+      assert.match(stdout + stderr, /volume of claim default\/raw \(4Mi\) is deleted/);
+      assert.deepEqual(await loopDevices(), []);
+      await lab.exec("n1", "remove-node", "--force", worker);
+      await waitFor("the event", async () =>
+        /VolumeNodeGone/.test(await kubectl("describe", "pvc", "plain")),
+      );
+    },
+  );
+});

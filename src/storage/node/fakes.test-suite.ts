@@ -1,0 +1,15 @@
+/** For tests: project quotas that only keep book. */
+import type { Quotas } from "./directories.ts";
+
+export const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+
+export class BookQuotas implements Quotas {
+  readonly limits = new Map<number, number>();
+  areEnforced = (): boolean => true;
+  read = (_: string, project: number) => ({ usedBytes: 0, isFree: !this.limits.has(project) });
+  assign(): void {}
+  limit(_: string, project: number, sizeBytes: number): void {
+    if (sizeBytes === 0) this.limits.delete(project);
+    else this.limits.set(project, sizeBytes);
+  }
+}

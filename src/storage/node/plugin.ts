@@ -1,0 +1,43 @@
+/** Gives the node's volumes to pods. To the API they are those of a CSI driver, but none runs: the agent calls this in its place. */
+import { join } from "node:path";
+import type { VolumeContext } from "#volumes/context.ts";
+import { bindToPod, linkToPod, measureAtPod, takeFromPod } from "#volumes/in-tree/pod-mounts.ts";
+import type { Use, VolumePlugin } from "#volumes/plugin.ts";
+import { driverName, localPluginName, parseHandle } from "../plan/calls.ts";
+import type { VolumeStore } from "./store.ts";
+
+export function localPlugin(store: VolumeStore, { layout, nodeName }: VolumeContext): VolumePlugin<string> {
+  const open = ({ handle, isBlock, mountOptions }: Use<string>): Promise<string> =>
+    store.open(handle, isBlock, mountOptions);
+
+  return {
+    name: localPluginName,
+
+    async describe(spec, pod) {
+      const csi = spec.persistent?.volume.spec.csi;
+      if (csi?.driver !== driverName) return undefined;
+      const handle = parseHandle(csi.volumeHandle);
+      if (handle?.node !== nodeName)
+        throw new Error(`"${csi.volumeHandle}" is no handle of a volume on node "${nodeName}"`);
+      const place = layout.ofPod(pod.metadata.uid ?? "", localPluginName, spec);
+      // Backup tools look there for the volumes of all CSI drivers.
+      const path = spec.isBlock ? place : join(place, "mount");
+      return { uniqueName: `${localPluginName}/${handle.id}`, handle: handle.id, path };
+    },
+
+    async stage(use) {
+      await use.begin();
+      await open(use);
+    },
+
+    async publish(use) {
+      const source = await open(use);
+      await (use.isBlock ? linkToPod(use, source) : bindToPod(use, source, []));
+      return { takesFsGroup: !use.isBlock };
+    },
+
+    unpublish: (place) => takeFromPod(layout, place),
+    unstage: (id) => store.close(id),
+    measure: measureAtPod,
+  };
+}

@@ -1,0 +1,36 @@
+/** What becomes of a node's volumes when the node is taken off its machine. */
+import { join } from "node:path";
+import type { Logger } from "#base/ports.ts";
+import { canonicalPath } from "#client/host-paths.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { sizeText } from "../plan/placement.ts";
+import type { Volume } from "./shelf.ts";
+import { VolumeStore } from "./store.ts";
+
+/** A line for each volume and snapshot: whose it is, and what removing the node does to it. */
+export async function volumeFates(dataDir: string, isDone = false): Promise<string[]> {
+  return (await storeOf(dataDir).list()).map((volume) => {
+    const what = `${volume.isSnapshot ? "snapshot" : "volume of claim"} ${volume.owner} (${sizeText(volume.sizeBytes)})`;
+    const fate = isDone ? "is deleted" : "would be deleted";
+    return `${what} ${goesWith(dataDir, volume) ? fate : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
+  });
+}
+
+/** Unmounts and detaches them all. The node has stopped, and so have its pods. */
+export function closeVolumes(dataDir: string): Promise<void> {
+  return storeOf(dataDir).closeAll(() => false);
+}
+
+/** Those in the data directory, with their quotas. What lies on the administrator's own disks is theirs to remove. */
+export function deleteVolumes(dataDir: string): Promise<void> {
+  return storeOf(dataDir).closeAll((volume) => volume.state !== "ready" || goesWith(dataDir, volume));
+}
+
+function goesWith(dataDir: string, { directory, volumeGroup }: Volume): boolean {
+  return volumeGroup === undefined && directory.startsWith(`${canonicalPath(join(dataDir, "storage"))}/`);
+}
+
+function storeOf(dataDir: string): VolumeStore {
+  const logger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+  return new VolumeStore({ directory: join(dataDir, "storage"), clock: systemClock, logger });
+}

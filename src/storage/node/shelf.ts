@@ -1,0 +1,114 @@
+/**
+ * The node's volumes and snapshots on disk. Each is a directory with its record, `volume.json`, beside its `data` or its
+ * `image`. The shelf has an entry for each: that directory itself, or a link to it where its class names another place.
+ */
+import { mkdir, open, readFile, readdir, realpath, rename, rm, rmdir, symlink } from "node:fs/promises";
+import { join } from "node:path";
+import { ignoring } from "#files/pinned.ts";
+import { isVolumeId } from "../plan/calls.ts";
+import type { Enforcement, Placement } from "../plan/calls.ts";
+
+export interface VolumeRecord {
+  /** Written before the work and after it: what a crash leaves half done is known, and removed. */
+  state: "making" | "ready" | "removing";
+  owner: string;
+  enforcement: Enforcement;
+  sizeBytes: number;
+  /** The size for which it has been made or grown to the last step. */
+  grownBytes: number;
+  createdMs: number;
+  /** Of its class, for when it grows. */
+  overcommit: number;
+  /** Of an image or a logical volume; none in block mode. */
+  fsType?: Placement["fsType"];
+  isBlock: boolean;
+  isSnapshot: boolean;
+  projectId?: number;
+  volumeGroup?: string;
+  whyUnenforced?: string;
+}
+
+export interface Volume extends VolumeRecord {
+  id: string;
+  /** Without links. */
+  directory: string;
+}
+
+const recordName = "volume.json";
+
+export class Shelf {
+  readonly path: string;
+
+  constructor(path: string) {
+    this.path = path;
+  }
+
+  async ids(): Promise<string[]> {
+    return ((await readdir(this.path).catch(ignoring("ENOENT"))) ?? []).filter(isVolumeId);
+  }
+
+  /** Undefined also where the link leads nowhere, as to a disk that is not mounted. */
+  async read(id: string): Promise<Volume | undefined> {
+    const path = join(this.path, id, recordName);
+    const text = await readFile(path, "utf8").catch(ignoring("ENOENT"));
+    if (text === undefined) return undefined;
+    try {
+      return { ...(JSON.parse(text) as VolumeRecord), id, directory: await realpath(join(this.path, id)) };
+    } catch (cause) {
+      throw new Error(`${path} is damaged`, { cause });
+    }
+  }
+
+  /** One that is damaged says so when it is asked for, and is in nobody else's way. */
+  async all(): Promise<Volume[]> {
+    const volumes: Volume[] = [];
+    for (const id of await this.ids()) volumes.push(...[(await this.read(id).catch(() => [])) ?? []].flat());
+    return volumes;
+  }
+
+  async ensure(): Promise<void> {
+    await mkdir(this.path, { recursive: true, mode: 0o700 });
+  }
+
+  /** Only root can enter it, whatever the modes of what pods put there. */
+  async add(id: string, place: string, record: VolumeRecord): Promise<Volume> {
+    const [home, shelf] = await Promise.all([realpath(place), realpath(this.path)]);
+    const directory = join(home, id);
+    if (home !== shelf) {
+      await rm(join(shelf, id), { force: true });
+      await symlink(directory, join(shelf, id));
+    }
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const volume = await this.write({ ...record, id, directory });
+    for (const each of new Set([home, shelf])) await flush(each);
+    return volume;
+  }
+
+  /** Atomically and durably. */
+  async write(volume: Volume): Promise<Volume> {
+    const { id: _, directory, ...record } = volume;
+    const path = join(directory, recordName);
+    await using file = await open(`${path}.new`, "w", 0o600);
+    await file.writeFile(`${JSON.stringify(record, undefined, 2)}\n`);
+    await file.sync();
+    await rename(`${path}.new`, path);
+    await flush(directory);
+    return volume;
+  }
+
+  /** The record and the entry. Rejects with ENOTEMPTY where data is left. */
+  async drop(id: string): Promise<void> {
+    const entry = join(this.path, id);
+    const directory = await realpath(entry).catch(ignoring("ENOENT"));
+    if (directory !== undefined) {
+      for (const name of [recordName, `${recordName}.new`]) await rm(join(directory, name), { force: true });
+      await rmdir(directory);
+    }
+    await rm(entry, { force: true });
+  }
+}
+
+async function flush(directory: string): Promise<void> {
+  await using handle = await open(directory, "r");
+  await handle.sync();
+}

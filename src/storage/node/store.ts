@@ -1,0 +1,291 @@
+/**
+ * The volumes and snapshots of this node: makes, grows, copies and removes them, and gives them to pods. It knows nothing
+ * of the API, and removes nothing that was ever whole unless it is told to.
+ */
+import { mkdir, rmdir, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Clock, Logger } from "#base/ports.ts";
+import { ignoring } from "#files/pinned.ts";
+import type { NewVolume, Placement, RequestOf, VolumeFacts } from "../plan/calls.ts";
+import { sizeText, volumeSize } from "../plan/placement.ts";
+import type { Backend } from "./backend.ts";
+import { directories } from "./directories.ts";
+import type { Quotas } from "./directories.ts";
+import { disks } from "./disks.ts";
+import { images } from "./images.ts";
+import { logicalVolumes } from "./logical-volumes.ts";
+import { chooseWay, roomAt } from "./places.ts";
+import type { Site } from "./places.ts";
+import { Shelf } from "./shelf.ts";
+import type { Volume, VolumeRecord } from "./shelf.ts";
+import { hostTools } from "./tools.ts";
+import type { Tools } from "./tools.ts";
+import { Turns } from "./turns.ts";
+
+export interface StoreOptions {
+  directory: string;
+  clock: Clock;
+  logger: Logger;
+  tools?: Tools;
+  quotas?: Quotas;
+}
+
+/** The turn in which room is looked at and taken. No id has a blank. */
+const promising = "all room";
+
+export class VolumeStore {
+  readonly #options: StoreOptions;
+  readonly #site: Site;
+  readonly #shelf: Shelf;
+  readonly #turns = new Turns();
+
+  constructor(options: StoreOptions) {
+    const { tools = hostTools, quotas } = options;
+    const loadQuotas = async () => quotas ?? (await import("./project-quotas.ts")).kernelQuotas;
+    const plain = directories(tools, loadQuotas);
+    const backends = {
+      none: plain,
+      quota: plain,
+      image: disks(tools, images(tools)),
+      lvm: disks(tools, logicalVolumes(tools)),
+    };
+    this.#options = options;
+    this.#shelf = new Shelf(options.directory);
+    this.#site = {
+      shelf: this.#shelf,
+      tools,
+      loadQuotas,
+      backendOf: ({ enforcement }) => backends[enforcement],
+    };
+  }
+
+  /** Before all else. What a crash has left half done is undone in the background, each volume in its turn. */
+  async start(): Promise<void> {
+    await this.#shelf.ensure();
+    for (const id of await this.#shelf.ids())
+      this.#turns
+        .take(id, () => this.#recover(id))
+        .catch((error: unknown) =>
+          this.#options.logger.warn("a volume can't be put in order", { id, error: String(error) }),
+        );
+  }
+
+  room(placement: Placement): Promise<number | null> {
+    return roomAt(this.#site, placement);
+  }
+
+  async inspect(id: string): Promise<VolumeFacts | null> {
+    const volume = await this.#shelf.read(id);
+    return volume?.state === "ready" ? this.#facts(volume) : null;
+  }
+
+  create(request: NewVolume): Promise<VolumeFacts> {
+    const { id, owner, placement, isBlock } = request;
+    return this.#make(id, request.source, async (source) => {
+      const way = await chooseWay(this.#site, request, source);
+      const sizeBytes = volumeSize(request.sizeBytes, way.fsType);
+      if (source !== undefined && source.isBlock !== isBlock)
+        throw new Error(`the volume mode of the source is ${source.isBlock ? "Block" : "Filesystem"}`);
+      if (source !== undefined && sizeBytes < source.sizeBytes)
+        throw new Error(
+          `requested volume size ${sizeBytes} is less than the size ${source.sizeBytes} of the source`,
+        );
+      await this.#needRoom(placement, sizeBytes);
+      const grownBytes = source?.grownBytes ?? sizeBytes;
+      const record = {
+        ...way,
+        owner,
+        isBlock,
+        isSnapshot: false,
+        sizeBytes,
+        grownBytes,
+        overcommit: placement.overcommit,
+      };
+      return this.#add(id, placement.directory ?? this.#shelf.path, record);
+    });
+  }
+
+  snapshot({ id, owner, source: sourceId }: RequestOf<"snapshot">): Promise<VolumeFacts> {
+    return this.#make(id, sourceId, async (found) => {
+      const source = found!;
+      const { id: _, directory, projectId: __, enforcement, ...record } = source;
+      const isLogical = enforcement === "lvm";
+      await this.#needRoom(
+        placeOf(source),
+        isLogical ? source.sizeBytes : await this.#backend(source).usedBytes(source),
+      );
+      const own = {
+        owner,
+        isSnapshot: true,
+        enforcement: enforcement === "quota" ? "none" : enforcement,
+      } as const;
+      return this.#add(id, dirname(directory), { ...record, ...own });
+    });
+  }
+
+  grow(id: string, wantedBytes: number): Promise<VolumeFacts> {
+    return this.#turns.take(id, async () => {
+      const old = await this.#ready(id);
+      const sizeBytes = volumeSize(wantedBytes, old.fsType);
+      if (sizeBytes <= old.sizeBytes) return this.#facts(await this.#finishGrowing(old));
+      const volume = await this.#turns.take(promising, async () => {
+        await this.#needRoom(placeOf(old), sizeBytes - old.sizeBytes);
+        return this.#shelf.write({ ...old, sizeBytes });
+      });
+      return this.#facts(await this.#finishGrowing(volume));
+    });
+  }
+
+  /** One that is not there is removed already. */
+  remove(id: string): Promise<void> {
+    return this.#turns.take(id, async () => {
+      const volume = await this.#shelf.read(id);
+      if (volume !== undefined && (await isOpen(volume))) throw new Error(`a pod still has volume ${id}`);
+      await this.#remove(id);
+    });
+  }
+
+  /** The directory or device for pods. It can't be removed until it is closed. */
+  open(id: string, isBlock: boolean, mountOptions: readonly string[]): Promise<string> {
+    return this.#turns.take(id, async () => {
+      const volume = await this.#ready(id);
+      if (volume.isSnapshot || volume.isBlock !== isBlock)
+        throw new Error(`${id} is no volume of mode ${isBlock ? "Block" : "Filesystem"}`);
+      // The claim tells of a failure to grow. Its pods can work with the size that there is.
+      await this.#finishGrowing(volume).catch((error: unknown) =>
+        this.#options.logger.warn("a volume can't grow", { id, error: String(error) }),
+      );
+      await mkdir(pointOf(volume), { recursive: true });
+      return this.#backend(volume).open(volume, pointOf(volume), mountOptions);
+    });
+  }
+
+  /** The last pod has let go of it. */
+  close(id: string): Promise<void> {
+    return this.#turns.take(id, () => this.#close(id));
+  }
+
+  /** Of a node that no longer runs, and has no pods. */
+  async closeAll(isToGo: (volume: Volume) => boolean): Promise<void> {
+    for (const volume of await this.#shelf.all()) {
+      await this.#backend(volume).recover(volume);
+      await this.#close(volume.id);
+      if (isToGo(volume)) await this.#remove(volume.id);
+    }
+  }
+
+  async list(): Promise<(Volume & VolumeFacts)[]> {
+    const whole = (await this.#shelf.all()).filter(({ state }) => state === "ready");
+    return whole.map((volume) => ({ ...volume, ...this.#facts(volume) }));
+  }
+
+  /** `reserve` writes the record. The source's turn is taken too: it neither goes nor grows meanwhile. */
+  #make(
+    id: string,
+    sourceId: string | undefined,
+    reserve: (source: Volume | undefined) => Promise<Volume>,
+  ): Promise<VolumeFacts> {
+    const work = async (source?: Volume): Promise<VolumeFacts> => {
+      try {
+        const reserved = await this.#turns.take(promising, () => reserve(source));
+        await this.#backend(reserved).make(reserved, source);
+        const volume = reserved.isSnapshot ? reserved : await this.#finishGrowing(reserved);
+        return this.#facts(await this.#shelf.write({ ...volume, state: "ready" }));
+      } catch (error) {
+        await this.#remove(id);
+        throw error;
+      }
+    };
+    return this.#turns.take(id, async () => {
+      const there = await this.#shelf.read(id);
+      if (there?.state === "ready") return this.#facts(there);
+      await this.#remove(id);
+      if (sourceId === undefined) return work();
+      // Before its turn is waited for: two that are to be copies of each other would wait for ever.
+      await this.#ready(sourceId);
+      return this.#turns.take(sourceId, async () => work(await this.#ready(sourceId)));
+    });
+  }
+
+  #add(id: string, place: string, record: Omit<VolumeRecord, "state" | "createdMs">): Promise<Volume> {
+    return this.#shelf.add(id, place, { ...record, state: "making", createdMs: this.#options.clock.nowMs() });
+  }
+
+  async #needRoom(placement: Omit<Placement, "fsType">, neededBytes: number): Promise<void> {
+    const roomBytes = await roomAt(this.#site, placement);
+    const { volumeGroup, directory = this.#shelf.path } = placement;
+    const place = volumeGroup === undefined ? `directory ${directory}` : `volume group ${volumeGroup}`;
+    if (roomBytes === null) throw new Error(`there is no ${place}`);
+    if (roomBytes < neededBytes)
+      throw new Error(
+        `${place} has room for ${sizeText(roomBytes)}, and ${sizeText(volumeSize(neededBytes, undefined))} are needed`,
+      );
+  }
+
+  async #finishGrowing(volume: Volume): Promise<Volume> {
+    if (volume.grownBytes >= volume.sizeBytes || !(await this.#backend(volume).grow(volume))) return volume;
+    return this.#shelf.write({ ...volume, grownBytes: volume.sizeBytes });
+  }
+
+  async #recover(id: string): Promise<void> {
+    const volume = await this.#shelf.read(id);
+    if (volume === undefined) return;
+    if (volume.state !== "ready") return this.#remove(id);
+    await this.#backend(volume).recover(volume);
+  }
+
+  async #close(id: string): Promise<void> {
+    const volume = await this.#shelf.read(id);
+    if (volume === undefined) return;
+    await this.#backend(volume).close(volume, pointOf(volume));
+    await rmdir(pointOf(volume)).catch(ignoring("ENOENT"));
+  }
+
+  async #remove(id: string): Promise<void> {
+    const volume = await this.#shelf.read(id);
+    if (volume !== undefined) {
+      // On a disk that is full to the last block, removing is the one thing that must still work.
+      if (volume.state === "ready")
+        await this.#shelf.write({ ...volume, state: "removing" }).catch(ignoring("ENOSPC"));
+      await this.#backend(volume).remove(volume);
+    }
+    await this.#shelf.drop(id);
+  }
+
+  async #ready(id: string): Promise<Volume> {
+    const volume = await this.#shelf.read(id);
+    if (volume?.state === "ready") return volume;
+    throw new Error(
+      `${this.#shelf.path}/${id} is not there: its disk is not mounted, or the node's data has been removed`,
+    );
+  }
+
+  #facts(volume: Volume): VolumeFacts {
+    const { enforcement, sizeBytes, grownBytes, isBlock, createdMs, whyUnenforced } = volume;
+    const facts = { enforcement, sizeBytes, isBlock, createdMs, awaitsRestart: grownBytes < sizeBytes };
+    return {
+      ...facts,
+      location: this.#backend(volume).location(volume),
+      ...(whyUnenforced && { whyUnenforced }),
+    };
+  }
+
+  #backend(volume: Volume): Backend {
+    return this.#site.backendOf(volume);
+  }
+}
+
+/** It exists while the volume is open, also where nothing is mounted on it. */
+function pointOf({ directory }: Volume): string {
+  return join(directory, "mount");
+}
+
+async function isOpen(volume: Volume): Promise<boolean> {
+  return (await stat(pointOf(volume)).catch(ignoring("ENOENT"))) !== undefined;
+}
+
+function placeOf({ directory, volumeGroup, overcommit }: Volume): Omit<Placement, "fsType"> {
+  return volumeGroup === undefined
+    ? { directory: dirname(directory), overcommit }
+    : { volumeGroup, overcommit };
+}

@@ -1,0 +1,89 @@
+/**
+ * What the leader asks of a node about its volumes, through the API server's connection to the agent. Nodes only answer:
+ * the leader writes every object, so that no node needs a right to volumes, its own or others'.
+ */
+
+export const driverName = "local.trivet.dev";
+/** Among the kinds of volume that an agent mounts. */
+export const localPluginName = "trivet.dev/local";
+/** Of the agent's listener: POST /storage/CALL. */
+export const callsPath = "storage";
+
+/** What keeps a volume within its size: a project quota, an image file, a logical volume, or nothing. */
+export type Enforcement = "quota" | "image" | "lvm" | "none";
+
+/** Where and how the volumes of a class are made. */
+export interface Placement {
+  /** Default: below the node's data directory. */
+  directory?: string;
+  volumeGroup?: string;
+  /** Default: the best that the node has. */
+  enforcement?: Exclude<Enforcement, "lvm">;
+  fsType: "ext4" | "xfs";
+  /** How many times over the space of a directory may be promised. */
+  overcommit: number;
+}
+
+/** Of a volume or a snapshot. */
+export interface VolumeFacts {
+  enforcement: Enforcement;
+  sizeBytes: number;
+  /** Its file system is still smaller, and can grow only while no pod has it. */
+  awaitsRestart: boolean;
+  isBlock: boolean;
+  createdMs: number;
+  /** The directory, file or device on the node. */
+  location: string;
+  /** Why the size is not enforced, where the class did not ask for that. */
+  whyUnenforced?: string;
+}
+
+export interface NewVolume {
+  id: string;
+  /** "namespace/name" of its claim, for people. */
+  owner: string;
+  placement: Placement;
+  sizeBytes: number;
+  isBlock: boolean;
+  /** The id of a volume or a snapshot to copy. */
+  source?: string;
+}
+
+/** Each may be repeated at any time. */
+export interface Calls {
+  /** Bytes that can still be promised; null where the node lacks the place. */
+  room(request: { placement: Placement }): number | null;
+  create(request: NewVolume): VolumeFacts;
+  snapshot(request: { id: string; owner: string; source: string }): VolumeFacts;
+  grow(request: { id: string; sizeBytes: number }): VolumeFacts;
+  inspect(request: { id: string }): VolumeFacts | null;
+  remove(request: { id: string }): null;
+}
+
+export type RequestOf<C extends keyof Calls> = Parameters<Calls[C]>[0];
+
+/** "working": ask again. "failed": nothing half made is left. */
+export type Answer<T> =
+  | { state: "done"; result: T }
+  | { state: "working" }
+  | { state: "failed"; message: string };
+
+/** A volume or a snapshot as the API names it. No handle has a path: the node alone knows where an id lies. */
+export interface Handle {
+  node: string;
+  id: string;
+}
+
+export function handleText({ node, id }: Handle): string {
+  return `${node}/${id}`;
+}
+
+export function parseHandle(text: string | undefined): Handle | undefined {
+  const [node = "", id = "", ...more] = (text ?? "").split("/");
+  return node !== "" && isVolumeId(id) && more.length === 0 ? { node, id } : undefined;
+}
+
+/** Fit to be the name of a file and of a logical volume. */
+export function isVolumeId(id: unknown): id is string {
+  return typeof id === "string" && /^[a-z0-9][a-z0-9-]{0,99}$/.test(id);
+}

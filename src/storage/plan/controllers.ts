@@ -1,0 +1,15 @@
+/** The leader's part of the add-on `storage`. */
+import type { Controller } from "#controllers/controller.ts";
+import { capacityController } from "./capacity.ts";
+import { keeperController } from "./keeper.ts";
+import { provisionerController } from "./provisioner.ts";
+import { setupController } from "./setup.ts";
+import { snapshotController } from "./snapshotter.ts";
+
+export const storageControllers: readonly Controller[] = [
+  setupController,
+  capacityController,
+  provisionerController,
+  keeperController,
+  snapshotController,
+];

@@ -1,0 +1,75 @@
+/** A claim that asks for more gets it on its node, with the conditions and events of upstream's resizer. */
+import { findCondition, setCondition } from "#controllers/conditions.ts";
+import { keyOf, record, requeueAfter, update, updateStatus } from "#controllers/controller.ts";
+import type { Plan, View } from "#controllers/controller.ts";
+import { equal } from "#controllers/equality.ts";
+import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
+import type { PersistentVolume, PersistentVolumeClaim } from "#controllers/kubernetes.ts";
+import { quantityValue } from "#kinds/quantity.ts";
+import type { Handle } from "./calls.ts";
+import { ask, tryLater } from "./nodes.ts";
+import { requestedBytes } from "./objects.ts";
+import { sizeText } from "./placement.ts";
+
+const conditionTypes = ["Resizing", "FileSystemResizePending", "ControllerResizeError"];
+const pendingMessage = "Waiting for user to (re-)start a pod to finish file system resize of volume on node.";
+/** A pod that is gone from the API may have its volume for a moment longer. */
+const pendingCheckMs = 60_000;
+
+export function* expand(
+  view: View,
+  volume: PersistentVolume,
+  claim: PersistentVolumeClaim,
+  { node, id }: Handle,
+  nowMs: number,
+): Plan {
+  const sizeBytes = requestedBytes(claim);
+  // The condition may be of a request that has been taken back.
+  if (sizeBytes <= quantityValue(claim.status.capacity?.["storage"] ?? "0"))
+    return yield* report(claim, nowMs);
+  const isNew = conditionTypes.every((type) => findCondition(claim.status.conditions, type) === undefined);
+  if (isNew)
+    yield* record(claim, "Normal", "Resizing", `External resizer is resizing volume ${keyOf(volume)}`);
+  const outcome = yield* ask(view, node, "grow", { id, sizeBytes });
+  if (outcome.state === "working") return yield* report(claim, nowMs, { type: "Resizing" });
+  if (outcome.state !== "done") {
+    const message = `resize volume "${keyOf(volume)}" failed: ${outcome.message}`;
+    yield* record(claim, "Warning", "VolumeResizeFailed", message);
+    // The first reason stands: a new one with each try would be a write, and so another try, without end.
+    if (findCondition(claim.status.conditions, "ControllerResizeError") === undefined)
+      yield* report(claim, nowMs, { type: "ControllerResizeError", message });
+    tryLater(message);
+  }
+  const capacity = { storage: sizeText(outcome.result.sizeBytes) };
+  if (!equal(capacity, volume.spec.capacity))
+    yield* update(persistentVolumes, { ...volume, spec: { ...volume.spec, capacity } });
+  if (outcome.result.awaitsRestart) {
+    if (findCondition(claim.status.conditions, "FileSystemResizePending") === undefined)
+      yield* record(
+        claim,
+        "Normal",
+        "FileSystemResizeRequired",
+        "Require file system resize of volume on node",
+      );
+    yield* report(claim, nowMs, { type: "FileSystemResizePending", message: pendingMessage });
+    return yield* requeueAfter(pendingCheckMs);
+  }
+  yield* report(claim, nowMs, undefined, capacity);
+  yield* record(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
+}
+
+/** The claim has this condition of resizing, and no other. */
+function* report(
+  claim: PersistentVolumeClaim,
+  nowMs: number,
+  condition?: { type: string; message?: string },
+  capacity = claim.status.capacity ?? {},
+): Plan {
+  const kept = (claim.status.conditions ?? []).filter(
+    ({ type }) => type === condition?.type || !conditionTypes.includes(type),
+  );
+  const isThere = condition === undefined || findCondition(kept, condition.type) !== undefined;
+  const conditions = isThere ? kept : setCondition(kept, { ...condition, status: "True" }, nowMs);
+  const status = { ...claim.status, conditions, capacity };
+  if (!equal(status, claim.status)) yield* updateStatus(persistentVolumeClaims, { ...claim, status });
+}

@@ -1,0 +1,66 @@
+/** The PersistentVolume of a volume that a node has made. Of the node's answer it takes facts to show, and nothing that points anywhere. */
+import { keyOf } from "#controllers/controller.ts";
+import type { Unsaved } from "#controllers/controller.ts";
+import type { Node, PersistentVolume, PersistentVolumeClaim, StorageClass } from "#controllers/kubernetes.ts";
+import { driverName, handleText } from "./calls.ts";
+import type { Enforcement, VolumeFacts } from "./calls.ts";
+import { hostnameLabel, hostnameOf } from "./nodes.ts";
+import { nodeUidAnnotation, provisionedByAnnotation, reclaimFinalizer } from "./objects.ts";
+import { sizeText } from "./placement.ts";
+
+export function volumeNameOf({ metadata }: PersistentVolumeClaim): string {
+  return `pvc-${metadata.uid}`;
+}
+
+export function persistentVolumeOf(
+  claim: PersistentVolumeClaim,
+  storageClass: StorageClass,
+  node: Node,
+  { sizeBytes, enforcement, location }: VolumeFacts,
+): Unsaved<PersistentVolume> {
+  const id = volumeNameOf(claim);
+  const { namespace = "", name = "", uid = "" } = claim.metadata;
+  const { accessModes = [], volumeMode = "Filesystem", volumeAttributesClassName } = claim.spec;
+  const { reclaimPolicy = "Delete", mountOptions } = storageClass;
+  const onNode = { key: hostnameLabel, operator: "In", values: [hostnameOf(node)] };
+  return {
+    metadata: {
+      name: id,
+      annotations: { [provisionedByAnnotation]: driverName, [nodeUidAnnotation]: node.metadata.uid ?? "" },
+      finalizers: [reclaimFinalizer],
+    },
+    spec: {
+      capacity: { storage: sizeText(sizeBytes) },
+      accessModes,
+      volumeMode,
+      storageClassName: keyOf(storageClass),
+      persistentVolumeReclaimPolicy: reclaimPolicy,
+      claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name, uid },
+      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+      csi: {
+        driver: driverName,
+        volumeHandle: handleText({ node: keyOf(node), id }),
+        volumeAttributes: { enforcement, location },
+      },
+      ...(mountOptions && { mountOptions }),
+      ...(volumeAttributesClassName && { volumeAttributesClassName }),
+    },
+  };
+}
+
+const means: Record<Enforcement, string> = {
+  quota: "a project quota",
+  image: "a loop image",
+  lvm: "a logical volume",
+  none: "nothing",
+};
+
+/** Type, reason and message. */
+export function enforcementEvent(node: string, facts: VolumeFacts): ["Normal" | "Warning", string, string] {
+  const { enforcement, sizeBytes, location, whyUnenforced = "the class says so" } = facts;
+  const size = `The size of ${sizeText(sizeBytes)}`;
+  const where = `${location} on node "${node}"`;
+  return enforcement === "none"
+    ? ["Warning", "SizeNotEnforced", `${size} is not enforced in ${where}: ${whyUnenforced}`]
+    : ["Normal", "SizeEnforced", `${size} is enforced by ${means[enforcement]}: ${where}`];
+}

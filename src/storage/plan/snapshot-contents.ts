@@ -1,0 +1,76 @@
+/** VolumeSnapshotContents of the local driver: has the node take, find and remove the snapshots that they stand for. */
+import { patch, record } from "#controllers/controller.ts";
+import type { Plan, View } from "#controllers/controller.ts";
+import { nodes } from "#controllers/kubernetes.ts";
+import { timestamp } from "#controllers/pod.ts";
+import { driverName, handleText, parseHandle } from "./calls.ts";
+import type { Handle } from "./calls.ts";
+import { ask, tryLater } from "./nodes.ts";
+import { find, isDeleted, mark } from "./objects.ts";
+import { finalizers, snapshotContents } from "./snapshot-api.ts";
+import type { SnapshotContent } from "./snapshot-api.ts";
+
+/** LVM keeps names that begin with "snapshot" for itself. */
+const idPrefix = "snap-";
+
+export function* planContent(view: View, name: string, nowMs: number): Plan {
+  const found = yield* find(snapshotContents, undefined, name);
+  if (found?.spec.driver !== driverName) return;
+  const { volumeHandle, snapshotHandle } = found.spec.source;
+  const source = parseHandle(volumeHandle);
+  const named = parseHandle(found.status?.snapshotHandle ?? snapshotHandle);
+  const own = source && { node: source.node, id: `${idPrefix}${found.metadata.uid}` };
+  // A volume is no snapshot, and must never be removed as one.
+  const handle = named?.id.startsWith(idPrefix) ? named : own;
+  if (isDeleted(found)) return yield* discard(view, found, handle);
+  const content = yield* mark(snapshotContents, found, { finalizers: { [finalizers.boundContent]: true } });
+  if (content.status?.readyToUse === true) return;
+  if (handle === undefined)
+    return yield* fail(content, `"${volumeHandle ?? snapshotHandle}" is no handle of ${driverName}`, nowMs);
+  const { namespace, name: snapshotName } = content.spec.volumeSnapshotRef;
+  const { node, id } = handle;
+  const outcome = source
+    ? yield* ask(view, node, "snapshot", { id, source: source.id, owner: `${namespace}/${snapshotName}` })
+    : yield* ask(view, node, "inspect", { id });
+  if (outcome.state === "working") return;
+  if (outcome.state !== "done" || outcome.result === null) {
+    const message = outcome.state === "done" ? `node "${node}" has no snapshot ${id}` : outcome.message;
+    yield* fail(content, message, nowMs);
+    tryLater(message);
+  }
+  const status = {
+    snapshotHandle: handleText(handle),
+    readyToUse: true,
+    restoreSize: outcome.result.sizeBytes,
+    // Whole seconds, whose nanoseconds a double has exactly.
+    creationTime: Math.floor(outcome.result.createdMs / 1000) * 1e9,
+    error: null,
+  };
+  yield* patch(snapshotContents, content, "merge", { status }, "status");
+}
+
+function* discard(view: View, content: SnapshotContent, handle: Handle | undefined): Plan {
+  if (content.spec.deletionPolicy === "Delete" && handle && view.get(nodes, undefined, handle.node)) {
+    const outcome = yield* ask(view, handle.node, "remove", { id: handle.id });
+    if (outcome.state === "working") return;
+    if (outcome.state !== "done") {
+      yield* record(
+        content,
+        "Warning",
+        "SnapshotDeleteError",
+        `Failed to delete snapshot: ${outcome.message}`,
+      );
+      tryLater(outcome.message);
+    }
+  }
+  yield* mark(snapshotContents, content, { finalizers: { [finalizers.boundContent]: false } });
+}
+
+/** The first reason stands: a new one with each try would be a write, and so another try, without end. */
+function* fail(content: SnapshotContent, why: string, nowMs: number): Plan {
+  const message = `Failed to create snapshot: ${why}`;
+  yield* record(content, "Warning", "SnapshotCreationFailed", message);
+  if (content.status?.error !== undefined) return;
+  const status = { readyToUse: false, error: { message, time: timestamp(nowMs) } };
+  yield* patch(snapshotContents, content, "merge", { status }, "status");
+}

@@ -1,0 +1,51 @@
+/** What a new volume is filled from: another claim's volume or a snapshot. The copy is made on the node that has them. */
+import type { Plan, View } from "#controllers/controller.ts";
+import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
+import type { PersistentVolumeClaim } from "#controllers/kubernetes.ts";
+import { driverName, parseHandle } from "./calls.ts";
+import type { Handle } from "./calls.ts";
+import { find, handleOf, isDeleted } from "./objects.ts";
+import { belongsTo, contentNameOf, snapshotContents, snapshotGroup, snapshots } from "./snapshot-api.ts";
+
+export interface DataSource {
+  /** "other": of a kind that some populator knows. */
+  kind: "claim" | "snapshot" | "other";
+  name: string;
+}
+
+export function dataSourceOf({ spec }: PersistentVolumeClaim): DataSource | undefined {
+  const given = spec.dataSourceRef ?? spec.dataSource;
+  if (given === undefined) return undefined;
+  const { apiGroup, kind, name } = given;
+  if (!apiGroup && kind === persistentVolumeClaims.kind) return { kind: "claim", name };
+  return { kind: apiGroup === snapshotGroup && kind === snapshots.kind ? "snapshot" : "other", name };
+}
+
+/** A string says why there is nothing to copy, so far. */
+export function* locate(view: View, namespace: string, { kind, name }: DataSource): Plan<Handle | string> {
+  const found = kind === "claim" ? volumeOfClaim(view, namespace, name) : yield* snapshotOf(namespace, name);
+  const type = kind === "claim" ? persistentVolumeClaims.kind : snapshots.kind;
+  return typeof found === "string"
+    ? `error getting handle for DataSource Type ${type} by Name ${name}: ${found}`
+    : found;
+}
+
+function volumeOfClaim(view: View, namespace: string, name: string): Handle | string {
+  const claim = view.get(persistentVolumeClaims, namespace, name);
+  if (claim === undefined) return `persistentvolumeclaim "${name}" not found`;
+  if (claim.status.phase !== "Bound") return `claim ${name} is not bound: no pod has used it yet`;
+  const volume = view.get(persistentVolumes, undefined, claim.spec.volumeName ?? "");
+  const handle = volume?.spec.claimRef?.uid === claim.metadata.uid ? handleOf(volume) : undefined;
+  return handle ?? `the volume of claim ${name} is not one of ${driverName}`;
+}
+
+function* snapshotOf(namespace: string, name: string): Plan<Handle | string> {
+  const snapshot = yield* find(snapshots, namespace, name);
+  if (snapshot === undefined) return `volumesnapshot "${name}" not found`;
+  const content = yield* find(snapshotContents, undefined, contentNameOf(snapshot));
+  if (content === undefined || !belongsTo(content, snapshot) || content.status?.readyToUse !== true)
+    return `snapshot ${name} is not Ready`;
+  if (isDeleted(content)) return `snapshot ${name} is currently being deleted`;
+  const handle = content.spec.driver === driverName ? parseHandle(content.status.snapshotHandle) : undefined;
+  return handle ?? `snapshot ${name} is not one of ${driverName}`;
+}

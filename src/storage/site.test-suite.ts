@@ -1,0 +1,155 @@
+/** For tests: the real API, manager and scheduler, and nodes that are real stores in a directory, with quotas that only keep book. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { changeEnabled } from "#addons/state.ts";
+import { testServer } from "#api/server.test-suite.ts";
+import { StatusError } from "#base/errors.ts";
+import type { HttpHandler } from "#base/http.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { systemClock, systemRandom } from "#client/system-clock.ts";
+import type { ApiClient } from "#client/types.ts";
+import { events, nodes, persistentVolumeClaims, pods } from "#controllers/kubernetes.ts";
+import type { Event, PersistentVolumeClaim, Resource } from "#controllers/kubernetes.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { startManager } from "#manager/manager.ts";
+import { Answers } from "./node/answers.ts";
+import { BookQuotas, quiet } from "./node/fakes.test-suite.ts";
+import { VolumeStore } from "./node/store.ts";
+import { storageControllers } from "./plan/controllers.ts";
+
+export class Site {
+  readonly client: ApiClient;
+  readonly stores = new Map<string, VolumeStore>();
+  /** Nodes that do what they are asked, and whose answers are lost. */
+  readonly unheard = new Set<string>();
+  readonly bugs: unknown[] = [];
+  readonly #directory = mkdtempSync(join(tmpdir(), "trivet-storage-"));
+  readonly #backend = new MemoryBackend();
+  readonly #server = testServer({ backend: this.#backend });
+  #manager: { close(): Promise<void> } | undefined;
+
+  constructor() {
+    const user = { name: "admin", groups: ["system:masters"] };
+    const transport: HttpHandler = (request) => this.#server.handler({ ...request, user });
+    this.client = createClient({ transport, userAgent: "test" });
+  }
+
+  async start(): Promise<void> {
+    await this.#server.ready();
+    const post: ApiClient["post"] = async (resource, namespace, name, subresource, body, options) => {
+      if (resource.plural !== "nodes")
+        return this.client.post(resource, namespace, name, subresource, body, options);
+      const call = subresource.split("/").at(-1)!;
+      const answer = await new Answers(this.stores.get(name)!, systemClock).answer(call, body);
+      if (this.unheard.has(name) && call === "create") throw new StatusError("Timeout", "no answer");
+      return answer as never;
+    };
+    this.#manager = startManager({
+      client: { ...this.client, post },
+      onLeadership: (callback) => this.#backend.onLeadership(callback),
+      clock: systemClock,
+      random: systemRandom,
+      logger: { ...quiet, error: (...said) => void this.bugs.push(said) },
+      nodeName: "leader",
+      clusterCidr: "10.32.0.0/12",
+      serviceCidr: "10.96.0.0/16",
+      rootCa: "",
+      moreControllers: storageControllers,
+    });
+  }
+
+  async close(): Promise<void> {
+    await this.#manager?.close();
+    await this.#server.close();
+    await this.#backend.close();
+    rmSync(this.#directory, { recursive: true });
+  }
+
+  async switch(isOn: boolean): Promise<void> {
+    await changeEnabled(this.client, () => new Set(isOn ? ["storage"] : []));
+  }
+
+  /** With an empty disk. */
+  async addNode(name: string): Promise<void> {
+    const directory = mkdtempSync(join(this.#directory, name));
+    const store = new VolumeStore({ directory, clock: systemClock, logger: quiet, quotas: new BookQuotas() });
+    this.stores.set(name, store);
+    await this.client.create(nodes, {
+      metadata: { name, labels: { "kubernetes.io/hostname": name } },
+      status: {
+        allocatable: { pods: "100", cpu: "1", memory: "1Gi" },
+        conditions: [{ type: "Ready", status: "True", lastHeartbeatTime: new Date().toISOString() }],
+      },
+    });
+  }
+
+  async claim(name: string, storage: string, spec: object = {}): Promise<void> {
+    await this.client.create(persistentVolumeClaims, {
+      metadata: { name, namespace: "default" },
+      spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec },
+    });
+  }
+
+  /** Of the claim's name. */
+  async pod(name: string, spec: object = {}): Promise<void> {
+    const volumes = [{ name: "data", persistentVolumeClaim: { claimName: name } }];
+    const containers = [{ name: "main", image: "main" }];
+    await this.client.create(pods, {
+      metadata: { name, namespace: "default" },
+      spec: { volumes, containers, ...spec },
+    });
+  }
+
+  bound(name: string): Promise<PersistentVolumeClaim> {
+    return this.when(persistentVolumeClaims, name, (claim) => claim.status.phase === "Bound");
+  }
+
+  async find<T extends KubeObject>(resource: Resource<T>, name: string): Promise<T | undefined> {
+    return this.client.get<T>(resource, namespaceOf(resource), name).catch(() => undefined);
+  }
+
+  async when<T extends KubeObject>(
+    resource: Resource<T>,
+    name: string,
+    holds: (object: T) => unknown = () => true,
+  ): Promise<T> {
+    return until(async () => {
+      const found = await this.find(resource, name);
+      return found !== undefined && Boolean(holds(found)) && found;
+    }, `${resource.kind} ${name}`);
+  }
+
+  async gone(resource: Resource, name: string): Promise<void> {
+    await until(
+      async () => (await this.find(resource, name)) === undefined,
+      `the end of ${resource.kind} ${name}`,
+    );
+  }
+
+  async change(resource: Resource, name: string, patch: object): Promise<void> {
+    await this.client.patch(resource, namespaceOf(resource), name, "merge", patch);
+  }
+
+  async delete(resource: Resource, name: string): Promise<void> {
+    await this.client.delete(resource, namespaceOf(resource), name, { gracePeriodSeconds: 0 });
+  }
+
+  /** The message of an event. */
+  async told(name: string, reason: string): Promise<string> {
+    const fieldSelector = `involvedObject.name=${name},reason=${reason}`;
+    const look = async () => (await this.client.list<Event>(events, { fieldSelector })).items[0]?.message;
+    return until(look, `${reason} of ${name}`);
+  }
+
+  /** Whose volumes and snapshots the node has. */
+  async owners(node: string): Promise<string[]> {
+    return (await this.stores.get(node)!.list()).map(({ owner }) => owner).sort();
+  }
+}
+
+function namespaceOf({ namespaced }: Resource): string | undefined {
+  return namespaced ? "default" : undefined;
+}
