@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { processorMsOf } from "./datastore/process-time.ts";
+import { processorMsOf, residentMb } from "./datastore/process-time.ts";
 import { median, printTable } from "./table.ts";
 
 const launcher = new URL("../trivet", import.meta.url).pathname;
@@ -20,11 +20,6 @@ function trivet(args: string[], home: string): string {
     env: { ...process.env, HOME: home, TRIVET_DATA_DIR: dataDir },
     stdio: ["ignore", "pipe", "pipe"],
   });
-}
-
-function residentMb(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1] ?? NaN) / 1024;
 }
 
 interface Idle {

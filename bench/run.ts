@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: runs every benchmark in turn, or those named (`npm run bench -- store api`). Each prints its own
  * table. `--quick`, `--seconds N` and `--rounds N` go to all of them, `--lab` to the API's; `npm run bench -- datastore`
- * is all of the datastore. `install`, `survival` and `busy` take 10, 20 and 30 minutes, and run only when they are named.
+ * is all of the datastore. `agent`, `install`, `survival` and `busy` take 5, 10, 20 and 30 minutes, and run only when they are named.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -44,13 +44,13 @@ const usual = [
   "takeover",
   "upgrade",
 ];
-const all = [...usual, "addresses", "survival", "busy", "install"];
+const all = [...usual, "addresses", "agent", "survival", "busy", "install"];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
-const onOwnHost = ["idle", "upgrade", "addresses", "survival", "busy", "install"];
+const onOwnHost = ["idle", "upgrade", "addresses", "agent", "survival", "busy", "install"];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {

@@ -26,3 +26,8 @@ export function processorMs(cluster: Cluster): number {
   for (let member = 0; member < cluster.size; member++) sumMs += processorMsOf(cluster.pid(member));
   return sumMs;
 }
+
+export function residentMb(pid: number): number {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1] ?? NaN) / 1024;
+}

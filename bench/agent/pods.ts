@@ -1,0 +1,91 @@
+/** Pods that are bound from the start, and when they begin to run: by their first line of log, whichever agent runs them. */
+import { readFileSync } from "node:fs";
+import { demoImage } from "#cli/demo.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Client, Informer } from "#client/types.ts";
+import { pods } from "#controllers/kubernetes.ts";
+import type { Pod } from "#controllers/kubernetes.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Lab } from "#lab/lab.ts";
+import { quiet } from "../../e2e/containers.ts";
+import { waitFor } from "../../e2e/harness.ts";
+
+const namespace = "default";
+
+export class Pods implements Disposable {
+  readonly #lab: Lab;
+  readonly #api: Client;
+  readonly #node: string;
+  readonly #pods: Informer<Pod>;
+  /** By uid, when the API first said so. */
+  readonly #runningMs = new Map<string, number>();
+
+  constructor(lab: Lab, api: Client, node: string) {
+    this.#lab = lab;
+    this.#api = api;
+    this.#node = node;
+    this.#pods = createInformer<Pod>({
+      client: api,
+      resource: pods,
+      namespace,
+      clock: systemClock,
+      logger: quiet,
+    });
+    this.#pods.onChange((pod) => {
+      if (pod?.status.phase === "Running") this.#runningMs.getOrInsert(pod.metadata.uid ?? "", Date.now());
+    });
+  }
+
+  get count(): number {
+    return this.#pods.list().length;
+  }
+
+  /** All at once. The times are those of the last. */
+  async add(count: number): Promise<{ startedMs: number; reportedMs: number }> {
+    const container = {
+      name: "main",
+      image: demoImage,
+      command: ["sh", "-c", "echo started; exec demo"],
+      readinessProbe: { httpGet: { path: "/healthz", port: 8080 }, periodSeconds: 10 },
+    };
+    const pod = {
+      metadata: { namespace, generateName: "web-" },
+      spec: { nodeName: this.#node, containers: [container] },
+    };
+    const boundMs = Date.now();
+    const made = await Promise.all(
+      Array.from({ length: count }, () => this.#api.create<KubeObject>(pods, pod)),
+    );
+    const uids = made.map(({ metadata }) => metadata.uid ?? "");
+    await waitFor(`${count} pods run`, () => uids.every((uid) => this.#runningMs.has(uid)));
+    const started = await waitFor("their logs", () => made.map(({ metadata }) => this.#startedMs(metadata)));
+    return {
+      startedMs: Math.max(...started) - boundMs,
+      reportedMs: Math.max(...uids.map((uid) => this.#runningMs.get(uid)!)) - boundMs,
+    };
+  }
+
+  /** Deletes all others. */
+  async keep(count: number): Promise<void> {
+    await Promise.all(
+      this.#pods
+        .list()
+        .slice(count)
+        .map(({ metadata }) => this.#api.delete(pods, namespace, metadata.name ?? "")),
+    );
+    await waitFor(`${count} pods are left`, () => this.count === count);
+  }
+
+  [Symbol.dispose](): void {
+    this.#pods.stop();
+  }
+
+  #startedMs({ name, uid }: Pod["metadata"]): number {
+    const log = readFileSync(
+      this.#lab.pathOf(this.#node, `/var/log/pods/${namespace}_${name}_${uid}/main/0.log`),
+      "utf8",
+    );
+    return Date.parse(/^(\S+) stdout/.exec(log)![1]!);
+  }
+}
