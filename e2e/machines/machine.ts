@@ -12,7 +12,8 @@ const store =
   process.env["TRIVET_MACHINES"] ??
   join(process.env["XDG_CACHE_HOME"] ?? join(homedir(), ".cache"), "trivet-machines");
 /** What apt finds inside, beside that which `up` installs. */
-const packages = "docker.io,ufw,firewalld,systemd-resolved,curl,apparmor,xfsprogs,lvm2";
+const packages =
+  "docker.io,ufw,firewalld,systemd-resolved,curl,apparmor,xfsprogs,lvm2,nfs-kernel-server,wireguard-tools";
 const buildPackages =
   "debootstrap e2fsprogs gcc libc6-dev make flex bison bc libelf-dev xz-utils openssh-client".split(" ");
 const patient = { timeoutMs: 3_600_000 };
