@@ -135,8 +135,35 @@ function besideOthers(machine: Machine, node: NodeOnMachine): void {
 
   test("and after a reboot, which a pod that ignores SIGTERM does not hold up", async () => {
     await machine.reboot();
-    assert.match(await machine.must("journalctl -b -1 -u trivet-pods"), /pods ended/);
+    assert.match(await machine.must("journalctl -b -1 -u trivet"), /pods ended for the shutdown/);
     assert.doesNotMatch(await machine.must("journalctl -b -1 _PID=1"), /timed out/);
+    await node.awaitNetwork("client");
+  });
+
+  test("and after one that its inhibitor puts off until a preStop hook has run; no container swaps", async () => {
+    const settings = { apiVersion: "kubelet.config.k8s.io/v1beta1", kind: "KubeletConfiguration" };
+    const file = JSON.stringify({
+      ...settings,
+      shutdownGracePeriod: "20s",
+      systemReserved: { memory: "64Mi" },
+    });
+    await machine.must(`echo '${file}' >/etc/kubelet.json; ${trivet} up --kubelet-config /etc/kubelet.json`);
+    const preStop = { exec: { command: ["sh", "-c", "sleep 8; touch /host/asked"] } };
+    await node.start(
+      "polite",
+      { lifecycle: { preStop }, volumeMounts: [{ name: "host", mountPath: "/host" }] },
+      { volumes: [{ name: "host", hostPath: { path: "/root" } }] },
+    );
+    assert.equal(await node.exec("polite", "cat /sys/fs/cgroup/memory.swap.max"), "0");
+    assert.match(await machine.must("cat /sys/fs/cgroup/kubepods/memory.max"), /^\d+$/);
+    assert.match(
+      await machine.must("kubectl get --raw /api/v1/nodes/$(hostname)/proxy/logs/?query=kubelet"),
+      /is serving/,
+    );
+    assert.match(await machine.must("systemd-inhibit --list"), /Trivet .* delay/);
+    await machine.reboot();
+    await machine.must("test -e /root/asked");
+    assert.match(await machine.must("journalctl -b -1 -u trivet"), /pods ended for the shutdown[^]*stopping/);
     await node.awaitNetwork("client");
   });
 

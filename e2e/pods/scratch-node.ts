@@ -13,7 +13,7 @@ import { freePort } from "#base/free-port.test-suite.ts";
 import type { HttpHandler } from "#base/http.ts";
 import { trivetNodesGroup } from "#base/node-users.ts";
 import { createClient } from "#client/client.ts";
-import type { Client } from "#client/types.ts";
+import type { ApiClient } from "#client/types.ts";
 import { issue } from "#cluster/certificates.ts";
 import { tlsAgentDialer } from "#main/agent-dialer.ts";
 import { startControlPlane } from "../../scripts/serve-control-plane.ts";
@@ -29,7 +29,7 @@ export const cgroupParent = `/trivet-test-${process.pid}`;
 
 export interface ScratchNode {
   /** An administrator's. */
-  client: Client;
+  client: ApiClient;
   kubeconfigPath: string;
   runtime: RuntimeClient;
   /** Has the files of containerd, and its socket. */
@@ -106,6 +106,7 @@ async function prepare(undo: AsyncDisposableStack): Promise<Ground> {
   undo.defer(() => plane.close());
   const own = await issue(plane.authority, {
     commonName: "kube-apiserver",
+    organizations: ["system:masters"],
     hosts: [],
     usages: ["client"],
     validDays: 1,
@@ -129,15 +130,17 @@ async function prepare(undo: AsyncDisposableStack): Promise<Ground> {
   };
 }
 
-function clientOf(transport: HttpHandler, name: string, ...groups: string[]): Client {
+function clientOf(transport: HttpHandler, name: string, ...groups: string[]): ApiClient {
   const user = { name, groups: [...groups, "system:authenticated"] };
   return createClient({ transport, userAgent: "test", user });
 }
 
-function startTrivet(ground: Ground, settings: object): Promise<{ close(): Promise<void> }> {
+/** With `serves` among the settings it has a listener, as the kubelet always has. */
+async function startTrivet(ground: Ground, settings: object): Promise<{ close(): Promise<void> }> {
   const { directory, plane, socket, containerd } = ground;
   const transport: HttpHandler = (request) =>
     ground.isCutOff ? Promise.reject(new Error("connection refused")) : plane.api.handler(request);
+  const own = "serves" in settings ? await servingCertificate(plane) : undefined;
   return startAgent({
     client: clientOf(transport, `system:node:${nodeName}`, "system:nodes", trivetNodesGroup),
     nodeName,
@@ -152,7 +155,19 @@ function startTrivet(ground: Ground, settings: object): Promise<{ close(): Promi
     leaseRenewMs: 10_000,
     clusterDns: ["10.96.0.10"],
     clusterDomain: "cluster.local",
+    ...(own && {
+      serving: { port: 0, cert: own.certificate, key: own.key, clientCa: plane.authority.certificate },
+    }),
     ...settings,
+  });
+}
+
+function servingCertificate({ authority }: ControlPlane) {
+  return issue(authority, {
+    commonName: nodeName,
+    hosts: [nodeName, nodeAddress],
+    usages: ["server"],
+    validDays: 1,
   });
 }
 
@@ -160,12 +175,7 @@ async function startKubelet(
   { directory, plane, socket }: Ground,
   settings: object,
 ): Promise<{ close(): Promise<void> }> {
-  const serving = await issue(plane.authority, {
-    commonName: nodeName,
-    hosts: [nodeName],
-    usages: ["server"],
-    validDays: 1,
-  });
+  const serving = await servingCertificate(plane);
   const file = (name: string, content: string): string => {
     writeFileSync(join(directory, name), content, { mode: 0o600 });
     return join(directory, name);

@@ -1,7 +1,7 @@
 /**
  * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
-import { LiveSettings } from "#agentconfig/settings.ts";
+import { keptFileName, LiveSettings } from "#agentconfig/settings.ts";
 import type { GivenSettings } from "#agentconfig/settings.ts";
 import { Metrics } from "#base/metrics.ts";
 import { kubernetesVersion } from "#base/version.ts";
@@ -50,6 +50,8 @@ import { nodeEvents } from "./plan/node-events.ts";
 import type { NodeEvent } from "./plan/node-events.ts";
 import { Semaphore } from "./semaphore.ts";
 import { followStaticPods } from "./static/when-needed.ts";
+import { Shutdown } from "./shutdown/shutdown.ts";
+import type { ShutdownOptions } from "./shutdown/shutdown.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer, ServingOptions } from "./stream/server.ts";
 import { AgentMeter } from "./stats/meter.ts";
@@ -103,6 +105,7 @@ export interface AgentOptions extends PullOptions {
   leaseRenewMs: number;
   /** Undefined: this node never promises anything. */
   fencing?: NodeFencing;
+  shutdown?: ShutdownOptions;
   statusIntervalMs?: number;
   /** How often the node looks for shortages. Default 10 s. */
   upkeepIntervalMs?: number;
@@ -119,6 +122,8 @@ export interface Agent {
   pods(): Pod[];
   /** What the listener shows from now on. */
   setCertificate(cert: string, key: string): void;
+  /** For a machine that goes down: ends all pods in order, within bounded time. Only `close` may follow. */
+  shutDown(): Promise<void>;
   /** Stops the agent. Containers go on; the next agent adopts them. */
   close(): Promise<void>;
 }
@@ -148,6 +153,7 @@ class NodeAgent implements Agent {
   #registration: Registration;
   #storage: StorageReader;
   #upkeep: Upkeep;
+  #shutdown: Shutdown;
   #claims: readonly Claim[] | undefined;
   #plugins: PluginRegistry;
   #server: AgentServer | undefined;
@@ -283,6 +289,19 @@ class NodeAgent implements Agent {
       tell: (event) => this.#tell(event),
       onPressures: () => this.#registration.hurry(),
     });
+    this.#shutdown = new Shutdown(this.#context, {
+      ...options.shutdown,
+      workers: this.#workers,
+      announce: () => {
+        this.#upkeep.close();
+        this.#tell({
+          type: "Normal",
+          reason: "Shutdown",
+          message: "Shutdown manager detected shutdown event",
+        });
+        this.#registration.hurry();
+      },
+    });
     this.#registration = new Registration({
       client,
       clock,
@@ -351,7 +370,9 @@ class NodeAgent implements Agent {
     this.#registration.start();
     this.#plugins.start();
     this.#upkeep.start();
+    this.#shutdown.follow();
     this.#context.settings.onChange(() => {
+      this.#shutdown.follow();
       this.#registration.hurry();
       if (this.#claims) this.#weigh(this.#claims);
     });
@@ -364,9 +385,14 @@ class NodeAgent implements Agent {
     void this.#pods.whenSynced().then(() => podsKnown.declare());
   }
 
+  shutDown(): Promise<void> {
+    return this.#shutdown.run();
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#options.fencing?.detach();
+    await this.#options.fencing?.detach(this.#shutdown.hasBegun);
+    await this.#shutdown.close();
     this.#reloader?.close();
     this.#upkeep.close();
     this.#staticPods?.close();
@@ -392,7 +418,7 @@ class NodeAgent implements Agent {
     const { followSettings } = await import("#agentconfig/follow.ts");
     this.#reloader = await followSettings(settings, {
       path,
-      keptPath: join(dataDir, "kubelet-config.yaml"),
+      keptPath: join(dataDir, keptFileName),
       clock,
       logger,
       node,
@@ -454,6 +480,7 @@ class NodeAgent implements Agent {
       agentPort: this.port,
       allocatable: allocatableOf(this.#machine, this.#context.settings.current),
       swapBytes: (await readMemory()).swapBytes,
+      isShuttingDown: this.#shutdown.hasBegun,
       runtimeVersion: this.#runtimeVersion,
       version: version ?? kubernetesVersion,
       ...this.#machine,

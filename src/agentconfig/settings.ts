@@ -5,6 +5,8 @@
 import type { Decoded } from "#apiconfig/layout.ts";
 
 export const kubeletApiVersion = "kubelet.config.k8s.io/v1beta1";
+/** In the agent's directory: the text that is in force. */
+export const keptFileName = "kubelet-config.yaml";
 
 /** The fields that the agent acts on. */
 export const settingsLayout = {

@@ -42,7 +42,7 @@ export interface Hooks {
   /** Ends the pods that a node which no longer runs has promised to end, and stops its watchdog. */
   standDown(dataDir: string, report: (detail: string) => void): Promise<void>;
   /** Ends the pods of a stopped node, and its containerd. */
-  stopPods(dataDir: string, graceSecondsMax: number, report: (detail: string) => void): Promise<void>;
+  stopPods(dataDir: string, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */
   cleanUp(dataDir: string, report: (detail: string) => void): Promise<void>;
 }

@@ -1,6 +1,10 @@
 /** Starting, stopping and removing the node of this machine. */
 import { existsSync, lstatSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { keptFileName } from "#agentconfig/settings.ts";
+import type { Period } from "#agentconfig/shutdown-periods.ts";
+import { shutdownPeriods, totalSeconds } from "#agentconfig/shutdown-periods.ts";
+import { readConfigFile } from "#apiconfig/input-file.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { deleteVolumes, volumeFates } from "#storage/node/removal.ts";
@@ -9,16 +13,13 @@ import type { CommandContext } from "./context.ts";
 import { stopIdleContainerd } from "./idle-containerd.ts";
 import type { MoveFlags } from "./moved-node.ts";
 import { noteMove } from "./moved-node.ts";
-import { findNode, isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { findNode, isStarted, shutDownNode, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { attempt } from "./progress.ts";
 import { requireRoot } from "./system.ts";
 import { hasUnit, removeUnits } from "./systemd.ts";
 import { unlinkCommands } from "./tools/links.ts";
 import { startAndWait } from "./up.ts";
 import { kubectlUsers, removeKubeconfig } from "./user-kubeconfig.ts";
-
-/** The most that a pod can hold up a shutdown: Kubernetes' default grace period. */
-const shutdownGraceSeconds = 30;
 
 export async function startCommand(
   context: CommandContext,
@@ -49,12 +50,35 @@ async function stopProcess(context: CommandContext, flags: { dataDir: string }):
   );
 }
 
+export async function shutdownCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
+  requireRoot("shutdown");
+  if (!isStarted(flags.dataDir) && !hasUnit(flags.dataDir)) requireNode(flags.dataDir);
+  const podsMs = 1000 * totalSeconds(await configuredPeriods(flags.dataDir));
+  await context.progress.step("ending pods in the order of their priority, then the node", () =>
+    shutDownNode(flags.dataDir, podsMs + 3 * stopTimeoutMs),
+  );
+  await stopPodsCommand(context, flags);
+}
+
+/** By the text that the agent has applied last. A broken file keeps no machine from going down. */
+async function configuredPeriods(dataDir: string): Promise<Period[]> {
+  try {
+    if (readNodeSettings(dataDir).kubeletConfig === undefined) return [];
+    const { parseKubeletConfiguration } = await import("#agentconfig/kubelet-configuration.ts");
+    return shutdownPeriods(
+      parseKubeletConfiguration(readConfigFile(join(dataDir, "agent", keptFileName))).settings,
+    );
+  } catch {
+    return [];
+  }
+}
+
 export async function stopPodsCommand(context: CommandContext, flags: { dataDir: string }): Promise<void> {
   requireRoot("stop-pods");
   if (findNode(flags.dataDir) !== undefined)
-    throw new Error('the node runs and would start its pods again: "trivet stop" stops it');
+    throw new Error('the node runs and would start its pods again: "trivet shutdown" ends both');
   await context.progress.step("ending pods and containerd", async (report) => {
-    await context.hooks.stopPods(flags.dataDir, shutdownGraceSeconds, report);
+    await context.hooks.stopPods(flags.dataDir, report);
     return "ended";
   });
 }

@@ -14,6 +14,8 @@ import { unitName } from "./systemd-units.ts";
 
 /** Asks a running worker or witness to renew its certificate now. */
 export const renewalSignal = "SIGUSR2";
+/** Tells a node that its machine goes down: it ends its pods, and then itself. */
+export const shutdownSignal = "SIGPWR";
 /** How long a node may take to stop in order. */
 export const stopTimeoutMs = 30_000;
 
@@ -111,13 +113,28 @@ export async function stopNode(dataDir: string, timeoutMs: number): Promise<"sto
   return wasStarted ? "stopped" : "not running";
 }
 
-/** Returns once it has stopped and is starting. Its unit stays enabled, so a power cut in between does not keep it down. */
+/** Has the node end its pods and stop. After `timeoutMs` it is stopped without that. */
+export async function shutDownNode(dataDir: string, timeoutMs: number): Promise<"stopped" | "not running"> {
+  const wasStarted = isStarted(dataDir);
+  const pid = findNode(dataDir)?.pid;
+  sendSignal(pid, shutdownSignal);
+  await awaitEnd(() => pid !== undefined && findNode(dataDir)?.pid === pid, timeoutMs);
+  await stopUntilBoot(dataDir);
+  return wasStarted ? "stopped" : "not running";
+}
+
+/** Returns once it has stopped and is starting. A power cut in between does not keep it down. */
 export async function restartNode(dataDir: string, launcher: string): Promise<void> {
+  await stopUntilBoot(dataDir);
+  startNode(dataDir, launcher);
+}
+
+/** Its unit stays enabled. */
+async function stopUntilBoot(dataDir: string): Promise<void> {
   if (findSupervisor(dataDir) === undefined && hasUnit(dataDir) && systemd(dataDir).isActive()) {
     systemctl("stop", unitName(dataDir));
     rmSync(restartsPath(dataDir), { force: true });
   } else if (isStarted(dataDir)) await stopNode(dataDir, stopTimeoutMs);
-  startNode(dataDir, launcher);
 }
 
 /** Stops a node that can't start, so that it is "failed" from then on. */

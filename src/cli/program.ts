@@ -30,6 +30,11 @@ export function createProgram(context: CommandContext): Command {
     async (flags) => (await import("./node-commands.ts")).stopCommand(context, flags),
   );
   dataDir(
+    program
+      .command("shutdown")
+      .description("end pods in order, then the node: before a machine without systemd goes down"),
+  ).action(async (flags) => (await import("./node-commands.ts")).shutdownCommand(context, flags));
+  dataDir(
     program.command("stop-pods").description("end the pods of a stopped node, as at a shutdown"),
   ).action(async (flags) => (await import("./node-commands.ts")).stopPodsCommand(context, flags));
   dataDir(program.command("stand-down", { hidden: true })).action(async (flags) =>

@@ -1,6 +1,6 @@
 /**
  * The names and texts of a node's units. systemd stops in the reverse order of starts, so when the machine goes down
- * the node ends first, then NAME-pods.service ends the pods, then containerd's scope goes.
+ * the node ends its pods and itself, then NAME-pods.service ends what is left of them, then containerd's scope goes.
  */
 import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
@@ -59,7 +59,7 @@ RestartSec=1
 RestartPreventExitStatus=${exitCodes.badDataDir}
 KillMode=process
 TimeoutStartSec=120
-TimeoutStopSec=30
+TimeoutStopSec=150
 LimitNOFILE=1048576
 TasksMax=infinity
 Delegate=yes
@@ -82,7 +82,7 @@ RemainAfterExit=yes
 ExecStart=/bin/true
 ExecStop=-${script(launcher, "stop-pods", "--data-dir", dataDir)}
 SyslogIdentifier=${name}-pods
-TimeoutStopSec=120
+TimeoutStopSec=180
 `;
 }
 

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { logindDropInPath } from "#client/host-paths.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { readIfThere } from "#cluster/files.ts";
 import type { ServiceManager } from "./service-manager.ts";
@@ -66,6 +67,7 @@ export function removeUnits(dataDir: string): void {
       systemctl("reset-failed", unit);
     rmSync(unitPath(unit), { force: true });
   }
+  rmSync(logindDropInPath(name), { force: true });
   systemctl("daemon-reload");
 }
 

@@ -70,3 +70,8 @@ export function isProgram(path: string): boolean {
 
 /** On a host of the lab, the pipe that stands for a watchdog device. */
 export const labWatchdogPath = "/run/trivet-lab-watchdog";
+
+/** Where a node's unit tells systemd-logind how long a shutdown may be put off. Of such files the last by name counts. */
+export function logindDropInPath(unit: string): string {
+  return `/run/systemd/logind.conf.d/zz-${unit}.conf`;
+}

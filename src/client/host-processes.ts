@@ -1,5 +1,6 @@
 /** Processes of this machine that are not our children, as /proc shows them. Any of them may end at any moment. */
-import { readFileSync, readlinkSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { existsSync, readFileSync, readlinkSync } from "node:fs";
 
 /** Empty for one that has ended, also while nobody has reaped it. */
 export function commandLineOf(pid: number): string[] {
@@ -48,4 +49,15 @@ export async function awaitEnd(runs: () => boolean, limitMs: number): Promise<bo
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   return true;
+}
+
+/** Whether systemd is taking the machine down. */
+export async function isShuttingDown(): Promise<boolean> {
+  if (!existsSync("/run/systemd/system")) return false;
+  return new Promise((resolve) => {
+    // Its exit code is 0 only for "running".
+    execFile("systemctl", ["is-system-running"], { timeout: 10_000 }, (_error, state) =>
+      resolve(state.trim() === "stopping"),
+    );
+  });
 }

@@ -42,7 +42,7 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   const paths = nodePaths(dataDir);
   const agentPaths = new AgentPaths(paths.agent, paths.podLogs, "/var/log");
   const uids = entriesOf(agentPaths.pods).map(({ name }) => name);
-  await attempt("ending the pods", report, () => stopPods(dataDir, 0, report));
+  await attempt("ending the pods", report, () => stopPods(dataDir, "abrupt", report));
   // Only a node that had set up its network has anything to remove there.
   if (existsSync(paths.cniData) || existsSync(paths.cniConf)) {
     const other = nodeThatShares("net");

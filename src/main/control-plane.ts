@@ -184,6 +184,7 @@ export async function startControlPlane(
         authorityCertificate: ca,
         labels: { "node-role.kubernetes.io/control-plane": "" },
         isSeenByPeers: isOwn,
+        beforeShutdown: () => giveUpLead(replica, logger),
         machines,
         logger,
       });
@@ -216,7 +217,24 @@ export async function startControlPlane(
     await closeAll(running);
     throw error;
   }
-  return { close: () => closeAll(running) };
+  return {
+    async shutDown() {
+      for (const each of running) await each.shutDown?.();
+    },
+    close: () => closeAll(running),
+  };
+}
+
+/** A sole voter hands over only when its replica stops. */
+async function giveUpLead(replica: ReplicaHandle, logger: Logger): Promise<void> {
+  try {
+    const { leaderId, memberId } = await replica.status();
+    if (leaderId !== memberId) return;
+    await replica.transferLeadership();
+    logger.info("another node leads from now on");
+  } catch (error) {
+    logger.info("this node goes on leading while its pods end", { reason: String(error) });
+  }
 }
 
 /** In the reverse order of their start: whatever uses a room ends before it. */

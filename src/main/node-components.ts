@@ -47,6 +47,8 @@ export interface NodeComponentsOptions {
   /** Peers notice sooner than by the node's lease that it has died: the lease need not be renewed often. */
   isSeenByPeers: boolean;
   machines: KnownMachines;
+  /** Comes first when the machine goes down. */
+  beforeShutdown?: () => Promise<void>;
   logger: Logger;
 }
 
@@ -69,6 +71,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   let { agentCertificate } = options;
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const systemClient = clientOver(options.system.transport, options.system.program, metrics.proxy);
+  const unit = process.env["TRIVET_UNIT"];
   await ensurePauseImage(containerd.socket);
   const storage = nodeStorage(paths.storage, logger);
   const agent = await startAgent({
@@ -94,7 +97,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
         "/metrics/proxy": () => pageOf(metrics.proxy),
         "/metrics/dns": () => pageOf(metrics.dns),
       },
-      ownLog: { unit: process.env["TRIVET_UNIT"], path: join(paths.dataDir, "trivet.log") },
+      ownLog: { unit, path: join(paths.dataDir, "trivet.log") },
       calls: storage.calls,
       guest: { protocol: doorProtocol, accept: (socket) => openDoor(paths.dataDir, socket) },
     },
@@ -111,6 +114,10 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clusterDomain: settings.clusterDomain,
     fencing: options.fencing,
     settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
+    shutdown: {
+      prepare: options.beforeShutdown,
+      systemd: unit ? { unit, restart: () => process.kill(process.pid, "SIGTERM") } : undefined,
+    },
     staticLabels: options.labels,
     initialMarks: () => readNodeSettings(paths.dataDir),
     credentialProviderDir: "/etc/trivet/credential-providers",
@@ -148,6 +155,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       agentCertificate = renewed;
       agent.setCertificate(renewed.certificate, renewed.key);
     },
+    shutDown: () => agent.shutDown(),
     async close() {
       await balancer.close();
       await dns.close();

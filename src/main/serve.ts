@@ -6,8 +6,16 @@ import type { ServeOptions } from "#cli/context.ts";
 import { datastoreSetting } from "#cli/datastore.ts";
 import { etcdSetting, rememberEtcdApi } from "#cli/etcd-api.ts";
 import { initialSettings } from "#cli/pod-failover-time.ts";
-import { findNode, removePidFile, renewalSignal, writePidFile } from "#cli/process-control.ts";
+import {
+  findNode,
+  removePidFile,
+  renewalSignal,
+  shutdownSignal,
+  stopTimeoutMs,
+  writePidFile,
+} from "#cli/process-control.ts";
 import { defaultAddress, machineAddresses } from "#cli/system.ts";
+import { isShuttingDown } from "#client/host-processes.ts";
 import { createCluster } from "#cluster/join.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { defaultPorts, defaultSettings, readIdentity, writeIdentity } from "#cluster/identity.ts";
@@ -18,6 +26,8 @@ import { createLogger } from "./logger.ts";
 
 /** A running composition of rooms. */
 export interface Running {
+  /** The machine goes down: ends the pods in order. `close` follows. */
+  shutDown?(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -50,8 +60,12 @@ export async function serve(options: ServeOptions): Promise<void> {
   try {
     // A start may wait long for a leader, and can be asked to stop meanwhile as a crash may end it.
     const running = await Promise.race([start(options, identity, components, logger, fencing), stop]);
-    logger.info("stopping", { reason: await stop });
-    if (typeof running !== "string") await running.close();
+    const reason = await stop;
+    logger.info("stopping", { reason });
+    if (typeof running !== "string") {
+      if (reason === shutdownSignal || (await isShuttingDown())) await shutDown(running, logger);
+      await running.close();
+    }
     await fencing.close();
     logger.info("stopped");
   } catch (error) {
@@ -63,6 +77,15 @@ export async function serve(options: ServeOptions): Promise<void> {
   }
   // What a library may still hold open must not keep a stopped node alive.
   process.exit(0);
+}
+
+async function shutDown(running: Running, logger: ReturnType<typeof createLogger>): Promise<void> {
+  await running.shutDown?.();
+  // An exit would wait for a thread that hangs on a mount.
+  setTimeout(() => {
+    logger.error("the node has not stopped in time for the shutdown");
+    process.kill(process.pid, "SIGKILL");
+  }, stopTimeoutMs).unref();
 }
 
 async function start(
@@ -135,5 +158,6 @@ function whenAskedToStop(): Promise<string> {
   return new Promise((resolve) => {
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const)
       process.once(signal, () => resolve(signal));
+    process.on(shutdownSignal, () => resolve(shutdownSignal));
   });
 }

@@ -27,8 +27,8 @@ const context: CommandContext = {
     storedFormat: async (dataDir) =>
       (await import("#store/stored-format.ts")).readStoredFormat(join(dataDir, "replica/state.db")),
     standDown: async (dataDir, report) => (await import("./stand-down.ts")).standDown(dataDir, report),
-    stopPods: async (dataDir, graceSecondsMax, report) =>
-      (await import("./stop-pods.ts")).stopPods(dataDir, graceSecondsMax, report),
+    stopPods: async (dataDir, report) =>
+      (await import("./stop-pods.ts")).stopPods(dataDir, "graceful", report),
     cleanUp: async (dataDir, report) => (await import("./clean-up.ts")).cleanUp(dataDir, report),
   },
 };

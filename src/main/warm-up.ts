@@ -31,6 +31,8 @@ await Promise.all([
   import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),
   import("#agentconfig/follow.ts"),
+  import("#agent/shutdown/pods.ts"),
+  import("#agent/shutdown/inhibitor.ts"),
   import("#agent/stream/configz.ts"),
   import("#agent/stream/log-query.ts"),
   import("./images.ts"),

@@ -69,6 +69,7 @@ export async function startWorker(
     endpoints = now;
   });
   return {
+    shutDown: async () => components.shutDown?.(),
     async close() {
       stopFollowing();
       await certificates.close();

@@ -19,6 +19,15 @@ export async function removeVolumeRemains(layout: VolumeLayout): Promise<void> {
   if (failures.length > 0) throw failures[0];
 }
 
+/** For a shutdown, which would wait for a mount whose server or driver is gone. The next agent mounts them again. */
+export async function detachVolumes(layout: VolumeLayout): Promise<void> {
+  for (const { handle, users } of await readRecords(layout.records)) {
+    const { stagingPath = "" } = (handle ?? {}) as { stagingPath?: string };
+    for (const path of [...Object.values(users).map((user) => user.path), stagingPath])
+      if (path.startsWith(`${layout.kubeletDir}/`)) await unmountBelow(path);
+  }
+}
+
 /** Of plugins that were killed, and the directories that they alone filled. */
 export async function removePluginSockets(layout: VolumeLayout): Promise<void> {
   const { kubeletDir } = layout;

@@ -16,8 +16,9 @@ export const restartCountAnnotation = "io.kubernetes.container.restartCount";
 const messagePathAnnotation = "io.kubernetes.container.terminationMessagePath";
 export const messagePolicyAnnotation = "io.kubernetes.container.terminationMessagePolicy";
 export const gracePeriodAnnotation = "io.kubernetes.pod.terminationGracePeriod";
-const preStopAnnotation = "io.kubernetes.container.preStopHandler";
-const portsAnnotation = "io.kubernetes.container.ports";
+export const preStopAnnotation = "io.kubernetes.container.preStopHandler";
+export const portsAnnotation = "io.kubernetes.container.ports";
+export const priorityAnnotation = "trivet.dev/priority";
 export const roundAnnotation = "trivet.dev/round";
 export const resourcesAnnotation = "trivet.dev/resources";
 
@@ -49,6 +50,7 @@ export function containerAnnotations(
   if (container.lifecycle?.preStop)
     annotations[preStopAnnotation] = JSON.stringify({ preStop: container.lifecycle.preStop });
   if (container.ports) annotations[portsAnnotation] = JSON.stringify(container.ports);
+  if (pod.spec.priority) annotations[priorityAnnotation] = String(pod.spec.priority);
   if (round > 0) annotations[roundAnnotation] = String(round);
   if (resizable.some((name) => restartsFor(container, name)))
     annotations[resourcesAnnotation] = JSON.stringify(container.resources ?? {});

@@ -1,6 +1,4 @@
 /** Fencing on a real machine: the guard and the promiser with their real ports. Loaded only where fencing is in use. */
-import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
 import { uptime } from "node:os";
 import type { Clock, Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
@@ -27,16 +25,6 @@ export function startGuard(marker: string, logger: Logger): Guard {
 
 export function startPromiser(agent: FencedAgent, guard: Guard, logger: Logger): Promiser {
   return new Promiser({ ...agent, clock, guard, logger });
-}
-
-export async function isShuttingDown(): Promise<boolean> {
-  if (!existsSync("/run/systemd/system")) return false;
-  return new Promise((resolve) => {
-    // Its exit code is 0 only for "running".
-    execFile("systemctl", ["is-system-running"], { timeout: 3000 }, (_error, state) =>
-      resolve(state.trim() === "stopping"),
-    );
-  });
 }
 
 /** Blocks for a moment: in a process that is still loading, the next turn may come too late to stop the watchdog. */

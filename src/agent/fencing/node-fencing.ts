@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "#base/ports.ts";
+import { isShuttingDown } from "#client/host-processes.ts";
 import { fencingCondition, sparingAskedOf } from "#kinds/coordination/fencing.ts";
 import type { Node, Pod } from "../types.ts";
 import type { Guard } from "./guard.ts";
@@ -60,11 +61,10 @@ export class NodeFencing {
   }
 
   /** While the API and the container runtime can still be asked. */
-  async detach(): Promise<void> {
+  async detach(isGoingDown = false): Promise<void> {
     this.#agent = undefined;
     if (!this.#promiser) return;
-    const { isShuttingDown } = await import("./machine.ts");
-    await ((await isShuttingDown()) ? this.#promiser.shutDown() : this.#promiser.close());
+    await (isGoingDown || (await isShuttingDown()) ? this.#promiser.shutDown() : this.#promiser.close());
   }
 
   /** Ends the pods of a promise that was not withdrawn, so that the watchdog need not. Resolves to their number. */

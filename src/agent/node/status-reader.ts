@@ -9,11 +9,13 @@ import { toldAbilities } from "../plan/runtime-abilities.ts";
 /** `old`: what the API has, for the times of transitions. */
 export async function readNodeStatus(
   context: AgentContext,
-  facts: NodeFactsInput,
+  facts: NodeFactsInput & { isShuttingDown: boolean },
   pressures: readonly Pressure[],
   old: NodeStatus | undefined,
 ): Promise<NodeStatus> {
-  const problem = await findProblem(context, isNodeReady(old));
+  const problem = facts.isShuttingDown
+    ? "node is shutting down"
+    : await findProblem(context, isNodeReady(old));
   const images = problem?.includes("runtime") ? [] : await largestImages(context);
   return {
     ...nodeStatus(facts, { problem, pressures }, images, old?.conditions ?? [], context.clock.nowMs()),

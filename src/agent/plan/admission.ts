@@ -2,6 +2,7 @@
  * Whether a node takes a pod that was bound to it. The scheduler has usually checked the same, but a pod can name its node,
  * and a node can change in between. Order, reasons and messages are the kubelet's.
  */
+import { criticalPriority } from "#agentconfig/shutdown-periods.ts";
 import { collides, hostPorts } from "#kinds/core/host-ports.ts";
 import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import { podRequests, qosClassOf } from "#kinds/core/pod-requests.ts";
@@ -46,9 +47,6 @@ export interface Host {
 }
 
 export const evictedReason = "Evicted";
-
-/** That of system-cluster-critical. */
-const criticalPriority = 2_000_000_000;
 
 export function isCritical(pod: Pod): boolean {
   return priorityOf(pod) >= criticalPriority;

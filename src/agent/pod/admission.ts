@@ -43,6 +43,7 @@ export class Admission {
   readonly #refusals = new Map<string, BackoffEntry>();
   readonly #deferred = new Map<string, { pod: Pod; onRoom: () => void }>();
   readonly #turn = new Semaphore(1);
+  #closedTo: ((pod: Pod) => Failure | undefined) | undefined;
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
@@ -51,6 +52,10 @@ export class Admission {
   /** With an empty verdict the pod holds its share until `release`. Rejects when the Node can't be read. */
   admit(pod: Pod): Promise<Verdict> {
     return this.#turn.use(async () => {
+      if (this.#closedTo) {
+        const refusal = this.#closedTo(pod);
+        return refusal ? this.#refuse(pod, refusal) : { waitMs: Infinity };
+      }
       const known = this.#options.knownNode();
       // A refusal is for good, and the scheduler may have seen a label or a resource before this node did.
       if (!known || refusalOf(pod, this.#host(known))) {
@@ -64,6 +69,11 @@ export class Admission {
       this.hold(pod);
       return {};
     });
+  }
+
+  /** From now on no pod is admitted. One without a refusal waits for the next agent. */
+  close(refuse: (pod: Pod) => Failure | undefined): void {
+    this.#closedTo = refuse;
   }
 
   /** Counts the pod without judging it. */

@@ -28,6 +28,7 @@ export class PodReporter {
   #failure: Failure | undefined;
   /** Nothing more is to be told. */
   #isFinal: boolean;
+  #isWithdrawn = false;
 
   constructor(context: AgentContext, resizer: PodResizer) {
     const { pod } = resizer;
@@ -66,6 +67,12 @@ export class PodReporter {
   /** Tells how the pod stands. */
   report(): void {
     this.#tell(false);
+  }
+
+  /** The pod is not ready from now on, so that traffic leaves it before its containers end. */
+  withdraw(): void {
+    this.#isWithdrawn = true;
+    this.report();
   }
 
   /** However its containers end, the pod will have failed for this reason. */
@@ -119,7 +126,7 @@ export class PodReporter {
       failure: this.#failure,
       resize: this.#resizer.state,
       waiting: this.waiting,
-      ready: (id) => probes.ready(id),
+      ready: (id) => !this.#isWithdrawn && probes.ready(id),
       started: (id) => probes.started(id),
       hasRecursiveReadOnly: handlerCan(
         runtime.abilities,

@@ -1,6 +1,7 @@
 /**
  * One pod on this node, from its arrival to its end. One sync at a time; every change pokes the next. Stages only go forward:
  * new (not admitted yet), running, terminating (asked to stop), ended (nothing runs any more), finished (nothing is left).
+ * When the machine goes down a running pod may be halted instead: it is stopped, and runs again under the next agent.
  */
 import { stopwatch } from "#base/metrics.ts";
 import type { Timer } from "#base/ports.ts";
@@ -22,7 +23,7 @@ import { PodResizer } from "./resizer.ts";
 import { PodRunner } from "./runner.ts";
 import { stopPod } from "./stopper.ts";
 
-type Stage = "new" | "running" | "terminating" | "ended" | "finished";
+type Stage = "new" | "running" | "halted" | "terminating" | "ended" | "finished";
 
 const retryMs = 2_000;
 /** A deadline is a time of day: the clock may be set, and no timer lasts for months. */
@@ -52,6 +53,7 @@ export class PodWorker {
   #graceSecondsMax = Infinity;
   /** Settles when the API has been told that the pod was not at fault, or could not be. */
   #disruption: Promise<void> | undefined;
+  #halting: Promise<void> | undefined;
   /** Until a pod that arrived at this agent runs. */
   #sinceArrival: (() => number) | undefined;
   #closed = false;
@@ -137,14 +139,34 @@ export class PodWorker {
   async evict({ failure, graceSeconds, isDisruption }: Omit<Eviction, "pod" | "signal">): Promise<void> {
     if (!this.isRunning) return;
     this.#graceSecondsMax = graceSeconds;
-    if (isDisruption)
-      this.#disruption = this.#reporter
-        .addCondition({ ...preemptedCondition, message: failure.message })
-        .catch((error: unknown) => {
-          this.#context.logger.warn("a pod could not be marked as disrupted", { error: errorText(error) });
-        });
+    if (isDisruption) this.#markDisrupted(failure);
     this.#fail("Warning", failure);
     await this.#loop;
+  }
+
+  /** The machine goes down. With a failure the pod ends for good. Resolves when nothing of it runs. */
+  async shutDown(graceSeconds: number, failure: Failure | undefined): Promise<void> {
+    this.#graceSecondsMax = Math.min(this.#graceSecondsMax, graceSeconds);
+    this.#reporter.withdraw();
+    if (this.#stage === "running" && failure) {
+      this.#markDisrupted(failure);
+      this.#reporter.fail(failure);
+      this.#terminate();
+    } else if (this.#stage === "running") {
+      this.#stage = "halted";
+      this.#deadline?.cancel();
+      this.#abort.abort();
+      // Not in the loop, which may be waiting for a volume.
+      this.#halting = this.#halt();
+    } else if (this.#stage === "terminating") void this.#hurry();
+    else return;
+    this.poke();
+    await Promise.all([this.#halting, this.#loop]);
+  }
+
+  /** Resolves when the API has the newest status, or the pod is gone. */
+  flush(): Promise<void> {
+    return this.#reporter.flush();
   }
 
   /** A probe has a new verdict. It is told at once: a sync may be waiting for a pull, a hook or a grace period. */
@@ -177,7 +199,7 @@ export class PodWorker {
     this.#deadline?.cancel();
     this.#reporter.close();
     // A grace period may be long. The next agent takes it up again.
-    if (this.#stage !== "terminating") await this.#loop;
+    if (this.#stage !== "terminating" && this.#stage !== "halted") await this.#loop;
   }
 
   #watchDeadline(): void {
@@ -198,9 +220,17 @@ export class PodWorker {
     this.poke();
   }
 
+  #markDisrupted({ message }: Failure): void {
+    this.#disruption = this.#reporter
+      .addCondition({ ...preemptedCondition, message })
+      .catch((error: unknown) => {
+        this.#context.logger.warn("a pod could not be marked as disrupted", { error: errorText(error) });
+      });
+  }
+
   #terminate(): void {
     if (this.#stage === "terminating") void this.#hurry();
-    if (this.#stage !== "new" && this.#stage !== "running") return;
+    if (!["new", "running", "halted"].includes(this.#stage)) return;
     this.#stage = "terminating";
     this.#deadline?.cancel();
     // Gives up a pull or a hook: the pod isn't wanted any more.
@@ -246,10 +276,12 @@ export class PodWorker {
   }
 
   async #sync(): Promise<void> {
+    if (this.#halting) await Promise.allSettled([this.#halting]);
     const stage = this.#stage;
     const { clock, meter } = this.#context;
     const seconds = stopwatch(clock);
     if (stage === "new") await this.#admit();
+    else if (stage === "halted") await this.#halt();
     else if (stage === "terminating") await this.#end();
     else if (stage === "ended") await this.#finish();
     else {
@@ -280,6 +312,16 @@ export class PodWorker {
       this.#reporter.report();
       this.#watchDeadline();
     }
+  }
+
+  async #halt(): Promise<void> {
+    const { cache } = this.#context;
+    const view = await cache.refresh(this.uid);
+    if (view.containers.some(isRunning) || view.sandboxes.some(({ ready }) => ready)) {
+      await stopPod(this.#context, this.pod, view, this.#graceSeconds());
+      await cache.refresh(this.uid);
+    }
+    this.#reporter.report();
   }
 
   /** Stops everything. Afterwards nothing of the pod runs. */

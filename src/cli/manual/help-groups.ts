@@ -16,7 +16,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "encryption",
     "upgrade",
   ],
-  "This node:": ["start", "stop", "stop-pods", "restart", "reset", "serve", "certs", "inspect"],
+  "This node:": ["start", "stop", "shutdown", "stop-pods", "restart", "reset", "serve", "certs", "inspect"],
   "History:": ["undelete", "rollback", "undo-history", "history", "sql"],
   "Backup and recovery:": ["backup", "backups", "restore", "recover"],
   "Add-ons and images:": ["enable", "disable", "addons", "images", "registry"],

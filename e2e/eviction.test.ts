@@ -1,0 +1,146 @@
+/** What a node does with pods that take too much, and the same beside upstream's kubelet. */
+import assert from "node:assert/strict";
+import { mkdirSync, readdirSync } from "node:fs";
+import { test } from "node:test";
+import { changeEnabled } from "#addons/state.ts";
+import { Cgroups } from "#agent/cgroups.ts";
+import { nodes, pods } from "#agent/types.ts";
+import type { Node, Pod } from "#agent/types.ts";
+import { needs } from "#base/needs.test-suite.ts";
+import { hasUpstream } from "../scripts/upstream.ts";
+import { missingContainers } from "./containers.ts";
+import { skipUnlessLong, waitFor } from "./harness.ts";
+import { overLimit, underPressure } from "./pods/evictions.ts";
+import { createPod, play } from "./pods/play.ts";
+import { cgroupParent, nodeName, startScratchNode } from "./pods/scratch-node.ts";
+import type { ScratchNode } from "./pods/scratch-node.ts";
+import { idle, isOver, isReady, main, sized } from "./pods/story.ts";
+import type { Story } from "./pods/story.ts";
+
+const reserved = { systemReserved: { memory: "256Mi", cpu: "500m" }, kubeReserved: { pid: "100" } };
+/** No machine has that much. */
+const shortOfMemory = {
+  evictionSoft: { "memory.available": "1Pi" },
+  evictionSoftGracePeriod: { "memory.available": "1s" },
+  evictionMaxPodGracePeriod: 2,
+};
+
+function outcomeOf(node: ScratchNode, name: string, story: Story, eventCount = 0) {
+  return play(node, name, story, (played) =>
+    waitFor(name, () => {
+      const { status, events = [] } = played.outcome();
+      return status && events.length >= eventCount && { status, events };
+    }),
+  );
+}
+
+test(
+  "pods beyond their storage limits are evicted, and all are held to what is allocatable",
+  { skip: missingContainers },
+  async (context) => {
+    const settings = { ...reserved, volumeStatsAggPeriod: 200, containerLogMaxSize: "1Gi" };
+    const node = await startScratchNode("trivet", { upkeepIntervalMs: 250, settings });
+    context.after(() => node.close());
+    await changeEnabled(node.client, () => new Set(["eviction"]));
+    await Promise.all(
+      Object.entries(overLimit).map(async ([name, story]) => {
+        const { status } = await outcomeOf(node, name, story);
+        assert.deepEqual([status.phase, status.reason, status.message], ["Failed", "Evicted", story.message]);
+      }),
+    );
+    const { capacity = {}, allocatable = {} } =
+      (await node.client.get<Node>(nodes, undefined, nodeName)).status ?? {};
+    const [all, left] = [parseInt(capacity["memory"]!) * 1024, parseInt(allocatable["memory"]!) * 1024];
+    assert.equal(all - left, (256 + 100) * 2 ** 20);
+    const cgroups = new Cgroups(cgroupParent);
+    const limit = await cgroups.files(cgroupParent)(
+      "memory",
+      cgroups.version === 2 ? "memory.max" : "memory.limit_in_bytes",
+    );
+    assert.equal(Number(limit), all - 256 * 2 ** 20);
+  },
+);
+
+const skip = skipUnlessLong || (hasUpstream ? missingContainers : needs.condaForge);
+
+test("evictions, allocatable and the summary are those of upstream's kubelet", { skip }, async () => {
+  const hard = { evictionHard: { "memory.available": "100Mi", "nodefs.available": "1Gi" } };
+  const calm = await onBoth({ ...reserved, ...hard }, async (node) => {
+    const { allocatable } = (await node.client.get<Node>(nodes, undefined, nodeName)).status ?? {};
+    const stories = Object.entries(overLimit).map(([name, story]) => outcomeOf(node, name, story, 2));
+    return { allocatable, outcomes: await Promise.all(stories), fields: await summaryFields(node) };
+  });
+  assert.deepEqual(calm.trivet.allocatable, calm.kubelet.allocatable);
+  assert.deepEqual(calm.trivet.outcomes, calm.kubelet.outcomes);
+  assert.deepEqual([...calm.kubelet.fields.difference(calm.trivet.fields)], []);
+
+  const short = await onBoth({ ...hard, ...shortOfMemory }, async (node) => {
+    const conditions = await waitFor("the pressure", async () => {
+      const { status, spec } = await node.client.get<Node>(nodes, undefined, nodeName);
+      const taints = spec?.taints?.map(({ key }) => key);
+      const told = status?.conditions?.map(({ type, status: is, reason, message }) => [
+        type,
+        is,
+        reason,
+        message,
+      ]);
+      return taints?.includes("node.kubernetes.io/memory-pressure") && { taints, told };
+    });
+    const refused = await outcomeOf(node, "refused", { end: isOver, events: /Evicted/ }, 1);
+    const evicted = await outcomeOf(node, "evicted", underPressure, 2);
+    const { items } = await node.client.list(
+      { ...pods, plural: "events" },
+      { fieldSelector: "involvedObject.kind=Node" },
+    );
+    const events = items.map(({ type, reason, message }) => [type, reason, message].join(" "));
+    const text = JSON.stringify({
+      conditions,
+      refused,
+      evicted,
+      events: [...new Set(events.filter((each) => /Insufficient|Eviction|Allocatable/.test(each)))].sort(),
+    });
+    return JSON.parse(text.replaceAll(/(available:|using) \d+\w*/g, "$1 SOME")) as unknown;
+  });
+  assert.deepEqual(short.trivet, short.kubelet);
+});
+
+async function onBoth<T>(
+  settings: object,
+  look: (node: ScratchNode) => Promise<T>,
+): Promise<Record<"kubelet" | "trivet", T>> {
+  const on = async (program: "kubelet" | "trivet", options: object) => {
+    const node = await startScratchNode(program, options);
+    return look(node).finally(() => node.close());
+  };
+  // It wants the cgroup above all pods to exist.
+  for (const tree of readdirSync("/sys/fs/cgroup"))
+    mkdirSync(`/sys/fs/cgroup/${tree}${cgroupParent}`, { recursive: true });
+  const own = { cgroupsPerQOS: true, cgroupRoot: cgroupParent, enforceNodeAllocatable: ["pods"] };
+  return {
+    kubelet: await on("kubelet", { ...settings, ...own, volumeStatsAggPeriod: "1s" }),
+    trivet: await on("trivet", { serves: true, settings: { ...settings, volumeStatsAggPeriod: 1000 } }),
+  };
+}
+
+/** The paths of all its fields, with one pod that has a volume and limits. */
+async function summaryFields(node: ScratchNode): Promise<Set<string>> {
+  const volumeMounts = [{ name: "data", mountPath: "/data" }];
+  const spec = {
+    volumes: [{ name: "data", emptyDir: {} }],
+    ...main(idle, { volumeMounts, ...sized("100m", "32Mi") }),
+  };
+  await createPod(node, "measured", { spec });
+  const pathsOf = (value: unknown, path: string): string[] =>
+    typeof value !== "object" || value === null
+      ? [path]
+      : Object.entries(value).flatMap(([key, each]) =>
+          pathsOf(each, Array.isArray(value) ? path : `${path}.${key}`),
+        );
+  return waitFor("the summary", async () => {
+    assert.ok(isReady((await node.client.get<Pod>(pods, "default", "measured")).status ?? {}));
+    const fields = new Set(
+      pathsOf(await node.client.getPath(`/api/v1/nodes/${nodeName}/proxy/stats/summary`), ""),
+    );
+    return fields.has(".pods.volume.name") && fields.has(".pods.containers.logs.usedBytes") && fields;
+  });
+}

@@ -1,0 +1,43 @@
+/** Pods that write more than they may, and what their node says to each. */
+import { exec, isOver, main, stubborn, container } from "./story.ts";
+import type { Story } from "./story.ts";
+
+const fill = (path: string) => `head -c 3m /dev/urandom > ${path}; ${stubborn}`;
+const limited = (size: string) => ({ resources: { limits: { "ephemeral-storage": size } } });
+const volumeMounts = [{ name: "data", mountPath: "/data" }];
+const evicted = { end: isOver, events: /Evicted|Killing/ };
+
+export const overLimit: Record<string, Story & { message: string }> = {
+  "full-volume": {
+    ...evicted,
+    spec: {
+      volumes: [{ name: "data", emptyDir: { sizeLimit: "1Mi" } }],
+      ...main(fill("/data/file"), { volumeMounts }),
+    },
+    message: 'Usage of EmptyDir volume "data" exceeds the limit "1Mi". ',
+  },
+  "full-pod": {
+    ...evicted,
+    spec: {
+      volumes: [{ name: "data", emptyDir: {} }],
+      ...main(fill("/data/file"), { volumeMounts, ...limited("2Mi") }),
+    },
+    message: "Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. ",
+  },
+  "full-log": {
+    ...evicted,
+    spec: {
+      containers: [
+        container("main", fill("/dev/stdout"), limited("1Mi")),
+        container("other", stubborn, limited("1Gi")),
+      ],
+    },
+    message: 'Container main exceeded its local ephemeral storage limit "1Mi". ',
+  },
+};
+
+/** For a node that is short of memory. */
+export const underPressure: Story = {
+  ...evicted,
+  spec: main(stubborn, { lifecycle: { preStop: exec("true") }, resources: { requests: { memory: "1Ki" } } }),
+};
