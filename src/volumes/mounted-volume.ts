@@ -70,8 +70,8 @@ export class MountedVolume {
     const attempt = (work: Promise<unknown>) => work.catch((error: unknown) => void failures.push(error));
     for (const uid of this.leaving) await attempt(this.#unpublish(uid));
     const ready = [...this.wishes.values()].filter(({ isReady }) => isReady);
-    for (const wish of this.wishes.values())
-      await attempt(wish.isReady ? this.#republish(wish) : this.#mount(wish));
+    for (const [uid, wish] of this.wishes)
+      if (!this.leaving.has(uid)) await attempt(wish.isReady ? this.#republish(wish) : this.#mount(wish));
     const grower = ready.find(({ spec }) => !spec.readOnly) ?? ready[0];
     if (grower && this.#isWanted(grower))
       await attempt(this.#step(grower, "expandInUse", () => this.#expand(grower)));
@@ -116,7 +116,7 @@ export class MountedVolume {
     if (!needsAttachment) return true;
     if (!this.record.isInUse) await this.#change("isInUse", true);
     await inUse.report();
-    if (inUse.isAttached(this.record.uniqueName)) return true;
+    if (await inUse.isAttached(this.record.uniqueName)) return true;
     // It may have been taken away by force.
     this.#isStaged = false;
     if (await this.plugin.isOverLimit?.(this.record.handle)) this.#context.onOverLimit(uidOf(wish));

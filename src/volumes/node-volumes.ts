@@ -121,10 +121,11 @@ export class NodeVolumes {
     return [...this.#volumes.values()].flatMap(({ record }) => Object.keys(record.users));
   }
 
-  async release(uid: string): Promise<void> {
+  async release(uid: string, which: "all" | "attached"): Promise<void> {
     this.#abort.signal.throwIfAborted();
     this.#wishes.forget(uid);
     for (const [key, volume] of this.#volumes) {
+      if (which === "attached" && !volume.record.isInUse) continue;
       const isUser = uid in volume.record.users;
       if (isUser) volume.leaving.add(uid);
       if (volume.wishes.delete(uid) || isUser) this.#queue.add(key);

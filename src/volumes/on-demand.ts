@@ -60,9 +60,9 @@ export class PluginVolumes {
     return this.#loaded?.users() ?? [];
   }
 
-  /** Resolves when nothing is published to the pod any more, however long that takes. Rejects when the agent stops. */
-  async release(uid: string): Promise<void> {
-    await this.#loaded?.release(uid);
+  /** Resolves when none of them is published to the pod any more, however long that takes. Rejects when the agent stops. */
+  async release(uid: string, which: "all" | "attached"): Promise<void> {
+    await this.#loaded?.release(uid, which);
   }
 
   async csiHandler(): Promise<PluginHandler> {

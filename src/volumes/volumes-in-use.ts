@@ -29,7 +29,14 @@ export class VolumesInUse {
       this.#node = node;
   }
 
-  isAttached(uniqueName: string): boolean {
+  /** A yes is the API's of this moment: the watch may be late. */
+  async isAttached(uniqueName: string): Promise<boolean> {
+    if (!this.#shows(uniqueName)) return false;
+    this.observe(await this.#client.get<Node>(nodes, undefined, this.#node?.metadata.name ?? ""));
+    return this.#shows(uniqueName);
+  }
+
+  #shows(uniqueName: string): boolean {
     const { volumesInUse = [], volumesAttached = [] } = this.#node?.status ?? {};
     return volumesInUse.includes(uniqueName) && volumesAttached.some(({ name }) => name === uniqueName);
   }

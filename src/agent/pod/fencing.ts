@@ -18,4 +18,8 @@ export function mayStart({ cache, fencing }: AgentContext, pod: Pod): boolean {
 export async function stopWithin(context: AgentContext, pod: Pod, limitSeconds: number): Promise<void> {
   const view = context.cache.view(pod.metadata.uid ?? "");
   await stopPod(context, pod, view, Math.min(gracePeriodSeconds(pod), limitSeconds));
+  // No part of the promise, and it may take long: a file system that is unmounted in time loses nothing by the detachment.
+  context.volumes.surrender(pod.metadata.uid ?? "").catch((error: unknown) => {
+    context.logger.warn("a fenced pod's volumes stay mounted", { error: String(error) });
+  });
 }

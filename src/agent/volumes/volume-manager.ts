@@ -131,10 +131,16 @@ export class VolumeManager {
     // Secrets don't wait for a driver.
     await unmountBelow(paths.podMemory(uid));
     await removeTree(paths.podMemory(uid));
-    await this.plugins.release(uid);
+    await this.plugins.release(uid, "all");
     await unmountBelow(paths.pod(uid));
     await this.images.release(uid);
     await removeTree(paths.pod(uid));
+  }
+
+  /** Of a pod whose containers have ended, those that may be given to another node. They come back if it starts again. */
+  async surrender(uid: string): Promise<void> {
+    await unmountBelow(this.#options.paths.subPaths(uid));
+    await this.plugins.release(uid, "attached");
   }
 
   /** Uids that still have something on this node's disk. */

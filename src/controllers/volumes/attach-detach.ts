@@ -1,277 +1,228 @@
 /**
- * Volumes of external (CSI) drivers are attached to the nodes of the pods that use them, and detached when
- * no pod does: as VolumeAttachment objects, which the driver's attacher carries out and reports on, and in
- * `node.status.volumesAttached`. Only for nodes that leave this to the control plane (the annotation), and
- * drivers that need it (`CSIDriver.spec.attachRequired`). Volumes without a PersistentVolume, and volumes of
- * upstream's built-in cloud providers, are not attached: nothing here could.
+ * Volumes are attached to the nodes of the pods that use them, and detached when no pod does and the node has let go:
+ * `node.status.volumesAttached` says which a node may mount. For a CSI driver a VolumeAttachment comes first, which its
+ * attacher carries out and reports on. iSCSI and Fibre Channel are the node's own work, and that list is all that keeps two
+ * nodes from one disk. Only for nodes that leave this to the control plane (the annotation).
  */
 import { StatusError } from "#base/errors.ts";
+import { fencingTaint } from "#kinds/coordination/fencing.ts";
 import { create, digest, on, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
-import {
-  csiDrivers,
-  nodes,
-  persistentVolumeClaims,
-  persistentVolumes,
-  pods,
-  volumeAttachments,
-} from "../kubernetes.ts";
-import type { Node, PersistentVolume, Pod, VolumeAttachment } from "../kubernetes.ts";
+import { csiDrivers, nodes, persistentVolumeClaims, persistentVolumes, pods, volumeAttachments } from "../kubernetes.ts";
+import type { Node, Pod, VolumeAttachment } from "../kubernetes.ts";
 import { isPodFinished } from "../pod.ts";
+import { allowsManyNodes, mayNeedAttachment, tellExclusive, uniqueNameOf, wishesOf } from "./attachment-wishes.ts";
+import type { Wish } from "./attachment-wishes.ts";
 import { claimsOfPod } from "./pod-claims.ts";
 
 const managedAnnotation = "volumes.kubernetes.io/controller-managed-attach-detach";
-const outOfServiceTaint = "node.kubernetes.io/out-of-service";
+const csiPrefix = "kubernetes.io/csi/";
 /** An unhealthy node keeps a volume that no pod uses for no longer, even if it says that it uses it. */
 const unmountLimitMs = 360_000;
+const attachLimitMs = 120_000;
 
-interface Wish {
-  volume: PersistentVolume;
-  pods: Pod[];
-}
+/** What a node has, or is being given or rid of, by unique name. Disks that are no driver's have no VolumeAttachment. */
+type Held = Map<string, VolumeAttachment | undefined>;
+/** By node and unique name, since when nobody wants it there. */
+type IdleSince = Map<string, Map<string, number>>;
 
 export function attachDetachController(): Controller {
-  /** Since when an attachment is wanted by nobody, by its name. */
-  const idleSince = new Map<string, number>();
+  const idleSince: IdleSince = new Map();
   return {
     name: "attachdetach-controller",
     triggers: [
       on(nodes, self, nodeMatters),
-      on(
-        pods,
-        nodeWithClaims,
-        (pod, old) =>
-          pod?.spec.nodeName !== old?.spec.nodeName ||
-          (pod !== undefined && old !== undefined && isPodFinished(pod) !== isPodFinished(old)),
-      ),
+      on(nodes, nodesWaitingForDisks, (node, old) => !equal(disksOf(node), disksOf(old))),
+      on(pods, nodeOfPod, podMatters),
       on(
         persistentVolumeClaims,
-        nodesOfClaim,
+        ({ metadata }, view) => nodesUsing(view, metadata),
         (claim, old) => claim?.spec.volumeName !== old?.spec.volumeName,
+      ),
+      on(
+        persistentVolumes,
+        ({ spec }, view) => nodesUsing(view, spec.claimRef),
+        (volume, old) => volume?.spec.claimRef?.uid !== old?.spec.claimRef?.uid,
+      ),
+      on(
+        csiDrivers,
+        (_, view) => view.list(nodes).flatMap(self),
+        (driver, old) => driver?.spec.attachRequired !== old?.spec.attachRequired,
       ),
       on(volumeAttachments, nodesOfAttachment),
     ],
-    reads: [persistentVolumes, csiDrivers],
     writes: [volumeAttachments, nodes],
-    plan: (view, key, nowMs) => planNode(view, key, nowMs, idleSince),
+    // Two nodes must not take the same volume: one after the other, each sees what the one before did.
+    concurrency: 1,
+    plan: (view, key, nowMs, monotonicMs) => planNode(view, key, { nowMs, monotonicMs }, idleSince),
   };
 }
 
-function* planNode(view: View, key: string, nowMs: number, idleSince: Map<string, number>): Plan {
+function* planNode(view: View, key: string, time: { nowMs: number; monotonicMs: number }, idleSince: IdleSince): Plan {
   const node = view.get(nodes, undefined, key);
-  const existing = view.byIndex(volumeAttachments, "node", key).filter(isOwn);
-  const isManaged = node === undefined || node.metadata.annotations?.[managedAnnotation] === "true";
-  if (!isManaged) return;
-  const wishes = wishesOf(view, key);
-  const present = new Map(existing.map((each) => [each.spec.source.persistentVolumeName ?? "", each]));
+  if (node !== undefined && node.metadata.annotations?.[managedAnnotation] !== "true") return;
+  const [wishes, held] = [wishesOf(view, key), yield* heldBy(view, key, node)];
   for (const [name, wish] of node === undefined ? [] : wishes) {
-    const attachment = present.get(name);
-    if (attachment === undefined) yield* attach(view, key, wish);
-    else yield* tell(attachment, wish, node);
+    if (!held.has(name)) yield* attach(view, key, name, wish, held);
+    if (held.has(name) && !attachedTo(node).includes(name)) yield* tell(held.get(name), wish, time.nowMs);
   }
-  const idle = existing.filter((each) => {
-    const isWanted = wishes.has(each.spec.source.persistentVolumeName ?? "");
-    if (isWanted) idleSince.delete(each.metadata.name ?? "");
-    return !isWanted && each.metadata.deletionTimestamp === undefined;
-  });
+  const [before, idle] = [idleSince.get(key), new Map<string, number>()];
   const leaving: VolumeAttachment[] = [];
-  for (const attachment of idle) {
-    const name = attachment.metadata.name ?? "";
-    const sinceMs = idleSince.get(name) ?? nowMs;
-    const leftMs = detachableInMs(view, attachment, node, sinceMs, nowMs);
-    if (leftMs > 0) {
-      idleSince.set(name, sinceMs);
-      yield* requeueAfter(leftMs);
-    } else {
-      idleSince.delete(name);
-      leaving.push(attachment);
-    }
+  for (const [name, attachment] of held) {
+    if (wishes.has(name) || attachment?.metadata.deletionTimestamp !== undefined) continue;
+    const sinceMs = before?.get(name) ?? time.monotonicMs;
+    idle.set(name, sinceMs);
+    const leftMs = detachableInMs(node, name, time.monotonicMs - sinceMs);
+    if (leftMs > 0) yield* requeueAfter(leftMs);
+    else if (held.delete(name) && attachment) leaving.push(attachment);
   }
+  if (idle.keys().some((name) => held.has(name))) idleSince.set(key, idle);
+  else idleSince.delete(key);
   // The node must know that a volume goes before it does.
-  yield* report(
-    view,
-    node,
-    existing.filter((each) => !leaving.includes(each)),
-  );
+  if (node !== undefined) yield* report(node, held);
   for (const attachment of leaving) yield* remove(volumeAttachments, attachment);
 }
 
-/** The volumes that pods on the node use and that have to be attached, by name. */
-function wishesOf(view: View, nodeName: string): Map<string, Wish> {
-  const wishes = new Map<string, Wish>();
-  for (const pod of view.byIndex(pods, "node", nodeName)) {
-    if (isPodFinished(pod)) continue;
-    for (const claimName of claimsOfPod(pod)) {
-      const claim = view.get(persistentVolumeClaims, pod.metadata.namespace, claimName);
-      const volume = view.get(persistentVolumes, undefined, claim?.spec.volumeName ?? "");
-      if (claim === undefined || volume === undefined) continue;
-      if (volume.spec.claimRef?.uid !== claim.metadata.uid || !needsAttachment(view, volume)) continue;
-      const name = volume.metadata.name ?? "";
-      const known = wishes.get(name);
-      if (known === undefined) wishes.set(name, { volume, pods: [pod] });
-      else known.pods.push(pod);
-    }
+function* heldBy(view: View, nodeName: string, node: Node | undefined): Plan<Held> {
+  const held: Held = new Map(disksOf(node).map((name) => [name, undefined]));
+  // Those that somebody else has made are theirs to end, as upstream.
+  for (const attachment of view.byIndex(volumeAttachments, "node", nodeName)) {
+    const { name = "" } = attachment.metadata;
+    if (!/^csi-[0-9a-f]{64}$/.test(name)) continue;
+    let uniqueName = volumeOf(view, attachment);
+    // Its PersistentVolume may have been removed by force, and the node still write to it.
+    for (const used of uniqueName === undefined ? (node?.status.volumesInUse ?? []) : [])
+      if ((yield* attachmentName(used, nodeName)) === name) uniqueName = used;
+    held.set(uniqueName ?? name, attachment);
   }
-  return wishes;
+  return held;
 }
 
-/** A driver without CSIDriver object is taken to need it, as upstream does. */
-function needsAttachment(view: View, { spec }: PersistentVolume): boolean {
-  if (spec.csi === undefined) return false;
-  return view.get(csiDrivers, undefined, spec.csi.driver)?.spec.attachRequired !== false;
+function* attach(view: View, nodeName: string, name: string, wish: Wish, held: Held): Plan {
+  const holders = allowsManyNodes(wish) ? [] : holdersOf(view, name).filter((each) => each !== nodeName);
+  const driver = wish.volume?.spec.csi?.driver;
+  if (holders.length > 0) yield* tellExclusive(view, name, wish, holders);
+  else if (driver === undefined) held.set(name, undefined);
+  else
+    try {
+      yield* create(volumeAttachments, {
+        apiVersion: "storage.k8s.io/v1",
+        kind: "VolumeAttachment",
+        metadata: { name: yield* attachmentName(name, nodeName) },
+        spec: { attacher: driver, nodeName, source: { persistentVolumeName: wish.name } },
+      });
+    } catch (error) {
+      if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
+    }
 }
 
-function* attach(view: View, nodeName: string, { volume, pods: users }: Wish): Plan {
-  const name = volume.metadata.name ?? "";
-  const elsewhere = view
-    .list(volumeAttachments)
-    .filter((each) => each.spec.source.persistentVolumeName === name && each.spec.nodeName !== nodeName);
-  if (elsewhere.length > 0 && !allowsManyNodes(volume)) {
-    yield* tellExclusive(view, volume, users, elsewhere);
+/** The node finds it by the same digest. */
+function* attachmentName(uniqueName: string, nodeName: string): Plan<string> {
+  const [driver = "", ...handle] = uniqueName.slice(csiPrefix.length).split("^");
+  return `csi-${yield* digest(handle.join("^") + driver + nodeName, "hex")}`;
+}
+
+function holdersOf(view: View, name: string): string[] {
+  if (!name.startsWith(csiPrefix))
+    return view.list(nodes).filter((node) => attachedTo(node).includes(name)).flatMap(self);
+  return view.list(volumeAttachments).filter((each) => volumeOf(view, each) === name).map(({ spec }) => spec.nodeName);
+}
+
+/** Of a volume that the node does not have yet: in events of the pods, where people look. */
+function* tell(attachment: VolumeAttachment | undefined, wish: Wish, nowMs: number): Plan {
+  if (attachment?.metadata.deletionTimestamp !== undefined) return;
+  if (isUsable(attachment)) {
+    for (const pod of wish.pods)
+      yield* record(pod, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded for volume "${wish.name}" `);
     return;
   }
-  const { driver = "", volumeHandle = "" } = volume.spec.csi ?? {};
-  try {
-    yield* create(volumeAttachments, {
-      apiVersion: "storage.k8s.io/v1",
-      kind: "VolumeAttachment",
-      metadata: { name: `csi-${yield* digest(volumeHandle + driver + nodeName, "hex")}` },
-      spec: { attacher: driver, nodeName, source: { persistentVolumeName: name } },
-    });
-  } catch (error) {
-    if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
-  }
-}
-
-function allowsManyNodes({ spec }: PersistentVolume): boolean {
-  const modes = spec.accessModes ?? [];
-  return modes.length === 0 || modes.includes("ReadWriteMany") || modes.includes("ReadOnlyMany");
-}
-
-function* tellExclusive(
-  view: View,
-  volume: PersistentVolume,
-  users: readonly Pod[],
-  elsewhere: readonly VolumeAttachment[],
-): Plan {
-  const start = `Multi-Attach error for volume "${volume.metadata.name}" Volume is already`;
-  const others = elsewhere.flatMap(
-    ({ spec }) => wishesOf(view, spec.nodeName).get(volume.metadata.name ?? "")?.pods ?? [],
-  );
-  for (const pod of users) {
-    const { namespace } = pod.metadata;
-    const known = others
-      .filter((each) => each.metadata.namespace === namespace)
-      .map((each) => each.metadata.name);
-    const hidden = others.length - known.length;
-    const list = known.join(", ") + (hidden === 0 ? "" : ` and ${hidden} pod(s) in different namespaces`);
-    const message =
-      others.length === 0
-        ? `${start} exclusively attached to one node and can't be attached to another`
-        : `${start} used by ${known.length === 0 ? `${hidden} pod(s) in different namespaces` : `pod(s) ${list}`}`;
-    yield* record(pod, "Warning", "FailedAttachVolume", message);
-  }
-}
-
-/** What the attacher has reported is told where people look: in events of the pods. */
-function* tell(attachment: VolumeAttachment, { volume, pods: users }: Wish, node: Node | undefined): Plan {
-  const name = JSON.stringify(volume.metadata.name);
-  const { attached, attachError } = attachment.status;
-  const isNews = !(node?.status.volumesAttached ?? []).some((each) => each.name === uniqueName(volume));
-  for (const pod of users) {
-    if (attached && isNews)
-      yield* record(
-        pod,
-        "Normal",
-        "SuccessfulAttachVolume",
-        `AttachVolume.Attach succeeded for volume ${name} `,
-      );
-    else if (!attached && attachError !== undefined)
-      yield* record(
-        pod,
-        "Warning",
-        "FailedAttachVolume",
-        `AttachVolume.Attach failed for volume ${name} : ${attachError.message ?? ""}`,
-      );
-  }
-}
-
-/** Attachments that somebody else has made are theirs to end, as upstream. */
-function isOwn({ metadata }: VolumeAttachment): boolean {
-  return /^csi-[0-9a-f]{64}$/.test(metadata.name ?? "");
+  const { driver, volumeHandle } = wish.volume?.spec.csi ?? {};
+  const leftMs = Date.parse(attachment?.metadata.creationTimestamp ?? "") + attachLimitMs - nowMs;
+  const why = attachment?.status.attachError?.message;
+  if (why === undefined && leftMs > 0) return yield* requeueAfter(leftMs);
+  const silence = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume ${volumeHandle}`;
+  for (const pod of wish.pods)
+    yield* record(pod, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed for volume "${wish.name}" : ${why ?? silence}`);
+  // Events end after an hour, and the pod may wait longer.
+  if (why === undefined) yield* requeueAfter(attachLimitMs);
 }
 
 /** How long the node may still need the volume, milliseconds. */
-function detachableInMs(
-  view: View,
-  attachment: VolumeAttachment,
-  node: Node | undefined,
-  sinceMs: number,
-  nowMs: number,
-): number {
-  const volume = view.get(persistentVolumes, undefined, attachment.spec.source.persistentVolumeName ?? "");
-  if (node === undefined || volume === undefined) return 0;
-  if (!(node.status.volumesInUse ?? []).includes(uniqueName(volume))) return 0;
-  if ((node.spec.taints ?? []).some((each) => each.key === outOfServiceTaint)) return 0;
-  const ready = (node.status.conditions ?? []).find((each) => each.type === "Ready");
-  const leftMs = Math.max(0, sinceMs + unmountLimitMs - nowMs);
+function detachableInMs(node: Node | undefined, name: string, idleMs: number): number {
+  if (!node?.status.volumesInUse?.includes(name)) return 0;
+  // A fenced node has ended its pods, but may be up. Only a driver can take a disk away from it.
+  const isOut = ({ key, value }: { key: string; value?: string }) =>
+    key === fencingTaint.key && (value !== fencingTaint.value || name.startsWith(csiPrefix));
+  if (node.spec.taints?.some(isOut)) return 0;
   // A healthy node is waited for as long as it takes; it reports when it is done.
-  return ready?.status === "True" ? Math.max(leftMs, unmountLimitMs) : leftMs;
+  return isReady(node) ? unmountLimitMs : unmountLimitMs - idleMs;
 }
 
-/** Writes which volumes are attached into the node's status. */
-function* report(view: View, node: Node | undefined, attachments: readonly VolumeAttachment[]): Plan {
-  if (node === undefined) return;
-  const volumesAttached = attachments
-    .filter(({ status }) => status.attached)
-    .map(({ spec }) => view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? ""))
-    .filter((volume) => volume !== undefined)
-    .map((volume) => ({ name: uniqueName(volume), devicePath: "" }))
-    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  if (equal(node.status.volumesAttached ?? [], volumesAttached)) return;
-  yield* patch(nodes, node, "merge", { status: { volumesAttached } }, "status");
+function* report(node: Node, held: Held): Plan {
+  const names = [...held].flatMap(([name, attachment]) => (name.includes("/") && isUsable(attachment) ? name : []));
+  if (equal(attachedTo(node), names.sort())) return;
+  const status = { volumesAttached: names.map((name) => ({ name, devicePath: "" })) };
+  // Only from the version that was judged: in a newer one the node may have begun to use the volume.
+  const isTaking = attachedTo(node).some((name) => !names.includes(name));
+  const condition = isTaking && { metadata: { resourceVersion: node.metadata.resourceVersion } };
+  yield* patch(nodes, node, "merge", { ...condition, status }, "status");
 }
 
-/** How a node and the control plane name a volume to each other. */
-function uniqueName({ spec }: PersistentVolume): string {
-  return `kubernetes.io/csi/${spec.csi?.driver}^${spec.csi?.volumeHandle}`;
+function isUsable(attachment: VolumeAttachment | undefined): boolean {
+  return attachment === undefined || (attachment.status.attached && attachment.metadata.deletionTimestamp === undefined);
+}
+
+function volumeOf(view: View, { spec }: VolumeAttachment): string | undefined {
+  const volume = view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? "");
+  return volume && uniqueNameOf(volume);
+}
+
+function attachedTo(node: Node | undefined): string[] {
+  return (node?.status.volumesAttached ?? []).map(({ name }) => name);
+}
+
+function disksOf(node: Node | undefined): string[] {
+  return attachedTo(node).filter((name) => !name.startsWith(csiPrefix));
+}
+
+function isReady({ status }: Node): boolean {
+  return status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
 }
 
 function nodeMatters(node: Node | undefined, old: Node | undefined): boolean {
-  return (
-    node === undefined ||
-    old === undefined ||
-    !equal(node.status.volumesInUse, old.status.volumesInUse) ||
-    !equal(node.status.volumesAttached, old.status.volumesAttached) ||
-    !equal(node.spec.taints, old.spec.taints) ||
-    node.metadata.annotations?.[managedAnnotation] !== old.metadata.annotations?.[managedAnnotation]
-  );
+  const facts = (each: Node) => [
+    each.status.volumesInUse,
+    each.status.volumesAttached,
+    each.spec.taints,
+    isReady(each),
+    each.metadata.annotations?.[managedAnnotation],
+  ];
+  return node === undefined || old === undefined || !equal(facts(node), facts(old));
 }
 
-/** Where the pod needs volumes, if it does. */
-function* nodeWithClaims(pod: Pod): Iterable<string> {
-  const { nodeName } = pod.spec;
-  if (nodeName !== undefined) for (const _claim of claimsOfPod(pod)) yield nodeName;
+function podMatters(pod: Pod | undefined, old: Pod | undefined): boolean {
+  if (pod === undefined || old === undefined) return true;
+  return pod.spec.nodeName !== old.spec.nodeName || isPodFinished(pod) !== isPodFinished(old) || pod.metadata.uid !== old.metadata.uid;
+}
+
+function nodeOfPod(pod: Pod): string[] {
+  return pod.spec.nodeName !== undefined && mayNeedAttachment(pod) ? [pod.spec.nodeName] : [];
+}
+
+function nodesWaitingForDisks(node: Node, view: View): string[] {
+  return disksOf(node).length === 0 ? [] : view.list(nodes).flatMap(self);
 }
 
 /** Its node, and the nodes where pods wait for the volume to leave it. */
 function* nodesOfAttachment({ spec }: VolumeAttachment, view: View): Iterable<string> {
   yield spec.nodeName;
   const volume = view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? "");
-  const { namespace, name } = volume?.spec.claimRef ?? {};
-  if (name !== undefined) yield* nodesUsing(view, namespace, name);
+  yield* nodesUsing(view, volume?.spec.claimRef);
 }
 
-function nodesOfClaim(
-  { metadata }: { metadata: { namespace?: string; name?: string } },
-  view: View,
-): Iterable<string> {
-  return nodesUsing(view, metadata.namespace, metadata.name ?? "");
-}
-
-function* nodesUsing(view: View, namespace: string | undefined, claimName: string): Iterable<string> {
-  for (const pod of view.list(pods, namespace)) {
-    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claimName)) yield pod.spec.nodeName;
-  }
+function* nodesUsing(view: View, claim: { namespace?: string; name?: string } | undefined): Iterable<string> {
+  if (claim?.name === undefined) return;
+  for (const pod of view.list(pods, claim.namespace))
+    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claim.name)) yield pod.spec.nodeName;
 }
