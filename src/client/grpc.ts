@@ -88,8 +88,9 @@ export function errorText(error: unknown): string {
 
 /** Go's name for the status of a failed call. Undefined for other errors. */
 export function codeOf(error: unknown): string | undefined {
-  const { code, details } = error as { code?: number; details?: string };
-  return code === undefined || details === undefined ? undefined : (codeNames[code] ?? "Unknown");
+  const { code, details } = error as { code?: number; details?: unknown };
+  // A StatusError has both too.
+  return code === undefined || typeof details !== "string" ? undefined : (codeNames[code] ?? "Unknown");
 }
 
 const codeNames: Record<number, string> = {

@@ -34,7 +34,8 @@ export interface VolumeContext {
 /** Its values as text. Read at each use and never kept. */
 export async function readSecret(
   client: Client,
-  { namespace, name = "" }: { namespace?: string | undefined; name?: string },
+  namespace: string | undefined,
+  name = "",
 ): Promise<Record<string, string>> {
   const { data = {} } = await client.get<KubeObject & { data?: Record<string, string> }>(
     secrets,

@@ -2,6 +2,7 @@
  * One volume on this node, and the pods that want it. `reconcile` takes it from what it is to what is wanted, one
  * operation at a time; whoever calls it sees to it that no two calls overlap, and comes again after a failure.
  */
+import { readSecret } from "./context.ts";
 import type { VolumeContext } from "./context.ts";
 import { expandVolume } from "./expansion.ts";
 import type { Growth } from "./expansion.ts";
@@ -24,7 +25,7 @@ export interface Surroundings extends VolumeContext {
 }
 
 /** A node may not watch claims, so it asks whether they have grown. */
-const claimLookMs = 20_000;
+const claimLookMs = 30_000;
 const republishMs = 60_000;
 const attachmentLookMs = 5_000;
 
@@ -37,7 +38,8 @@ export class MountedVolume {
   readonly leaving = new Set<string>();
   readonly #context: Surroundings;
   #growth: Growth = {};
-  #isStaged = false;
+  /** The options with which this agent has staged it. */
+  #stagedWith: string | undefined;
   /** What only calls without an answer have begun, "" for the stage: a final error says that nothing came of them. */
   readonly #unanswered = new Set<string>();
 
@@ -118,13 +120,18 @@ export class MountedVolume {
     await inUse.report();
     if (await inUse.isAttached(this.record.uniqueName)) return true;
     // It may have been taken away by force.
-    this.#isStaged = false;
+    this.#stagedWith = undefined;
     if (await this.plugin.isOverLimit?.(this.record.handle)) this.#context.onOverLimit(uidOf(wish));
     return false;
   }
 
   async #stage(wish: Wish): Promise<void> {
-    if (this.#isStaged) return;
+    const options = wish.mountOptions.join();
+    if (this.#stagedWith !== undefined) {
+      if (this.#stagedWith === options || Object.keys(this.record.users).length > 0) return;
+      // It has the SELinux label of the pod before.
+      await this.#unstage();
+    }
     const use = this.#use(wish, async () => {
       if (this.record.mayBeStaged) return;
       await this.#change("mayBeStaged", true);
@@ -139,7 +146,7 @@ export class MountedVolume {
       throw error;
     }
     this.#unanswered.delete("");
-    this.#isStaged = true;
+    this.#stagedWith = options;
   }
 
   async #publish(wish: Wish): Promise<void> {
@@ -189,14 +196,17 @@ export class MountedVolume {
     await this.#save();
   }
 
-  async #takeDown(): Promise<void> {
-    const { record } = this;
-    this.#isStaged = false;
+  async #unstage(): Promise<void> {
+    this.#stagedWith = undefined;
     this.#growth = {};
-    if (record.mayBeStaged) {
-      await this.#measured("unmount_device", async () => this.plugin.unstage?.(record.handle));
-      await this.#change("mayBeStaged", false);
-    }
+    if (!this.record.mayBeStaged) return;
+    await this.#measured("unmount_device", async () => this.plugin.unstage?.(this.record.handle));
+    this.#unanswered.delete("");
+    await this.#change("mayBeStaged", false);
+  }
+
+  async #takeDown(): Promise<void> {
+    await this.#unstage();
     if (this.#hasUsers) return;
     await this.#change("isInUse", false);
     if (this.#context.inUse.node) await this.#context.inUse.report();
@@ -211,8 +221,10 @@ export class MountedVolume {
     };
     const { name, isBlock } = spec;
     const place = { handle: this.record.handle, uid: uidOf(wish), name, path: description.path, isBlock };
+    const secret: Use["secret"] = ({ name, namespace }) =>
+      readSecret(this.#context.client, namespace || pod.metadata.namespace, name);
     const isPublished = place.uid in this.record.users && !this.#unanswered.has(place.uid);
-    return { ...place, pod, spec, mountOptions, isPublished, begin };
+    return { ...place, pod, spec, mountOptions, isPublished, begin, secret };
   }
 
   #isWanted(wish: Wish): boolean {

@@ -65,11 +65,15 @@ export class NodeVolumes {
     };
     // Upstream's pauses.
     this.#queue = new WorkQueue({ clock, backoffFirstMs: 500, backoffLimitMs: 122_000 });
-    this.#drivers = new CsiDrivers(context, signal, () =>
-      this.#retry(({ plugin }) => plugin instanceof CsiPlugin),
-    );
-    this.#plugins = [...morePlugins, new CsiPlugin(context, this.#drivers), ...inTreePlugins(context)];
-    this.#wishes = new PodWishes(context, this.#plugins, (plugin, wish) => this.#add(plugin, wish));
+    this.#drivers = new CsiDrivers(context, signal, () => {
+      this.#retry(({ plugin }) => plugin instanceof CsiPlugin);
+      this.#queue.add(nodeKey);
+    });
+    this.#plugins = [...morePlugins, new CsiPlugin(context, this.#drivers), ...inTreePlugins(context.layout)];
+    this.#wishes = new PodWishes(context, this.#plugins, {
+      onWish: (plugin, wish) => this.#add(plugin, wish),
+      onNudge: ({ description }) => this.#queue.add(description.uniqueName),
+    });
   }
 
   /** Takes over what an earlier agent has left. */

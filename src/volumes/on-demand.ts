@@ -23,8 +23,11 @@ export class PluginVolumes {
   }
 
   async start(): Promise<void> {
-    const { layout } = this.#context;
-    for (const directory of layout.shared) await mkdir(directory, { recursive: true, mode: 0o750 });
+    const { layout, logger } = this.#context;
+    for (const directory of layout.shared)
+      await mkdir(directory, { recursive: true, mode: 0o750 }).catch((error: unknown) =>
+        logger.warn("pods with claims won't start", { error: errorText(error) }),
+      );
     if ((await readdir(layout.records).catch(ignoring("ENOENT")))?.length) await this.#load();
   }
 

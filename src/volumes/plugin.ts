@@ -3,7 +3,7 @@
  * `NodeVolumes` decides when, calls one method at a time for each volume, and repeats what fails. Any call may come twice,
  * and after one that was cut short. No method may touch a mounted volume from this process: see `hanging.ts`.
  */
-import type { Volume } from "kubernetes-types/core/v1.js";
+import type { SecretReference, Volume } from "kubernetes-types/core/v1.js";
 import type { Claim, PersistentVolume, Pod } from "./objects.ts";
 
 /** A volume of a pod, with its claim followed. */
@@ -66,6 +66,8 @@ export interface Use<Handle = unknown> extends Place<Handle> {
   mountOptions: readonly string[];
   /** The pod may be using it: a failure must take nothing away. */
   isPublished: boolean;
+  /** Its values as text. Without a namespace it is the pod's. */
+  secret(reference: SecretReference): Promise<Record<string, string>>;
   /** To be awaited before the first thing that has to be undone. A call that fails before it leaves no duty behind. */
   begin(): Promise<void>;
 }

@@ -1,5 +1,6 @@
 /** What each pod wants of plugins. Finds out what its volumes are, once, and tells when all of them are there. */
 import type { Volume } from "kubernetes-types/core/v1.js";
+import { equalJson } from "#base/json.ts";
 import { errorText } from "#client/grpc.ts";
 import { WorkQueue } from "#client/work-queue.ts";
 import type { VolumeContext } from "./context.ts";
@@ -17,23 +18,25 @@ interface Wanting {
   isResolving: boolean;
 }
 
+export interface WishListener {
+  /** Returns the pod's earlier wish for the same volume, if there is one. */
+  onWish(plugin: VolumePlugin, wish: Wish): Wish;
+  /** The pod has a new annotation, which is how people have a kubelet look at a volume at once. */
+  onNudge(wish: Wish): void;
+}
+
 export class PodWishes {
   readonly #context: VolumeContext;
   readonly #plugins: readonly VolumePlugin[];
-  readonly #onWish: (plugin: VolumePlugin, wish: Wish) => Wish;
+  readonly #listener: WishListener;
   /** Of uids. A claim that is not bound yet is asked for again and again. */
   readonly #queue: WorkQueue;
   readonly #pods = new Map<string, Wanting>();
 
-  /** @param onWish returns the pod's earlier wish for the same volume, if there is one. */
-  constructor(
-    context: VolumeContext,
-    plugins: readonly VolumePlugin[],
-    onWish: (plugin: VolumePlugin, wish: Wish) => Wish,
-  ) {
+  constructor(context: VolumeContext, plugins: readonly VolumePlugin[], listener: WishListener) {
     this.#context = context;
     this.#plugins = plugins;
-    this.#onWish = onWish;
+    this.#listener = listener;
     this.#queue = new WorkQueue({ clock: context.clock, backoffFirstMs: 100, backoffLimitMs: 10_000 });
     void this.#queue.serve((uid) => this.#resolve(uid));
   }
@@ -45,6 +48,8 @@ export class PodWishes {
       wishes: new Map(),
       isResolving: false,
     }));
+    if (!equalJson(wanting.pod.metadata.annotations, pod.metadata.annotations))
+      for (const wish of wanting.wishes.values()) this.#listener.onNudge(wish);
     wanting.pod = pod;
     if (!wanting.isResolving && unresolved(wanting).length > 0) {
       wanting.isResolving = true;
@@ -112,7 +117,7 @@ export class PodWishes {
       const mountOptions = [...(spec.persistent?.volume.spec.mountOptions ?? []), ...(label ? [label] : [])];
       const wish = { pod, volumeName: volume.name, spec, description, mountOptions, isReady: false };
       if (this.#pods.get(pod.metadata.uid ?? "") === wanting)
-        wanting.wishes.set(volume.name, this.#onWish(plugin, wish));
+        wanting.wishes.set(volume.name, this.#listener.onWish(plugin, wish));
       return;
     }
     throw new Error(

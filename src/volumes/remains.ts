@@ -5,17 +5,23 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import { csiPluginName, removeMountPoint, removeTarget } from "./csi/files.ts";
+import type { CsiHandle } from "./csi/files.ts";
+import { inTreePlugins } from "./in-tree/plugins.ts";
 import { takeFromPod } from "./in-tree/pod-mounts.ts";
 import type { VolumeLayout } from "./layout.ts";
 import { unmountBelow } from "./mounts.ts";
+import type { VolumePlugin } from "./plugin.ts";
 import { readRecords } from "./records.ts";
 import type { VolumeRecord } from "./records.ts";
 
 /** Rejects with the first failure, after all volumes had their turn. */
 export async function removeVolumeRemains(layout: VolumeLayout): Promise<void> {
   const failures: unknown[] = [];
+  const plugins = new Map(inTreePlugins(layout).map((each) => [each.name, each]));
   for (const record of await readRecords(layout.records))
-    await remove(layout, record).catch((error: unknown) => void failures.push(error));
+    await remove(layout, record, plugins.get(record.plugin)).catch(
+      (error: unknown) => void failures.push(error),
+    );
   if (failures.length > 0) throw failures[0];
 }
 
@@ -56,17 +62,20 @@ async function isDead(socketPath: string): Promise<boolean> {
   return isRefused;
 }
 
-async function remove(layout: VolumeLayout, { plugin, handle, users }: VolumeRecord): Promise<void> {
-  // A hostPath volume's path is the host's own.
-  const places = Object.entries(users)
-    .map(([uid, user]) => ({ ...user, uid, handle }))
-    .filter(() => plugin !== "kubernetes.io/host-path");
-  for (const place of places) {
-    if (plugin !== csiPluginName) await takeFromPod(layout, place);
-    else await unmountBelow(place.path).then(() => removeTarget(layout, place));
+async function remove(
+  layout: VolumeLayout,
+  record: VolumeRecord,
+  plugin: VolumePlugin | undefined,
+): Promise<void> {
+  const { handle, users, mayBeStaged } = record;
+  const isCsi = record.plugin === csiPluginName;
+  for (const [uid, user] of Object.entries(users)) {
+    const place = { ...user, uid, handle };
+    if (isCsi) await unmountBelow(place.path).then(() => removeTarget(layout, place));
+    else await (plugin ? plugin.unpublish(place) : takeFromPod(layout, place));
   }
-  const { stagingPath } = (handle ?? {}) as { stagingPath?: string };
-  if (stagingPath === undefined) return;
-  await unmountBelow(stagingPath);
-  await removeMountPoint(layout, stagingPath);
+  if (!mayBeStaged) return;
+  const staged = isCsi ? (handle as CsiHandle).stagingPath : undefined;
+  if (staged) await unmountBelow(staged).then(() => removeMountPoint(layout, staged));
+  else await plugin?.unstage?.(handle);
 }

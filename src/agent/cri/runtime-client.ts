@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
-import { callService, errorText, openService } from "#client/grpc.ts";
+import { callService, codeOf, errorText, openService } from "#client/grpc.ts";
 import type { Service } from "#client/grpc.ts";
 import { noAbilities } from "../plan/runtime-abilities.ts";
 import type { RuntimeAbilities } from "../plan/runtime-abilities.ts";
@@ -365,7 +365,7 @@ export { errorText };
 
 /** Only what the runtime itself said, as a container's status shows it. */
 export function errorDetails(error: unknown): string {
-  return (error as { details?: string }).details ?? errorText(error);
+  return codeOf(error) === undefined ? errorText(error) : (error as { details: string }).details;
 }
 
 function inCriNamespace(): grpc.Metadata {

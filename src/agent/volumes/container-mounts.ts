@@ -13,6 +13,7 @@ import { isMadeOfObjects } from "../plan/volume-files.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ImageVolumeError } from "./image-volumes.ts";
 import { requireAnswer, runFileTask } from "#volumes/hanging.ts";
+import { needsPlugin } from "#volumes/pod-volumes.ts";
 import { bindSubPath, ensureInside, findDirectoryInside } from "#volumes/sub-path.ts";
 
 type VolumeMount = NonNullable<AnyContainer["volumeMounts"]>[number];
@@ -110,15 +111,16 @@ async function sourceOf(
     throw new ContainerConfigError(
       `cannot find volume ${volumeName} to mount into container ${containerName}`,
     );
-  await requireAnswer(volume);
+  const source = pod.spec.volumes?.find(({ name }) => name === mount.name);
+  if (source && (source.hostPath || needsPlugin(source))) await requireAnswer(volume);
   const subPath = subPathOf(mount, input.environment);
   if (subPath === "") return volume;
   const target = paths.subPath(pod.metadata.uid ?? "", mount.name, container.name, index);
   try {
     const isBidirectional = mount.mountPropagation === "Bidirectional";
     if (isImage) {
-      await using source = await findDirectoryInside(volume, subPath);
-      await bindSubPath(source, target, isBidirectional);
+      await using directory = await findDirectoryInside(volume, subPath);
+      await bindSubPath(directory, target, isBidirectional);
     } else await runFileTask({ kind: "subPath", volume, subPath, target, isBidirectional });
   } catch (cause) {
     // The reason is not shown: it would tell the pod's owner of the node's files.

@@ -127,10 +127,11 @@ export class VolumeManager {
     const { paths } = this.#options;
     this.#written.delete(uid);
     this.#known.delete(uid);
-    await unmountBelow(paths.subPaths(uid));
-    // Secrets don't wait for a driver.
-    await unmountBelow(paths.podMemory(uid));
-    await removeTree(paths.podMemory(uid));
+    // Secrets, and what takes room, don't wait for a driver.
+    for (const directory of [paths.subPaths(uid), paths.podMemory(uid), paths.volume(uid, "empty-dir", "")]) {
+      await unmountBelow(directory);
+      await removeTree(directory);
+    }
     await this.plugins.release(uid, "all");
     await unmountBelow(paths.pod(uid));
     await this.images.release(uid);

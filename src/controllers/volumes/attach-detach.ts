@@ -9,10 +9,23 @@ import { fencingTaint } from "#kinds/coordination/fencing.ts";
 import { create, digest, on, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
-import { csiDrivers, nodes, persistentVolumeClaims, persistentVolumes, pods, volumeAttachments } from "../kubernetes.ts";
+import {
+  csiDrivers,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  volumeAttachments,
+} from "../kubernetes.ts";
 import type { Node, Pod, VolumeAttachment } from "../kubernetes.ts";
 import { isPodFinished } from "../pod.ts";
-import { allowsManyNodes, mayNeedAttachment, tellExclusive, uniqueNameOf, wishesOf } from "./attachment-wishes.ts";
+import {
+  allowsManyNodes,
+  mayNeedAttachment,
+  tellExclusive,
+  uniqueNameOf,
+  wishesOf,
+} from "./attachment-wishes.ts";
 import type { Wish } from "./attachment-wishes.ts";
 import { claimsOfPod } from "./pod-claims.ts";
 
@@ -59,7 +72,12 @@ export function attachDetachController(): Controller {
   };
 }
 
-function* planNode(view: View, key: string, time: { nowMs: number; monotonicMs: number }, idleSince: IdleSince): Plan {
+function* planNode(
+  view: View,
+  key: string,
+  time: { nowMs: number; monotonicMs: number },
+  idleSince: IdleSince,
+): Plan {
   const node = view.get(nodes, undefined, key);
   if (node !== undefined && node.metadata.annotations?.[managedAnnotation] !== "true") return;
   const [wishes, held] = [wishesOf(view, key), yield* heldBy(view, key, node)];
@@ -125,8 +143,14 @@ function* attachmentName(uniqueName: string, nodeName: string): Plan<string> {
 
 function holdersOf(view: View, name: string): string[] {
   if (!name.startsWith(csiPrefix))
-    return view.list(nodes).filter((node) => attachedTo(node).includes(name)).flatMap(self);
-  return view.list(volumeAttachments).filter((each) => volumeOf(view, each) === name).map(({ spec }) => spec.nodeName);
+    return view
+      .list(nodes)
+      .filter((node) => attachedTo(node).includes(name))
+      .flatMap(self);
+  return view
+    .list(volumeAttachments)
+    .filter((each) => volumeOf(view, each) === name)
+    .map(({ spec }) => spec.nodeName);
 }
 
 /** Of a volume that the node does not have yet: in events of the pods, where people look. */
@@ -134,7 +158,12 @@ function* tell(attachment: VolumeAttachment | undefined, wish: Wish, nowMs: numb
   if (attachment?.metadata.deletionTimestamp !== undefined) return;
   if (isUsable(attachment)) {
     for (const pod of wish.pods)
-      yield* record(pod, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded for volume "${wish.name}" `);
+      yield* record(
+        pod,
+        "Normal",
+        "SuccessfulAttachVolume",
+        `AttachVolume.Attach succeeded for volume "${wish.name}" `,
+      );
     return;
   }
   const { driver, volumeHandle } = wish.volume?.spec.csi ?? {};
@@ -143,7 +172,12 @@ function* tell(attachment: VolumeAttachment | undefined, wish: Wish, nowMs: numb
   if (why === undefined && leftMs > 0) return yield* requeueAfter(leftMs);
   const silence = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume ${volumeHandle}`;
   for (const pod of wish.pods)
-    yield* record(pod, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed for volume "${wish.name}" : ${why ?? silence}`);
+    yield* record(
+      pod,
+      "Warning",
+      "FailedAttachVolume",
+      `AttachVolume.Attach failed for volume "${wish.name}" : ${why ?? silence}`,
+    );
   // Events end after an hour, and the pod may wait longer.
   if (why === undefined) yield* requeueAfter(attachLimitMs);
 }
@@ -160,7 +194,9 @@ function detachableInMs(node: Node | undefined, name: string, idleMs: number): n
 }
 
 function* report(node: Node, held: Held): Plan {
-  const names = [...held].flatMap(([name, attachment]) => (name.includes("/") && isUsable(attachment) ? name : []));
+  const names = [...held].flatMap(([name, attachment]) =>
+    name.includes("/") && isUsable(attachment) ? name : [],
+  );
   if (equal(attachedTo(node), names.sort())) return;
   const status = { volumesAttached: names.map((name) => ({ name, devicePath: "" })) };
   // Only from the version that was judged: in a newer one the node may have begun to use the volume.
@@ -170,7 +206,10 @@ function* report(node: Node, held: Held): Plan {
 }
 
 function isUsable(attachment: VolumeAttachment | undefined): boolean {
-  return attachment === undefined || (attachment.status.attached && attachment.metadata.deletionTimestamp === undefined);
+  return (
+    attachment === undefined ||
+    (attachment.status.attached && attachment.metadata.deletionTimestamp === undefined)
+  );
 }
 
 function volumeOf(view: View, { spec }: VolumeAttachment): string | undefined {
@@ -203,7 +242,11 @@ function nodeMatters(node: Node | undefined, old: Node | undefined): boolean {
 
 function podMatters(pod: Pod | undefined, old: Pod | undefined): boolean {
   if (pod === undefined || old === undefined) return true;
-  return pod.spec.nodeName !== old.spec.nodeName || isPodFinished(pod) !== isPodFinished(old) || pod.metadata.uid !== old.metadata.uid;
+  return (
+    pod.spec.nodeName !== old.spec.nodeName ||
+    isPodFinished(pod) !== isPodFinished(old) ||
+    pod.metadata.uid !== old.metadata.uid
+  );
 }
 
 function nodeOfPod(pod: Pod): string[] {
@@ -224,5 +267,6 @@ function* nodesOfAttachment({ spec }: VolumeAttachment, view: View): Iterable<st
 function* nodesUsing(view: View, claim: { namespace?: string; name?: string } | undefined): Iterable<string> {
   if (claim?.name === undefined) return;
   for (const pod of view.list(pods, claim.namespace))
-    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claim.name)) yield pod.spec.nodeName;
+    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claim.name))
+      yield pod.spec.nodeName;
 }

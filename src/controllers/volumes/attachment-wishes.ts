@@ -30,7 +30,8 @@ export function wishesOf(view: View, nodeName: string): Map<string, Wish> {
     for (const claimName of claimsOfPod(pod)) {
       const claim = view.get(persistentVolumeClaims, pod.metadata.namespace, claimName);
       const volume = view.get(persistentVolumes, undefined, claim?.spec.volumeName ?? "");
-      if (claim === undefined || volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid) continue;
+      if (claim === undefined || volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid)
+        continue;
       const { csi } = volume.spec;
       // A driver without a CSIDriver is taken to need it, as upstream does.
       if (csi && view.get(csiDrivers, undefined, csi.driver)?.spec.attachRequired === false) continue;
@@ -47,7 +48,9 @@ export function uniqueNameOf({ spec }: PersistentVolume): string | undefined {
 
 /** Whether it may have volumes that are attached. */
 export function mayNeedAttachment(pod: Pod): boolean {
-  return (pod.spec.volumes ?? []).some((each) => each.persistentVolumeClaim ?? each.ephemeral ?? diskName(each));
+  return (pod.spec.volumes ?? []).some(
+    (each) => each.persistentVolumeClaim ?? each.ephemeral ?? diskName(each),
+  );
 }
 
 /** An inline volume has no access modes. */

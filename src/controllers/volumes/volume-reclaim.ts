@@ -43,6 +43,8 @@ export function* reclaim(volume: PersistentVolume, nowMs: number): Plan {
   if (policy !== "Delete") return;
   const provisioner = volume.metadata.annotations?.[provisionedBy] ?? "";
   if (provisioner !== "" && !provisioner.startsWith("kubernetes.io/")) return;
+  // Also one that was written by hand is its driver's to delete.
+  if (volume.spec.csi !== undefined) return;
   const problem = whyNotDeletable(volume);
   if (problem === undefined) yield* remove(persistentVolumes, released);
   else yield* fail(released, "VolumeFailedDelete", problem, nowMs);
@@ -54,7 +56,7 @@ function whyNotDeletable({ metadata, spec }: PersistentVolume): string | undefin
     if (/\/tmp\/.+/.test(path)) return undefined;
     return `host_path deleter only supports /tmp/.+ but received provided ${path}`;
   }
-  const isKnown = spec.local !== undefined || spec.nfs !== undefined || spec.csi !== undefined;
+  const isKnown = spec.local !== undefined || spec.nfs !== undefined;
   const which = isKnown ? "no deletable volume plugin matched" : "no volume plugin matched";
   return `error getting deleter volume plugin for volume "${metadata.name}": ${which}`;
 }

@@ -23,7 +23,7 @@ const dayMs = 86_400_000;
 export class CsiDrivers implements PluginHandler {
   readonly #context: VolumeContext;
   readonly #signal: AbortSignal;
-  readonly #onRegister: () => void;
+  readonly #onChange: () => void;
   /** The newest of a name counts. */
   #registered: Registered[] = [];
   /** Names of which the API may not have the truth. */
@@ -35,10 +35,11 @@ export class CsiDrivers implements PluginHandler {
   /** By name, for the drivers whose limit of volumes changes. */
   readonly #refreshers = new Map<string, Timer>();
 
-  constructor(context: VolumeContext, signal: AbortSignal, onRegister: () => void) {
+  /** @param onChange a driver has come or gone: `announce` should follow. */
+  constructor(context: VolumeContext, signal: AbortSignal, onChange: () => void) {
     this.#context = context;
     this.#signal = signal;
-    this.#onRegister = onRegister;
+    this.#onChange = onChange;
   }
 
   validate({ name, endpoint, supportedVersions }: Plugin): void {
@@ -54,7 +55,7 @@ export class CsiDrivers implements PluginHandler {
     const entry = { plugin, driver, info: await driver.nodeInfo() };
     this.#registered.push(entry);
     // Volumes can be taken down without the API.
-    this.#onRegister();
+    this.#onChange();
     await this.#hasNode.promise;
     await this.#announce(plugin.name);
     this.#watchLimit(plugin.name);
@@ -63,7 +64,9 @@ export class CsiDrivers implements PluginHandler {
   async deregister(plugin: Plugin): Promise<void> {
     this.#registered = this.#registered.filter((each) => each.plugin !== plugin);
     this.#watchLimit(plugin.name);
-    await this.#announce(plugin.name);
+    // Not awaited: its successor can take volumes down while the API is away.
+    this.#unannounced.add(plugin.name);
+    this.#onChange();
   }
 
   /** Throws in upstream's words. */

@@ -2,7 +2,6 @@
 import type { SecretReference } from "kubernetes-types/core/v1.js";
 import { codeOf, errorText } from "#client/grpc.ts";
 import { csiVolumeName } from "#kinds/core/attachable-volumes.ts";
-import { readSecret } from "../context.ts";
 import type { VolumeContext } from "../context.ts";
 import { sha256 } from "../layout.ts";
 import { volumeAttachments } from "../objects.ts";
@@ -92,7 +91,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       publishContext: await this.#publishContext(use),
       stagingTargetPath,
       volumeCapability: volumeCapability(use, can),
-      secrets: await this.#secret("NodeStageSecretRef", source.nodeStageSecretRef),
+      secrets: await secretOf(use, "NodeStageSecretRef", source.nodeStageSecretRef),
       volumeContext: source.volumeAttributes,
     };
     await use.begin();
@@ -116,11 +115,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     if (objection)
       throw new Error(`${this.name}: mounter.SetupAt failed to check volume lifecycle mode: ${objection}`);
     const can = await driver.capabilities();
-    const reference = source.nodePublishSecretRef && {
-      namespace: pod.metadata.namespace ?? "",
-      ...source.nodePublishSecretRef,
-    };
-    const secrets = await this.#secret("NodePublishSecretRef", reference);
+    const secrets = await secretOf(use, "NodePublishSecretRef", source.nodePublishSecretRef);
     const volumeContext = { ...source.volumeAttributes, ...(settings?.podInfoOnMount && podInfo(pod, spec)) };
     Object.assign(
       settings?.serviceAccountTokenInSecrets ? secrets : volumeContext,
@@ -182,17 +177,19 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       capacityRange: { requiredBytes },
       stagingTargetPath: can.has("STAGE_UNSTAGE_VOLUME") ? handle.stagingPath : "",
       volumeCapability: volumeCapability(use, can),
-      secrets: await this.#secret(
+      secrets: await secretOf(
+        use,
         "NodeExpandSecretRef",
         spec.persistent?.volume.spec.csi?.nodeExpandSecretRef,
       ),
     };
     await driver.call("NodeExpandVolume", request).catch((error: unknown) => {
-      const message = `Expander.NodeExpand failed to expand the volume : ${errorText(error)}`;
+      const failure = "Expander.NodeExpand failed to expand the volume";
+      const message = `${failure} : ${errorText(error)}`;
       if (!(error instanceof FinalError)) throw new Error(message, { cause: error });
       const code = codeOf(error.cause) ?? "";
       if (["InvalidArgument", "OutOfRange", "NotFound"].includes(code))
-        throw new ExpansionRefusal("infeasible", message);
+        throw new ExpansionRefusal("infeasible", `${failure} ${error.message}`);
       throw code === "FailedPrecondition" ? new ExpansionRefusal("inUse", message) : new FinalError(message);
     });
   }
@@ -246,15 +243,6 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     return status.attachmentMetadata ?? {};
   }
 
-  async #secret(field: string, reference: SecretReference | undefined): Promise<Record<string, string>> {
-    if (!reference) return {};
-    return readSecret(this.#context.client, reference).catch((cause: unknown) => {
-      const { namespace, name } = reference;
-      const why = `${this.name}: failed to find the secret ${name} in the namespace ${namespace} with error: ${errorText(cause)}`;
-      throw new Error(`fetching ${field} ${namespace}/${name} failed: ${why}`, { cause });
-    });
-  }
-
   async #tokens(pod: Pod, settings: Settings): Promise<Record<string, string>> {
     if (!settings?.tokenRequests?.length) return {};
     const tokens = settings.tokenRequests.map(async (request) => [
@@ -267,6 +255,21 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       ),
     };
   }
+}
+
+async function secretOf(
+  use: Use,
+  field: string,
+  reference: SecretReference | undefined,
+): Promise<Record<string, string>> {
+  if (!reference) return {};
+  return use.secret(reference).catch((cause: unknown) => {
+    const { namespace = use.pod.metadata.namespace, name } = reference;
+    const why = `failed to find the secret ${name} in the namespace ${namespace} with error: ${errorText(cause)}`;
+    throw new Error(`fetching ${field} ${namespace}/${name} failed: ${files.csiPluginName}: ${why}`, {
+      cause,
+    });
+  });
 }
 
 function isAttached(spec: VolumeSpec, settings: Settings): boolean {

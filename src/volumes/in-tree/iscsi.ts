@@ -1,9 +1,7 @@
 /** Disks over iSCSI, by the host's open-iscsi. All LUNs of a target share its sessions, which end with the last of them. */
 import type { ISCSIPersistentVolumeSource as Source } from "kubernetes-types/core/v1.js";
 import { errorText } from "#client/grpc.ts";
-import type { Client } from "#client/types.ts";
 import { iscsiVolumeName } from "#kinds/core/attachable-volumes.ts";
-import { readSecret } from "../context.ts";
 import { sha256 } from "../layout.ts";
 import type { VolumeLayout } from "../layout.ts";
 import { readRecords } from "../records.ts";
@@ -15,7 +13,7 @@ const name = "kubernetes.io/iscsi";
 /** Exit statuses of iscsiadm. */
 const [sessionExists, nothingFound] = [15, 21];
 
-export function iscsi(layout: VolumeLayout, client: Client, disks = new ScsiDisks()): Transport<Source> {
+export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<Source> {
   /** By target, the end of its queue: no login meets a logout. */
   const turns = new Map<string, Promise<unknown>>();
   /** Unique names of disks that are gone, though their records may not say so yet. */
@@ -40,9 +38,7 @@ export function iscsi(layout: VolumeLayout, client: Client, disks = new ScsiDisk
     sourceOf: ({ inline, persistent }) => persistent?.volume.spec.iscsi ?? inline?.iscsi,
     uniqueName: iscsiVolumeName,
     async connect(source, use) {
-      const { secretRef } = source;
-      const namespace = secretRef?.namespace || use.pod.metadata.namespace;
-      const secret = secretRef ? await readSecret(client, { ...secretRef, namespace }) : {};
+      const secret = source.secretRef ? await use.secret(source.secretRef) : {};
       const settings = await iscsiadm("iface", "-I", source.iscsiInterface || "default", "-o", "show");
       await use.begin();
       gone.delete(iscsiVolumeName(source));

@@ -1,5 +1,5 @@
 /** The plugins that need no driver. */
-import type { VolumeContext } from "../context.ts";
+import type { VolumeLayout } from "../layout.ts";
 import type { VolumePlugin } from "../plugin.ts";
 import { diskPlugin } from "./disk-plugin.ts";
 import { fibreChannel } from "./fibre-channel.ts";
@@ -8,12 +8,12 @@ import { iscsi } from "./iscsi.ts";
 import { localPlugin } from "./local.ts";
 import { nfsPlugin } from "./nfs.ts";
 
-export function inTreePlugins({ layout, client }: VolumeContext): VolumePlugin[] {
+export function inTreePlugins(layout: VolumeLayout): VolumePlugin[] {
   return [
     localPlugin(layout),
     hostPathPlugin,
     nfsPlugin(layout),
-    diskPlugin(layout, iscsi(layout, client)),
+    diskPlugin(layout, iscsi(layout)),
     diskPlugin(layout, fibreChannel()),
   ];
 }

@@ -1,0 +1,165 @@
+/**
+ * A CSI driver over directories and loop devices, with its registrar. It keeps nothing in memory, so it may be restarted at
+ * any time, and it notes what a node does against the specification. As a program: `node driver.ts OPTIONS_AS_JSON`.
+ */
+import { existsSync } from "node:fs";
+import { mkdir, rm, rmdir, statfs, truncate, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { serveOnSocket, serveRegistrar } from "#plugins/plugin-server.test-suite.ts";
+import { nodeService } from "#volumes/csi/driver.ts";
+import { isMounted, readMountTable } from "#volumes/mounts.ts";
+import { must } from "../harness.ts";
+
+export interface DriverOptions {
+  name: string;
+  kubeletDir: string;
+  /** Has a directory for each volume, or an image if it has an fsType or is a block volume. */
+  storeDir: string;
+  /** Default: staging, statistics and expansion. */
+  capabilities?: string[];
+  info?: { maxVolumesPerNode?: number; accessibleTopology?: { segments: Record<string, string> } };
+}
+
+export interface Request {
+  volumeId: string;
+  stagingTargetPath: string;
+  targetPath: string;
+  volumePath: string;
+  readonly: boolean;
+  volumeCapability: { block?: object; mount?: { fsType: string; mountFlags: string[] } };
+  volumeContext: Record<string, string>;
+  secrets: Record<string, string>;
+  capacityRange: { requiredBytes: number };
+}
+
+/** Stands in for a call. `proceed` does what the driver would have done. */
+export type Fault = (request: Request, proceed: () => Promise<unknown>) => unknown;
+
+export interface TestDriver {
+  /** Those about volumes, but for statistics, in the order of their arrival. */
+  calls: { method: string; request: Request }[];
+  /** By method. */
+  faults: Map<string, Fault>;
+  violations: string[];
+  /** Leaves its mounts. Running calls fail. */
+  close(): Promise<void>;
+}
+
+export const imageBytes = 8 << 20;
+
+export async function startDriver(options: DriverOptions): Promise<TestDriver> {
+  const {
+    name,
+    kubeletDir,
+    capabilities = ["STAGE_UNSTAGE_VOLUME", "GET_VOLUME_STATS", "EXPAND_VOLUME"],
+  } = options;
+  const driver: Omit<TestDriver, "close"> = { calls: [], faults: new Map(), violations: [] };
+  const busy = new Set<string>();
+  const watched = Object.entries(operations(options, driver.violations)).map(([method, operate]) => {
+    const serve = async (request: Request) => {
+      driver.calls.push({ method, request });
+      if (busy.has(request.volumeId))
+        driver.violations.push(`${method} while ${request.volumeId} is being worked on`);
+      busy.add(request.volumeId);
+      try {
+        return await (driver.faults.get(method) ?? operate)(request, () => operate(request));
+      } finally {
+        busy.delete(request.volumeId);
+      }
+    };
+    return [method, serve] as const;
+  });
+  const endpoint = join(kubeletDir, "plugins", name, "csi.sock");
+  const registry = join(kubeletDir, "plugins_registry");
+  for (const directory of [dirname(endpoint), registry, options.storeDir])
+    await mkdir(directory, { recursive: true });
+  const server = await serveOnSocket(endpoint, nodeService, {
+    ...Object.fromEntries(watched),
+    NodeGetCapabilities: () => ({ capabilities: capabilities.map((type) => ({ rpc: { type } })) }),
+    NodeGetInfo: () => ({ nodeId: `id-of-${name}`, ...options.info }),
+    async NodeGetVolumeStats({ volumePath }: Request) {
+      const { bsize, blocks, bfree } = await statfs(volumePath);
+      return { usage: [{ unit: "BYTES", total: blocks * bsize, used: (blocks - bfree) * bsize }] };
+    },
+  });
+  const plugin = { type: "CSIPlugin", name, endpoint, supportedVersions: ["1.0.0"] };
+  const registrar = await serveRegistrar(join(registry, `${name}-reg.sock`), plugin);
+  return { ...driver, close: () => server.close().then(() => registrar.close()) };
+}
+
+/** To be thrown by a fault. */
+export function rpcError(code: number, message: string): Error {
+  return Object.assign(new Error(message), { code });
+}
+
+function operations(
+  { storeDir }: DriverOptions,
+  violations: string[],
+): Record<string, (request: Request) => Promise<unknown>> {
+  const image = ({ volumeId }: Request) => join(storeDir, `${volumeId}.img`);
+  const loopOf = async (request: Request) =>
+    existsSync(image(request)) ? (await must("losetup", ["-nO", "NAME", "-j", image(request)])).trim() : "";
+  const directory = async ({ volumeId }: Request) => {
+    await mkdir(join(storeDir, volumeId), { recursive: true });
+    return join(storeDir, volumeId);
+  };
+  const unmount = async (path: string) => (await isMounted(path)) && must("umount", [path]);
+  return {
+    async NodeStageVolume(request) {
+      const {
+        stagingTargetPath: path,
+        volumeCapability: { block, mount },
+      } = request;
+      if (!existsSync(path)) violations.push(`${path} does not exist`);
+      if (await isMounted(path)) return;
+      if (!block && !mount?.fsType)
+        return void (await must("mount", ["--bind", await directory(request), path]));
+      if (!existsSync(image(request))) {
+        await must("truncate", ["-s", String(imageBytes), `${image(request)}.new`]);
+        if (mount) await must(`mkfs.${mount.fsType}`, [`${image(request)}.new`]);
+        await must("mv", [`${image(request)}.new`, image(request)]);
+      }
+      const loop =
+        (await loopOf(request)) || (await must("losetup", ["--find", "--show", image(request)])).trim();
+      if (mount) await must("mount", ["-o", ["defaults", ...mount.mountFlags].join(), loop, path]);
+    },
+    async NodePublishVolume(request) {
+      const {
+        stagingTargetPath: staged,
+        targetPath: path,
+        volumeCapability: { block },
+      } = request;
+      if (!existsSync(dirname(path))) violations.push(`the parent of ${path} does not exist`);
+      const source = block ? await loopOf(request) : staged || (await directory(request));
+      if (block ? source === "" : staged !== "" && !(await isMounted(staged)))
+        violations.push(`${request.volumeId} is not staged`);
+      if (await isMounted(path)) return;
+      await (block ? writeFile(path, "") : mkdir(path, { recursive: true }));
+      await must("mount", ["-o", request.readonly ? "bind,ro" : "bind", source, path]);
+    },
+    async NodeUnpublishVolume({ targetPath }) {
+      await unmount(targetPath);
+      await rmdir(targetPath).catch(() => rm(targetPath, { force: true }));
+    },
+    async NodeUnstageVolume(request) {
+      const { volumeId, stagingTargetPath } = request;
+      if ((await readMountTable()).some(({ point }) => point.endsWith(`/${volumeId}/mount`)))
+        violations.push(`${volumeId} is still published`);
+      await unmount(stagingTargetPath);
+      const loop = await loopOf(request);
+      if (loop) await must("losetup", ["--detach", loop]);
+    },
+    /** Only the device: growing a mounted file system takes a capability that test machines lack. */
+    async NodeExpandVolume(request) {
+      const loop = await loopOf(request);
+      if (!loop) return;
+      await truncate(image(request), request.capacityRange.requiredBytes);
+      await must("losetup", ["--set-capacity", loop]);
+    },
+  };
+}
+
+if (import.meta.main) {
+  const driver = await startDriver(JSON.parse(process.argv[2] ?? "") as DriverOptions);
+  process.once("SIGTERM", () => void driver.close().then(() => process.exit(driver.violations.length)));
+}

@@ -1,0 +1,231 @@
+/** What a test of volumes works with: a namespace, a driver of the same name with its attacher, volumes and pods. */
+import { join } from "node:path";
+import type * as core from "kubernetes-types/core/v1.js";
+import { demoImageName } from "#agent/images/images.ts";
+import { nodes, pods, serviceAccounts } from "#agent/types.ts";
+import type { Node, Pod } from "#agent/types.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import {
+  claims,
+  csiDrivers,
+  csiNodes,
+  persistentVolumes,
+  unlessMissing,
+  volumeAttachments,
+} from "#volumes/objects.ts";
+import type { Claim, CsiNode, VolumeAttachment } from "#volumes/objects.ts";
+import { quiet } from "../containers.ts";
+import { must, waitFor } from "../harness.ts";
+import { nodeName } from "../pods/scratch-node.ts";
+import type { ScratchNode } from "../pods/scratch-node.ts";
+import { startDriver } from "./driver.ts";
+import type { DriverOptions, TestDriver } from "./driver.ts";
+
+const resource = (plural: string) => ({ group: "", version: "v1", plural });
+
+export class Scene implements AsyncDisposable {
+  /** Of the namespace and of the driver. */
+  readonly name: string;
+  readonly node: ScratchNode;
+  readonly client: Client;
+  readonly kubeletDir: string;
+  readonly stack = new AsyncDisposableStack();
+
+  constructor(node: ScratchNode, kubeletDir: string, name: string) {
+    this.node = node;
+    this.client = node.client;
+    this.kubeletDir = kubeletDir;
+    this.name = name;
+  }
+
+  get storeDir(): string {
+    return join(this.node.directory, "store", this.name);
+  }
+
+  /** `settings`: of the CSIDriver. Undefined: there is none. */
+  async open(settings?: object): Promise<this> {
+    const { client, name } = this;
+    await client.create(resource("namespaces"), { metadata: { name } });
+    if (settings)
+      await client.create(csiDrivers, { metadata: { name }, spec: { attachRequired: false, ...settings } });
+    await waitFor("the ServiceAccount", () => client.get(serviceAccounts, name, "default"));
+    return this;
+  }
+
+  /** Resolves once it has registered. */
+  async driver(options: Partial<DriverOptions> = {}): Promise<TestDriver> {
+    const { name, kubeletDir, storeDir } = this;
+    const driver = await startDriver({ name, kubeletDir, storeDir, ...options });
+    this.stack.defer(() => driver.close());
+    await waitFor(`the registration of ${name}`, () => this.registration());
+    return driver;
+  }
+
+  async registration() {
+    const { spec } = await this.client.get<CsiNode>(csiNodes, undefined, nodeName);
+    return spec.drivers?.find(({ name }) => name === this.name);
+  }
+
+  /** Answers each VolumeAttachment of the driver with this status. */
+  attach(status: object = { attached: true, attachmentMetadata: { lun: "7" } }): void {
+    const { client } = this;
+    const informer = createInformer<VolumeAttachment>({
+      client,
+      resource: volumeAttachments,
+      clock: systemClock,
+      logger: quiet,
+    });
+    this.stack.defer(() => informer.stop());
+    informer.onChange((object, old) => {
+      if (old || (object?.["spec"] as { attacher: string } | undefined)?.attacher !== this.name) return;
+      void client.patch(
+        volumeAttachments,
+        undefined,
+        object!.metadata.name!,
+        "merge",
+        { status },
+        { subresource: "status" },
+      );
+    });
+  }
+
+  /** A PersistentVolume, by default the driver's, and a claim that is bound to it. Both are named NAMESPACE-`suffix`. */
+  async claim(
+    suffix: string,
+    more: Partial<Omit<core.PersistentVolumeSpec, "csi">> & { csi?: object | null } = {},
+  ): Promise<string> {
+    const name = `${this.name}-${suffix}`;
+    const { accessModes = ["ReadWriteOnce"], volumeMode } = more;
+    const shared = { accessModes, volumeMode, storageClassName: "growing" };
+    const csi = more.csi === null ? undefined : { driver: this.name, volumeHandle: name, ...more.csi };
+    const [size, claimRef] = [{ storage: "8Mi" }, { namespace: this.name, name }];
+    await this.client.create(persistentVolumes, {
+      metadata: { name },
+      spec: { ...shared, capacity: size, claimRef, ...more, csi },
+    });
+    const spec = { ...shared, volumeName: name, resources: { requests: size } };
+    await this.client.create(claims, { metadata: claimRef, spec });
+    await waitFor("the binding", async () => (await this.claimStatus(name)).phase === "Bound");
+    return name;
+  }
+
+  async claimStatus(name: string): Promise<core.PersistentVolumeClaimStatus> {
+    return (await this.client.get<Claim>(claims, this.name, name)).status ?? {};
+  }
+
+  /** What a resizer leaves to the node. The pod is changed too, which has a kubelet look. */
+  async grow(claimName: string, storage: string): Promise<void> {
+    await this.client.patch(persistentVolumes, undefined, claimName, "merge", {
+      spec: { capacity: { storage } },
+    });
+    const status = {
+      allocatedResources: { storage },
+      allocatedResourceStatuses: { storage: "NodeResizePending" },
+      conditions: [{ type: "FileSystemResizePending", status: "True" }],
+    };
+    await this.client.patch(claims, this.name, claimName, "merge", { status }, { subresource: "status" });
+    for (const { metadata } of (await this.client.list(pods, { namespace: this.name })).items)
+      await this.client.patch(pods, this.name, metadata.name!, "merge", {
+        metadata: { annotations: { storage } },
+      });
+  }
+
+  /** Its volume "data" is at /data. `source`: of the volume, or the name of a claim. */
+  create(
+    name: string,
+    source: string | object,
+    spec: Partial<core.PodSpec> = {},
+    container: Partial<core.Container> = {},
+  ): Promise<Pod> {
+    const volume = typeof source === "string" ? { persistentVolumeClaim: { claimName: source } } : source;
+    const main = {
+      name: "main",
+      image: demoImageName,
+      imagePullPolicy: "Never",
+      command: ["sh", "-c", "trap exit TERM; sleep 3600 & wait"],
+      ...(container.volumeDevices ? {} : { volumeMounts: [{ name: "data", mountPath: "/data" }] }),
+      ...container,
+    };
+    const usual = {
+      nodeName,
+      hostNetwork: true,
+      automountServiceAccountToken: false,
+      terminationGracePeriodSeconds: 1,
+    };
+    return this.client.create<Pod>(pods, {
+      metadata: { name, namespace: this.name },
+      spec: { ...usual, containers: [main], volumes: [{ name: "data", ...volume }], ...spec },
+    });
+  }
+
+  async start(...given: Parameters<Scene["create"]>): Promise<Pod> {
+    await this.create(...given);
+    return this.running(given[0]);
+  }
+
+  pod(name: string): Promise<Pod> {
+    return this.client.get<Pod>(pods, this.name, name);
+  }
+
+  running(name: string): Promise<Pod> {
+    return waitFor(`${this.name}/${name} runs`, async () => {
+      const pod = await this.pod(name);
+      if (pod.status?.containerStatuses?.[0]?.state?.running) return pod;
+      throw new Error((await this.events(name)).join("\n"));
+    });
+  }
+
+  /** Both streams. */
+  async sh(name: string, script: string): Promise<string> {
+    const id = (await this.pod(name)).status?.containerStatuses?.[0]?.containerID?.split("//")[1] ?? "";
+    const { stdout, stderr } = await this.node.runtime.execSync(id, ["sh", "-c", script], 0);
+    return `${stdout.toString()}${stderr.toString()}`.trim();
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.client.delete(pods, this.name, name).catch(unlessMissing);
+    await waitFor(`${this.name}/${name} has gone`, async () => !(await this.pod(name).catch(unlessMissing)));
+  }
+
+  /** Of the pod or claim with this name, as "Warning FailedMount: ...". */
+  async events(name: string): Promise<string[]> {
+    type Event = KubeObject & Pick<core.Event, "type" | "reason" | "message">;
+    const options = { namespace: this.name, fieldSelector: `involvedObject.name=${name}` };
+    const { items } = await this.client.list<Event>(resource("events"), options);
+    return items.map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
+  }
+
+  event(name: string, pattern: RegExp): Promise<string> {
+    return waitFor(`an event ${pattern} of ${this.name}/${name}`, async () => {
+      const events = await this.events(name);
+      return events.find((each) => pattern.test(each)) ?? Promise.reject(new Error(events.join("\n")));
+    });
+  }
+
+  /** Of this driver. */
+  async inUse(): Promise<string[]> {
+    const { status } = await this.client.get<Node>(nodes, undefined, nodeName);
+    return (status?.volumesInUse ?? []).filter((each) => each.includes(`/${this.name}^`));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stack.disposeAsync();
+    // They are the whole machine's.
+    for (const line of (await must("losetup", ["--raw", "-nO", "NAME,BACK-FILE"])).split("\n"))
+      if (line.includes(` ${this.storeDir}/`)) await must("losetup", ["--detach", line.split(" ")[0]!]);
+  }
+}
+
+export function methodsOf({ calls }: TestDriver): string[] {
+  return calls.map(({ method }) => method.replace(/^Node|Volume$/g, ""));
+}
+
+export function called(driver: TestDriver, method: string, times = 1): Promise<boolean> {
+  return waitFor(
+    `${method} ${times} times`,
+    () => methodsOf(driver).filter((each) => each === method).length >= times,
+  );
+}

@@ -1,0 +1,121 @@
+/** iSCSI and Fibre Channel against a directory that plays /dev and /sys, and an iscsiadm that keeps a diary. */
+import assert from "node:assert/strict";
+import { mkdir, mkdtemp, readFile, realpath, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { iscsiVolumeName } from "#kinds/core/attachable-volumes.ts";
+import { VolumeLayout } from "../layout.ts";
+import type { Use } from "../plugin.ts";
+import { writeRecord } from "../records.ts";
+import { fibreChannel } from "./fibre-channel.ts";
+import { iscsi } from "./iscsi.ts";
+import { ScsiDisks } from "./scsi.ts";
+
+const iqn = "iqn.2020-01.test:a";
+const secret = { "node.session.auth.username": "me", "node.session.auth.password": "hush" };
+const use = { begin: async () => undefined, secret: async () => secret } as unknown as Use;
+
+test("a target's session begins with CHAP, and ends with the last of its disks", async (t) => {
+  const { root, layout, disks, plug, diary } = await machine(t);
+  const transport = iscsi(layout, disks);
+  const luns = [1, 10].map((lun) => ({
+    targetPortal: "192.0.2.9",
+    iqn,
+    lun,
+    chapAuthSession: true,
+    secretRef: {},
+  }));
+  for (const source of luns) {
+    await plug(`sd${source.lun}`, `by-path/ip-192.0.2.9:3260-iscsi-${iqn}-lun-${source.lun}`);
+    const record = {
+      uniqueName: iscsiVolumeName(source),
+      plugin: transport.name,
+      handle: { source },
+      users: {},
+    };
+    await writeRecord(layout.records, { ...record, isInUse: true, mayBeStaged: true });
+  }
+  await transport.connect(luns[0]!, use);
+  const node = `node -p 192.0.2.9:3260 -T ${iqn} -I default`;
+  assert.deepEqual(
+    (await diary()).filter((line) => line.startsWith(node)).map((line) => line.slice(node.length + 1)),
+    [
+      "-o update -n node.session.auth.authmethod -v CHAP",
+      "-o update -n node.session.auth.username -v me",
+      "-o update -n node.session.auth.password -v hush",
+      "-o update -n node.startup -v manual",
+      "--login",
+      "--rescan",
+    ],
+  );
+  assert.equal(await transport.find(luns[0]!), join(root, "dev/sd1"));
+  await transport.disconnect(luns[0]!);
+  assert.deepEqual(await diary(), []);
+  assert.equal(await readFile(join(root, "sys/block/sd1/device/delete"), "utf8"), "1\n");
+  await transport.disconnect(luns[1]!);
+  assert.deepEqual(await diary(), [`${node} --logout`, `${node} -o delete`]);
+});
+
+test("a failure names no password", async (t) => {
+  const { layout, disks } = await machine(t, "*hush*");
+  const source = { targetPortal: "192.0.2.9", iqn, lun: 1, chapAuthSession: true, secretRef: {} };
+  await assert.rejects(iscsi(layout, disks).connect(source, use), {
+    message: `failed to get any path for iscsi disk, last err seen:\niscsi: failed to update node key "node.session.auth.password": exit status 7`,
+  });
+});
+
+test("a disk with several paths is used by its multipath device, and not by a volume group on it", async (t) => {
+  const { root, disks, plug, put } = await machine(t);
+  const transport = fibreChannel(disks);
+  await plug("sda", "by-path/pci-0000:41:00.0-fc-0x50aa-lun-2");
+  await plug("sdb", "by-path/pci-0000:41:00.1-fc-0x50bb-lun-2");
+  await plug("sdc", "by-id/scsi-36001_x");
+  for (const [disk, holder, uuid] of [
+    ["sdb", "dm-0", "mpath-1"],
+    ["sdc", "dm-1", "LVM-1"],
+  ] as const) {
+    await put(`sys/block/${disk}/holders/${holder}`, "");
+    await put(`sys/block/${holder}/dm/uuid`, uuid);
+  }
+  assert.equal(await transport.find({ targetWWNs: ["50AA", "50BB"], lun: 2 }), join(root, "dev/dm-0"));
+  assert.equal(await transport.find({ wwids: ["36001 x"] }), join(root, "dev/sdc"));
+  await assert.rejects(transport.connect({ targetWWNs: ["50aa"], lun: 20 }, use), /no fc disk found/);
+});
+
+/** `refused`: a shell's pattern for the commands that fail. */
+async function machine(t: TestContext, refused = "none") {
+  const root = await realpath(await mkdtemp(join(tmpdir(), "disks-")));
+  const { PATH } = process.env;
+  process.env["PATH"] = `${root}/bin:${PATH}`;
+  t.after(async () => {
+    process.env["PATH"] = PATH;
+    await rm(root, { recursive: true });
+  });
+  const put = async (path: string, text: string) => {
+    await mkdir(dirname(join(root, path)), { recursive: true });
+    await writeFile(join(root, path), text, { mode: 0o755 });
+  };
+  await put(
+    "bin/iscsiadm",
+    `#!/bin/sh\nshift; echo "$*" | tee -a ${root}/diary; case "$*" in ${refused}) exit 7; esac`,
+  );
+  return {
+    root,
+    put,
+    layout: new VolumeLayout(root, root),
+    disks: new ScsiDisks(root),
+    plug: async (disk: string, link: string) => {
+      for (const path of [`dev/${disk}`, `sys/block/${disk}/device/delete`]) await put(path, "");
+      await mkdir(dirname(join(root, "dev/disk", link)), { recursive: true });
+      await symlink(`../../${disk}`, join(root, "dev/disk", link));
+    },
+    /** The commands since the last look. */
+    diary: async () => {
+      const text = await readFile(join(root, "diary"), "utf8");
+      await put("diary", "");
+      return text.split("\n").filter((line) => line !== "");
+    },
+  };
+}

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { PodSecurityContext, SELinuxOptions } from "kubernetes-types/core/v1.js";
+import { contextOption } from "./selinux.ts";
+
+function optionOf(mode: string, securityContext: PodSecurityContext, ...own: SELinuxOptions[]) {
+  const containers = [undefined, ...own].map((seLinuxOptions, index) => ({
+    name: `c${index}`,
+    volumeMounts: [{ name: "data", mountPath: "/data" }],
+    ...(seLinuxOptions && { securityContext: { seLinuxOptions } }),
+  }));
+  const persistent = {
+    claim: { metadata: {}, spec: {} },
+    volume: { metadata: {}, spec: { accessModes: [mode] } },
+  };
+  const spec = { name: "pv", persistent, isBlock: false, readOnly: false };
+  return contextOption({ metadata: {}, spec: { securityContext, containers } }, "data", spec);
+}
+
+const seLinuxOptions = { level: "s0:c1,c2" };
+
+test("a volume of one pod is mounted with its label, unless the pod has none or wants its files labelled", () => {
+  assert.equal(
+    optionOf("ReadWriteOncePod", { seLinuxOptions }),
+    'context="system_u:object_r:container_file_t:s0:c1,c2"',
+  );
+  assert.equal(optionOf("ReadWriteOnce", { seLinuxOptions }), undefined);
+  assert.equal(optionOf("ReadWriteOncePod", {}), undefined);
+  assert.equal(optionOf("ReadWriteOncePod", { seLinuxOptions, seLinuxChangePolicy: "Recursive" }), undefined);
+});
+
+test("two labels, and a level that would bring other options, are refused", () => {
+  assert.throws(
+    () => optionOf("ReadWriteOncePod", { seLinuxOptions }, { level: "s0" }),
+    /two different SELinux contexts/,
+  );
+  assert.throws(
+    () => optionOf("ReadWriteOncePod", { seLinuxOptions: { level: 's0",suid,"' } }),
+    /failed to construct/,
+  );
+});
