@@ -116,6 +116,7 @@ taints: [gpu=a100:NoSchedule]
       "eviction",
       "image-collection",
       "image-sharing",
+      "loadbalancer",
       "metrics",
       "storage",
     ]);
@@ -154,6 +155,7 @@ taints: [gpu=a100:NoSchedule]
       "eviction",
       "image-collection",
       "image-sharing",
+      "loadbalancer",
       "storage",
     ]);
     assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");

@@ -25,6 +25,8 @@ const missing = [
   ...(findProgram("openssl") === undefined ? ["openssl"] : []),
   ...(findProgram("mkfs.xfs") === undefined ? ["xfsprogs"] : []),
   ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),
+  ...(findProgram("wg") === undefined ? ["wireguard-tools"] : []),
+  ...(findProgram("wireguard-go") === undefined ? ["wireguard-go"] : []),
   ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
 ];
 if (missing.length === 0) console.log("all packages for the end-to-end tests are there");

@@ -193,4 +193,15 @@ function besideOthers(machine: Machine, node: NodeOnMachine): void {
       "active\nactive\n1",
     );
   });
+
+  test("a cluster with encrypted links has the kernel's WireGuard, and reset takes it away", async () => {
+    await machine.must(`${install} wireguard-tools; ${trivet} up --wireguard`);
+    assert.match(await machine.must("ip -details link show trivet-wg"), /^ +wireguard /m);
+    assert.match(await machine.must("ip link show trivet0"), /mtu 1370/);
+    const key = await machine.must("wg show trivet-wg public-key");
+    await machine.must(`${trivet} certs --renew`);
+    await waitFor("a new key", async () => (await machine.must("wg show trivet-wg public-key")) !== key);
+    await machine.must(`${trivet} reset --yes`);
+    assert.equal(await node.traces(), "");
+  });
 }

@@ -38,6 +38,17 @@ export class ApiBearer {
     this.#reconciler.trigger();
   }
 
+  /** For `trivet status`. */
+  notes(): string[] {
+    if (this.#view === undefined) return [];
+    const { address } = this.#view;
+    const bearer = this.#elect();
+    const place = bearer === undefined ? "which is in no subnet of this node" : `on ${bearer}`;
+    return [
+      `API address: ${address}, ${this.#view.isReady ? place : "which no node has without a majority"}`,
+    ];
+  }
+
   /** Gives the address up. */
   async close(): Promise<void> {
     await this.#reconciler.close();
@@ -45,11 +56,15 @@ export class ApiBearer {
     holder.hold([]);
   }
 
+  #elect(): string | undefined {
+    const { address, members } = this.#view!;
+    const link = linkOf(readLinks(), address);
+    return link && apiBearer(apiCandidates(members, link, this.#self.address));
+  }
+
   #reconcile(): void {
     const { address, isReady, members } = this.#view!;
-    const link = linkOf(readLinks(), address);
-    const candidates = link === undefined ? [] : apiCandidates(members, link, this.#self.address);
-    const isElected = isReady && apiBearer(candidates) === this.#self.name;
+    const isElected = isReady && this.#elect() === this.#self.name;
     const hasNews = this.#holder.hold(isElected ? [{ address, lifetimeSeconds }] : []);
     // A member that comes back may have answered for the address meanwhile.
     const presence = members.map(({ online }) => online).join();

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { listenersIn } from "./listeners.ts";
+import { Listeners, listenersIn } from "./listeners.ts";
 
 const table = (...rows: string[]) =>
   [
@@ -23,4 +26,16 @@ test("a port is a program's where it waits at any address or at the node's", () 
     `00000000000000000000000001000000:0143 ${none}:0000 07`,
   );
   assert.deepEqual(listenersIn(udp, "UDP", ["2001:db8::7"]), ["123/UDP", "53/UDP"]);
+});
+
+test("a port stays a program's for a while after it has ended, also across a restart of the node", async () => {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const port = `${(server.address() as AddressInfo).port}/TCP`;
+  const listeners = new Listeners(["1/UDP"]);
+  const busyAt = (nowMs: number) => listeners.among([port, "1/UDP", "2/UDP"], ["127.0.0.1"], nowMs);
+  assert.deepEqual(await busyAt(0), [port, "1/UDP"]);
+  await once(server.close(), "close");
+  assert.deepEqual(await busyAt(30_000), [port]);
+  assert.deepEqual(await busyAt(60_000), []);
 });

@@ -8,8 +8,30 @@ import { addressText } from "#network/kernel/addresses.ts";
 /** TCP_LISTEN, and TCP_CLOSE, which a UDP socket without a peer has. */
 const waitingStates = { TCP: "0A", UDP: "07" };
 
-/** As "22/TCP". */
-export async function readListeners(addresses: readonly string[]): Promise<string[]> {
+/** A program that restarts, or that the machine starts after Trivet, is to find its port as it left it. */
+const reservedMs = 20_000;
+
+export class Listeners {
+  /** When each was first seen to be gone; Infinity while it is there. */
+  readonly #goneAtMs: Map<string, number>;
+
+  /** `earlier`: the ports that were busy when the last process looked. */
+  constructor(earlier: readonly string[]) {
+    this.#goneAtMs = new Map(earlier.map((port) => [port, Infinity]));
+  }
+
+  /** Those of these ports, written "22/TCP", that a program has, or had a moment ago. */
+  async among(ports: readonly string[], addresses: readonly string[], nowMs: number): Promise<string[]> {
+    const present = ports.length === 0 ? [] : await readListeners(addresses);
+    return ports.filter((port) => {
+      if (present.includes(port)) this.#goneAtMs.set(port, Infinity);
+      else if (this.#goneAtMs.get(port) === Infinity) this.#goneAtMs.set(port, nowMs);
+      return nowMs - (this.#goneAtMs.get(port) ?? -Infinity) < reservedMs;
+    });
+  }
+}
+
+async function readListeners(addresses: readonly string[]): Promise<string[]> {
   const found: string[][] = [];
   for (const protocol of ["TCP", "UDP"] as const)
     for (const path of ["", "6"].map((suffix) => `/proc/net/${protocol.toLowerCase()}${suffix}`))

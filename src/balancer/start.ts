@@ -17,7 +17,7 @@ import { resources } from "#network/objects.ts";
 import type { EndpointSlice, Node, Service } from "#network/objects.ts";
 import { removeTable } from "#network/ruleset-applier.ts";
 import { isBorrowed, readAddresses, readLinks, returnAddress } from "./link/devices.ts";
-import { readListeners } from "./listeners.ts";
+import { Listeners } from "./listeners.ts";
 import { PoolBearer } from "./pool-bearer.ts";
 import type { PoolView } from "./pool-bearer.ts";
 import { isLocal, poolAddresses, wantedPorts } from "./served.ts";
@@ -59,6 +59,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
   });
   const bearers = () => nodes.list().map(balancing.bearerOf);
   const recorder = createEventRecorder({ client, clock, logger, component: "load-balancer", host: nodeName });
+  let listeners: Listeners | undefined;
   let slices: IndexedInformer<EndpointSlice> | undefined;
 
   const strangers = new Strangers(clock, (found) => {
@@ -77,7 +78,10 @@ export function startBalancer(options: BalancerOptions): Balancer {
       const isNeeded = options.services().length > 0;
       if (isNeeded) writeFileSync(options.markPath, "", { flag: "a" });
       await strangers.lookFor(strangers.list(), bearers());
-      const offer = isNeeded ? JSON.stringify(await makeOffer(node, strangers.list(), options)) : undefined;
+      listeners ??= new Listeners(balancing.offerOf(node)?.busyPorts ?? []);
+      const offer = isNeeded
+        ? JSON.stringify(await makeOffer(node, strangers, listeners, options))
+        : undefined;
       if (offer !== node.metadata.annotations?.[balancing.offerAnnotation]) {
         const metadata = { annotations: { [balancing.offerAnnotation]: offer ?? null } };
         await client.patch(resources.nodes, undefined, nodeName, "merge", { metadata });
@@ -138,19 +142,21 @@ export async function removeBalancer(): Promise<void> {
 
 async function makeOffer(
   node: Node,
-  foreignAddresses: string[],
+  strangers: Strangers,
+  listeners: Listeners,
   options: BalancerOptions,
 ): Promise<balancing.Offer> {
   const links = readLinks();
   const wanted = wantedPorts(options.services());
-  const listeners = wanted.length === 0 ? [] : await readListeners(balancing.bearerOf(node).addresses);
-  const isBusy = (port: string): boolean => options.needsPort(port) || listeners.includes(port);
+  const { addresses } = balancing.bearerOf(node);
+  const listened = await listeners.among(wanted, addresses, options.clock.monotonicMs());
+  const isBusy = (port: string): boolean => options.needsPort(port) || listened.includes(port);
   return {
     subnets: [...new Set(links.flatMap(({ subnets }) => subnets))].sort(),
     macs: [...new Set(links.map(({ mac }) => mac))].sort(),
     freePorts: wanted.filter((port) => !isBusy(port)),
     busyPorts: wanted.filter(isBusy),
-    foreignAddresses,
+    foreignAddresses: strangers.list(),
   };
 }
 

@@ -25,6 +25,7 @@ export interface ServeOptions {
   voters?: number;
   /** As it was typed. */
   podFailover?: string;
+  wireguard?: boolean | undefined;
 }
 
 /** Rooms that the command line may not import: `main` puts them in. */

@@ -23,6 +23,7 @@ export function addServeCommand(program: Command, context: CommandContext): void
     .option("--failure-domain <name>", "its failure domain, where the data directory holds none yet")
     .option("--voters <count>", "how many nodes vote, where the data directory holds none yet", "3")
     .option(...podFailoverFlag)
+    .option("--wireguard", "encrypt all traffic between nodes, where the data directory holds no node yet")
     .option("--no-create", "refuse a data directory that holds no node, instead of making a cluster there")
     .action((flags) =>
       context.hooks.serve({
@@ -35,6 +36,7 @@ export function addServeCommand(program: Command, context: CommandContext): void
         voters: parseVoters(flags.voters),
         ...(flags.etcdApi === undefined ? {} : { etcdApi: flags.etcdApi }),
         podFailover: flags.podFailover,
+        wireguard: flags.wireguard,
         external: flags,
         ...(flags.port === undefined ? {} : { port: Number(flags.port) }),
         ...(flags.serviceCidr === undefined ? {} : { serviceCidr: flags.serviceCidr }),

@@ -29,7 +29,8 @@ export async function waitReady(
   timeoutMs: number,
   report: (reason: string) => void,
   signal?: AbortSignal,
-): Promise<void> {
+  isEnough = (_reason: string) => false,
+): Promise<string> {
   const deadlineMs = performance.now() + timeoutMs;
   let last = "";
   for (;;) {
@@ -37,7 +38,7 @@ export async function waitReady(
     const askedMs = performance.now();
     const reason = await notReadyReason(dataDir);
     signal?.throwIfAborted();
-    if (reason === "") return;
+    if (reason === "" || isEnough(reason)) return reason;
     if (reason !== last) report((last = reason));
     if (performance.now() > deadlineMs) {
       const { logPlace } = managerOf(dataDir);

@@ -107,11 +107,15 @@ export async function startAndWait(
   );
   await context.progress.step("waiting until the node is Ready", async (report) => {
     const stopWatching = new AbortController();
+    // Its plugin can only be installed afterwards.
+    const lacksPlugin = (reason: string): boolean =>
+      identity?.settings.cni === "none" && reason.startsWith("container runtime network not ready");
     try {
-      await Promise.race([
-        waitReady(flags.dataDir, timeoutMs, report, stopWatching.signal),
+      const reason = await Promise.race([
+        waitReady(flags.dataDir, timeoutMs, report, stopWatching.signal, lacksPlugin),
         whenStartFails(flags.dataDir, endedBefore, stopWatching.signal),
       ]);
+      if (reason) return "it runs, and is Ready once a network plugin is installed";
     } finally {
       stopWatching.abort();
       if (!isStarted(flags.dataDir)) await context.hooks.standDown(flags.dataDir, report);

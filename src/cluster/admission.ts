@@ -46,8 +46,18 @@ export interface NodeDirectory extends TaintedNodes, HostDirectory {
   apiEndpoints(): Promise<string[]>;
 }
 
+/** Who may take part in the encrypted links. */
+export interface Links {
+  /** Rejects where another node has the address. */
+  admit(name: string, role: NodeRole, address: string): Promise<void>;
+  has(name: string): boolean;
+  remove(name: string): Promise<void>;
+}
+
 export interface AdmissionOptions {
   backend: Backend;
+  /** Absent where the links are not encrypted. */
+  links?: Links | undefined;
   membership: Membership;
   nodes: NodeDirectory;
   authorities: Authorities;
@@ -88,6 +98,16 @@ export interface JoinAnswer {
 }
 
 export async function admit(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
+  await options.links?.admit(request.name, request.role, request.address);
+  try {
+    return await admitAsRole(options, request);
+  } catch (error) {
+    await options.links?.remove(request.name);
+    throw error;
+  }
+}
+
+async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
   const { authorities, settings } = options;
   const endpoints = await options.nodes.apiEndpoints();
   const { name, address, certificateRequest = "" } = request;

@@ -20,6 +20,12 @@ export interface ClusterSettings {
   etcdApiPort?: number;
   /** How many voters the cluster was made for; absent: 3. What `trivet voters` has set since counts more. */
   voters?: number;
+  /** A plugin of somebody else connects the pods. */
+  cni?: "none";
+  /** Somebody else's proxy serves the Services. */
+  serviceProxy?: "none";
+  /** Nodes speak with each other through WireGuard. */
+  wireguard?: true;
 }
 
 /** Settings that live in the cluster's API once it has one. */

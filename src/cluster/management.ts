@@ -95,6 +95,7 @@ async function removeNode(
   const member = members.find((each) => each.name === name);
   if (
     member === undefined &&
+    !options.links?.has(name) &&
     !(await options.nodes.exists(name)) &&
     !(await isClaimed(options.backend, name))
   )
@@ -109,6 +110,7 @@ async function removeNode(
   await noteOwnTaints(options.backend, name, []);
   await noteApiNames(options.backend, name, []);
   await releaseName(options.backend, name);
+  await options.links?.remove(name);
   return { removed: name };
 }
 

@@ -11,6 +11,8 @@ export interface NodeSettings {
   labels: Record<string, string>;
   taints: NodeTaint[];
   tlsSans: string[];
+  /** Where nodes outside of its network reach this one. Read at the start. */
+  wireguardEndpoint?: string | undefined;
   /** By the registry in an image's name: its mirrors' and its own. */
   registryLogins: Record<string, RegistryLogin[]>;
   /** By the handler of a RuntimeClass. Read at the start alone. */

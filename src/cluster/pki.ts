@@ -192,6 +192,15 @@ export function readWitnessPki(dataDir: string): WitnessPki {
   return { peerAuthorityCertificate: must(pkiPath(dataDir, "peer-ca.crt")), peer: read(dataDir, "peer") };
 }
 
+/** One of the node's certificates as it is on the disk now, with the authority that has signed it. */
+export function readCredentials(
+  dataDir: string,
+  leaf: "agent" | "api-server" | "peer",
+): { ca: string; cert: string; key: string } {
+  const { key, certificate } = read(dataDir, leaf);
+  return { ca: must(pkiPath(dataDir, leaf === "peer" ? "peer-ca.crt" : "ca.crt")), cert: certificate, key };
+}
+
 /** Throws FatalError "badDataDir" when what the node can't make by itself is missing or damaged. */
 export function checkPki(dataDir: string, role: NodeIdentity["role"]): void {
   if (role === "control-plane") readAuthorities(dataDir);

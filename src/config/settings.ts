@@ -82,6 +82,26 @@ export const settings = {
     value.addressBlock,
     `addresses of Services (default ${defaultSettings.serviceCidr})`,
   ),
+  cni: setting(
+    "<plugin>",
+    oneOf("trivet", "none"),
+    '"none" leaves the pods\' network to Calico, Cilium, Flannel or another plugin',
+  ),
+  "service-proxy": setting(
+    "<proxy>",
+    oneOf("trivet", "none"),
+    '"none" leaves Services to kube-proxy or what replaces it',
+  ),
+  wireguard: setting(
+    "[yes]",
+    value.yesOrNo,
+    "encrypt all traffic between nodes, and let nodes behind NAT join",
+  ),
+  "wireguard-endpoint": setting(
+    "<ip>",
+    value.ipAddress,
+    "this node's public address, where that is not its own: WireGuard reaches it there",
+  ),
   "api-address": setting(
     "<ip>",
     value.apiAddress,

@@ -56,11 +56,11 @@ export const addressBlock = scalar(
   (typed) => (isIPv4(blockPattern.exec(typed)?.[1] ?? "") ? typed : undefined),
 );
 
-export const apiAddress = scalar('an IP address, or "off"', { type: ["string", "boolean"] }, (typed) => {
-  if (truthOf(typed) === false) return "off";
-  const ip = isIP(typed) === 0 ? undefined : parseIp(typed);
-  return ip && formatIp(ip);
-});
+export const ipAddress = scalar("an IP address", string, usualSpelling);
+
+export const apiAddress = scalar('an IP address, or "off"', { type: ["string", "boolean"] }, (typed) =>
+  truthOf(typed) === false ? "off" : usualSpelling(typed),
+);
 
 export const certificateName = scalar("a DNS name or an IP address", string, (typed) => {
   const name = typed.toLowerCase();
@@ -104,6 +104,11 @@ export const podFailover = scalar(
     return value !== undefined && isPodFailover(value) ? value : undefined;
   },
 );
+
+function usualSpelling(typed: string): string | undefined {
+  const ip = isIP(typed) === 0 ? undefined : parseIp(typed);
+  return ip && formatIp(ip);
+}
 
 function portOf(typed: string): number | undefined {
   const value = Number(typed);

@@ -102,7 +102,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     try {
       await ensureDnsService(client, dnsServiceIP);
       const address = options.bindAddresses.find((candidate) => candidate !== dnsServiceIP);
-      if (address !== undefined) await publishEndpoint(client, options.nodeName, address);
+      await publishEndpoint(client, options.nodeName, address ?? dnsServiceIP);
     } catch (error) {
       if (closed) return;
       logger.warn("the kube-dns Service can't be published yet", { error: String(error) });

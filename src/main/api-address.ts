@@ -29,7 +29,7 @@ export interface ApiAddressOptions {
   logger: Logger;
 }
 
-export function followApiAddress(options: ApiAddressOptions): Running {
+export function followApiAddress(options: ApiAddressOptions): Running & { notes(): string[] } {
   const { dataDir, identity, client, logger } = options;
   const settings = createInformer<KubeObject & { data?: Record<string, string> }>({
     client,
@@ -82,6 +82,7 @@ export function followApiAddress(options: ApiAddressOptions): Running {
     reconciler.trigger();
   });
   return {
+    notes: () => bearer?.notes() ?? [],
     async close() {
       unsubscribe();
       settings.stop();

@@ -9,6 +9,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { balancerReasonOf } from "#kinds/core/load-balancing.ts";
 import { overlay } from "#network/compile-overlay.ts";
 import type { Service } from "#network/objects.ts";
+import { tunnel } from "#wireguard/tunnel.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 
@@ -76,12 +77,13 @@ export function followBalancer(
 }
 
 /** Also while its own server restarts, or before ssh's has started. `name` is written "22/TCP". */
-export function needsPort({ ports, settings }: NodeIdentity, name: string): boolean {
+function needsPort({ ports, settings }: NodeIdentity, name: string): boolean {
   const port = Number.parseInt(name);
   const [first = 0, last = 0] = settings.nodePortRange.split("-").map(Number);
   const [ssh, proxyHealth] = [22, 10_256];
   const own = name.endsWith("/UDP")
     ? [overlay.port]
     : [ssh, proxyHealth, ports.api, ports.peer, ports.agent, settings.etcdApiPort];
+  if (settings.wireguard) own.push(tunnel.port);
   return own.includes(port) || (first <= port && port <= last);
 }

@@ -17,10 +17,14 @@ import { removeBalancer } from "#balancer/start.ts";
 import { attempt } from "#cli/progress.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
+import { takePluginsBack } from "#network/foreign/plugins.ts";
+import { removeOwnAddresses } from "#network/foreign/start.ts";
 import { removeNetwork } from "#network/start.ts";
 import { closeVolumes } from "#storage/node/removal.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
 import { removePluginSockets, removeVolumeRemains } from "#volumes/remains.ts";
+import { keyPath } from "#wireguard/keys.ts";
+import { removeMesh } from "#wireguard/mesh.ts";
 import { nodePaths } from "./paths.ts";
 import { stopPods } from "./stop-pods.ts";
 
@@ -44,10 +48,16 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
   const uids = entriesOf(agentPaths.pods).map(({ name }) => name);
   await attempt("ending the pods", report, () => stopPods(dataDir, "abrupt", report));
   // Only a node that had set up its network has anything to remove there.
-  if (existsSync(paths.cniData) || existsSync(paths.cniConf)) {
+  const hasMesh = existsSync(keyPath(dataDir));
+  if (hasMesh || [paths.cniData, paths.cniConf, paths.lentPlugins].some((path) => existsSync(path))) {
     const other = nodeThatShares("net");
     if (other === undefined) {
       await attempt("giving up addresses", report, removeBalancer);
+      if (hasMesh) await attempt("removing the tunnel", report, removeMesh);
+      if (existsSync(paths.lentPlugins))
+        await attempt("removing CNI plugins", report, () =>
+          removeOwnAddresses().then(() => takePluginsBack(paths.lentPlugins)),
+        );
       await attempt("removing the network", report, () => removeNetwork());
     } else report(`interfaces and rules stay for the node in ${other}`);
   }

@@ -1,5 +1,6 @@
 /** The containerd of a node's data directory, and what it needs of the machine. */
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import type { Containerd } from "#agent/containerd.ts";
 import { startContainerd } from "#agent/containerd.ts";
 import { shareMounts } from "#files/host-mounts.ts";
@@ -7,6 +8,7 @@ import { pauseImageName } from "#agent/images/images.ts";
 import type { Logger } from "#base/ports.ts";
 import { inContainerdScope } from "#cli/systemd-units.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
+import { standardPlaces } from "#network/foreign/plugins.ts";
 import type { NodePaths } from "./paths.ts";
 
 export async function startContainerRuntime(paths: NodePaths, logger: Logger): Promise<Containerd> {
@@ -20,7 +22,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     dir: paths.containerd,
     socket: paths.containerdSocket,
     sandboxImage: pauseImageName,
-    cniConfDir: paths.cniConf,
+    ...(existsSync(paths.lentPlugins) ? standardPlaces : { cniConfDir: paths.cniConf }),
     runtimes: readNodeSettings(paths.dataDir).runtimes,
     environmentFile: "/etc/default/trivet",
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),

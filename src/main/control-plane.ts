@@ -58,6 +58,7 @@ import type { Running } from "./serve.ts";
 import { nodeSignOn } from "./sign-on.ts";
 import { version } from "#base/version.ts";
 import { moreApiNames } from "#cluster/pki.ts";
+import type { Mesh } from "#wireguard/mesh.ts";
 import { followApiAddress } from "./api-address.ts";
 
 const masters: HttpUser = { name: "system:trivet", groups: ["system:masters", "system:authenticated"] };
@@ -72,6 +73,8 @@ interface ServingApi extends ApiServer {
 
 export interface ControlPlaneOptions {
   fencing: NodeFencing;
+  /** Where the cluster's links are encrypted. */
+  mesh?: Mesh | undefined;
   apiOnly: boolean;
   apiPort?: number;
 }
@@ -89,7 +92,7 @@ export async function startControlPlane(
   const machines = new KnownMachines(systemClock, logger);
   const running: Running[] = [{ close: () => replica.stop() }];
   try {
-    const serving: ServingNode = {};
+    const serving: ServingNode = { mesh: options.mesh };
     const files = apiFiles(dataDir, identity.name, serving, logger);
     running.push({ close: async () => files.reloader.close() });
     const encryption = await nodeEncryption(dataDir, identity, { pki, replica, files }, logger);
@@ -201,13 +204,22 @@ export async function startControlPlane(
       // One at a time: each writes the same files.
       return (renewing = renewing.catch(() => []).then(() => renewNode(renewal, nowMs, anew)));
     };
-    serving.renew = () => renew(systemClock.nowMs(), true);
+    serving.renew = () => {
+      options.mesh?.rotate();
+      return renew(systemClock.nowMs(), true);
+    };
     running.push(keepCertificates({ clock: systemClock, logger, renew, onFailure }));
     if (!options.apiOnly) {
       const renewBoth = () => renew(systemClock.nowMs()).then(() => renewal.writeKubeconfig(present.pki));
-      running.push(
-        followApiAddress({ dataDir, identity, client: as(masters), replica, renew: renewBoth, logger }),
-      );
+      serving.apiAddress = followApiAddress({
+        dataDir,
+        identity,
+        client: as(masters),
+        replica,
+        renew: renewBoth,
+        logger,
+      });
+      running.push(serving.apiAddress);
     }
     if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
     // From here on it may call itself Ready, and commands count on all the routes above.

@@ -7,7 +7,7 @@ import { readIfThere, writePrivateFile } from "#cluster/files.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { nodePaths } from "./paths.ts";
 
-/** It leads to the API's address, or else to `ownServer`, and has a context for each node where there are several. */
+/** It leads to the API's address, or else to `ownServer`, and has a context for each node where that is not all. */
 export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki): void {
   const { address, nodes } = readApiServers(dataDir);
   const each = Object.entries(nodes).map(
@@ -18,7 +18,7 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
       name: "trivet",
       user: "kubernetes-admin",
       server,
-      moreServers: Object.fromEntries(each.length > 1 ? each : []),
+      moreServers: Object.fromEntries(each.length > 1 || address !== undefined ? each : []),
       ca: pki.authorities.cluster.certificate,
       cert: pki.admin.certificate,
       key: pki.admin.key,

@@ -15,11 +15,13 @@ import type { NodePki } from "#cluster/pki.ts";
 import { type ServiceCidr, serviceCidr } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
+import type { Mesh } from "#wireguard/mesh.ts";
 import { addonNames } from "./addons.ts";
 import type { NodeBackups } from "./backups.ts";
 import { etcdEndpoint } from "./etcd-api.ts";
 import { expiryWarnings } from "./expiry.ts";
 import { composeStatus } from "./node-status.ts";
+import type { Running } from "./serve.ts";
 
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 /** `trivet status` answers within a second, whatever the datastore is busy with. */
@@ -30,6 +32,8 @@ type TaintedNode = KubeObject & { spec?: { taints?: NodeTaint[] } };
 
 /** What management needs and what exists only once the API serves. */
 export interface ServingNode {
+  mesh?: Mesh | undefined;
+  apiAddress?: Running & { notes(): string[] };
   client?: ApiClient;
   addons?: AddonHost;
   backups?: NodeBackups;
@@ -63,6 +67,7 @@ export function managementOptions(
   };
   return {
     backend: replica.backend,
+    links: serving.mesh?.attach(replica.backend),
     authorities: pki.authorities,
     settings: identity.settings,
     version,
@@ -140,7 +145,7 @@ export function managementOptions(
           addonNames(serving.addons),
           etcdEndpoint(identity),
         ),
-        addonNotes: serving.addons?.notes() ?? [],
+        addonNotes: [serving.apiAddress, serving.addons, serving.mesh].flatMap((each) => each?.notes() ?? []),
         backups: serving.backups?.status(),
         ...(warnings.length === 0 ? {} : { warnings }),
       };

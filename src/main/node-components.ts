@@ -29,6 +29,8 @@ import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
 import { nodeStorage } from "./storage.ts";
 import { kubernetesVersion } from "#base/version.ts";
+import { lendPlugins } from "#network/foreign/plugins.ts";
+import { tunnel } from "#wireguard/tunnel.ts";
 import { followBalancer } from "./balancer.ts";
 
 export interface NodeComponentsOptions {
@@ -67,6 +69,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const { settings } = identity;
   const dnsServiceIP = addressInBlock(settings.serviceCidr, dnsServiceIndex);
   const clock = systemClock;
+  if (settings.cni === "none") lendPlugins(paths.lentPlugins);
   const containerd = await startContainerRuntime(paths, logger);
   let { agentCertificate } = options;
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
@@ -128,7 +131,11 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     logger,
   });
   const dns = movableDns(options, dnsServiceIP, { client: systemClient, metrics: metrics.dns });
-  const network = await startNetwork({
+  const start =
+    settings.cni === "none" ? (await import("#network/foreign/start.ts")).startForeignNetwork : startNetwork;
+  const network = await start({
+    leavesServices: settings.serviceProxy === "none",
+    relayDevice: settings.wireguard && tunnel.device,
     client: systemClient,
     metrics: metrics.proxy,
     nodeName: identity.name,
@@ -145,6 +152,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clock,
     logger,
   });
+  if (settings.cni === "none") dns.moveTo(dnsServiceIP);
   const registry = followRegistry(options, agent.services, network);
   const balancer = followBalancer(options, systemClient, agent.services, network.ready);
   const demo = ensureDemoImage(containerd.socket);
@@ -187,7 +195,7 @@ function movableDns(
       const server = await startDns({
         ...given,
         nodeName: identity.name,
-        bindAddresses: [gatewayIP, dnsServiceIP],
+        bindAddresses: [...new Set([gatewayIP, dnsServiceIP])],
         clusterDomain: identity.settings.clusterDomain,
         dnsServiceIP,
         upstreams: hostNameServers,

@@ -15,6 +15,8 @@ export interface NodePaths {
   storage: string;
   cniConf: string;
   cniData: string;
+  /** Is there where a plugin of somebody else connects the pods. */
+  lentPlugins: string;
   kubeconfig: string;
   /** Is there while the load balancer has something on this machine. */
   balancerMark: string;
@@ -34,6 +36,7 @@ export function nodePaths(dataDir: string): NodePaths {
     storage: join(dataDir, "storage"),
     cniConf: join(dataDir, "cni", "net.d"),
     cniData: join(dataDir, "cni", "data"),
+    lentPlugins: join(dataDir, "cni", "lent-plugins"),
     kubeconfig: join(dataDir, "kubeconfig"),
     balancerMark: join(dataDir, "balancing"),
   };

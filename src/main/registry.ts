@@ -50,7 +50,7 @@ export function nodeRegistry(
 export function followRegistry(
   { identity, paths, logger }: Node,
   services: Informer,
-  network: Network,
+  network: Pick<Network, "serveAlso">,
 ): Pick<NodeAccess, "close"> {
   // containerd prefers this spelling to "localhost:32000", which is left to the administrator.
   const hostsDir = join(paths.containerd, "certs.d", `localhost_${registryPort}_`);

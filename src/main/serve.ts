@@ -22,6 +22,7 @@ import { defaultPorts, defaultSettings, readIdentity, writeIdentity } from "#clu
 import { followAddress } from "#cluster/moved-address.ts";
 import { hostname } from "node:os";
 import { collectWhenIdle } from "#replica/idle-collection.ts";
+import type { Mesh } from "#wireguard/mesh.ts";
 import { createLogger } from "./logger.ts";
 
 /** A running composition of rooms. */
@@ -95,6 +96,21 @@ async function start(
   logger: ReturnType<typeof createLogger>,
   fencing: NodeFencing,
 ): Promise<Running> {
+  if (!identity.settings.wireguard || components === "api")
+    return startRole(options, identity, components, logger, { fencing });
+  const mesh = await (await import("./mesh.ts")).startNodeMesh(options.dataDir, identity, logger);
+  process.on(renewalSignal, () => mesh.rotate());
+  const role = await startRole(options, identity, components, logger, { fencing, mesh });
+  return { close: () => role.close().finally(() => mesh.close()) };
+}
+
+async function startRole(
+  options: ServeOptions,
+  identity: NodeIdentity,
+  components: string,
+  logger: ReturnType<typeof createLogger>,
+  { fencing, mesh }: { fencing: NodeFencing; mesh?: Mesh },
+): Promise<Running> {
   if (identity.role === "worker") {
     const { startWorker } = await import("./worker.ts");
     return startWorker(options.dataDir, identity, logger, fencing);
@@ -112,7 +128,7 @@ async function start(
     options.dataDir,
     identity,
     logger,
-    { apiOnly, fencing, ...(port === undefined ? {} : { apiPort: port }) },
+    { apiOnly, fencing, mesh, ...(port === undefined ? {} : { apiPort: port }) },
     { pki, replica },
   );
 }
@@ -146,6 +162,7 @@ async function newCluster(options: ServeOptions, components: string): Promise<No
     {
       ...defaultSettings,
       ...(options.voters === undefined ? {} : { voters: options.voters }),
+      ...(options.wireguard && !apiOnly && { wireguard: true }),
       ...etcdSetting(options.etcdApi),
       ...datastoreSetting(options.external ?? {}),
       ...(options.serviceCidr === undefined ? {} : { serviceCidr: options.serviceCidr }),

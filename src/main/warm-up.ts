@@ -45,6 +45,8 @@ await Promise.all([
   import("#agent/image-sharing/catalogue-route.ts"),
   import("#addons/registry/registry.ts"),
   import("#addons/registry/node-access.ts"),
+  import("./mesh.ts"),
+  import("#network/foreign/start.ts"),
   import("#balancer/start.ts"),
   import("#balancer/api-bearer.ts"),
   import("./query.ts"),

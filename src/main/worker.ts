@@ -31,8 +31,11 @@ export async function startWorker(
   let { endpoints } = identity;
   let pki = readWorkerPki(dataDir);
   const machines = new KnownMachines(systemClock, logger);
+  // The address of the join may be a public one, which is reached beside the tunnel.
+  const preferred = () =>
+    identity.settings.wireguard ? [...endpoints.slice(1), ...endpoints.slice(0, 1)] : endpoints;
   const transport = nodeTransport(
-    { endpoints: () => endpoints, machines, ca: pki.authorityCertificate },
+    { endpoints: preferred, machines, ca: pki.authorityCertificate },
     () => pki.agent,
   );
   const client = createClient({ transport: transport.handler, userAgent: `kubelet/${version}` });

@@ -26,9 +26,10 @@ export async function podMtu(run: RunCommand, nodeIP: string): Promise<number> {
     mtu: number;
     addr_info: { local?: string }[];
   }[];
-  const underlay = links.find((link) => link.addr_info.some((address) => address.local === nodeIP));
-  if (underlay === undefined) throw new Error(`no network device has this node's address ${nodeIP}`);
-  return Math.min(underlay.mtu, 65_535) - vxlanOverheadBytes[familyOf(nodeIP)];
+  // WireGuard's device has it too.
+  const bearers = links.filter((link) => link.addr_info.some((address) => address.local === nodeIP));
+  if (bearers.length === 0) throw new Error(`no network device has this node's address ${nodeIP}`);
+  return Math.min(...bearers.map(({ mtu }) => mtu), 65_535) - vxlanOverheadBytes[familyOf(nodeIP)];
 }
 
 /** The pod bridge with the pods' gateway, the route by which this node's own processes reach Services, and the addresses it answers itself. True if the bridge had to be made. */

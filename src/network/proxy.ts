@@ -172,7 +172,7 @@ export function startProxy({
   };
 }
 
-function viewOf(node: ProxiedNode, family: IpFamily, addedRanges: readonly string[] = []): ProxyNode {
+export function viewOf(node: ProxiedNode, family: IpFamily, addedRanges: readonly string[] = []): ProxyNode {
   return {
     ...node,
     family,

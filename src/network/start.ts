@@ -30,6 +30,7 @@ import { removeLinks } from "./links.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
 import { watchMachines } from "./liveness/machine-watch.ts";
 import type { MachineWatch } from "./liveness/machine-watch.ts";
+import { startMasquerade } from "./masquerade.ts";
 import { watchNetfilter } from "./netfilter-watch.ts";
 import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
@@ -58,6 +59,10 @@ export interface NetworkOptions {
   onPodCIDR?(network: NodeNetwork): void;
   /** These have addresses of an earlier pod CIDR, which nobody reaches any more. */
   stopSandboxes?(ids: string[]): Promise<void>;
+  /** Somebody else's proxy serves the Services. */
+  leavesServices?: boolean;
+  /** The tunnel between the nodes, whose packets this one may have to pass on. */
+  relayDevice?: string | undefined;
   /** Is told which machines answer. */
   machines: KnownMachines;
   cniConfDir: string;
@@ -112,7 +117,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     localhostNodePorts,
   };
   const ranges = new AddedRanges({ client, clock, logger, node, nodes });
-  const proxy = startProxy({
+  const proxy = (options.leavesServices ? startMasquerade : startProxy)({
     client,
     clock,
     logger,
@@ -183,6 +188,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
         clusterCidr,
         nodeIP,
         peerIPs,
+        relayDevice: options.relayDevice,
         servedPorts: [...(options.servedPorts ?? []), ...alsoServed],
       });
     } catch (error) {

@@ -52,6 +52,17 @@ export function routeLocalnet(isWanted: boolean): void {
   writeNote(others);
 }
 
+/** Strict filtering drops what arrives by another device than the answer would take. The highest mode counts, and 2 is the loose one. */
+export function loosenReversePaths(): void {
+  const pathOf = (device: string) => `/proc/sys/net/ipv4/conf/${device}/rp_filter`;
+  const modes = readdirSync("/proc/sys/net/ipv4/conf")
+    .filter((device) => !device.startsWith("veth"))
+    .map((device) => read(pathOf(device)));
+  if (read(pathOf("all")) === "2" || !modes.includes("1")) return;
+  note({ [pathOf("all")]: read(pathOf("all")) });
+  writeFileSync(pathOf("all"), "2");
+}
+
 /** Of a device of the cluster's own, so there is nothing to restore. No pod may tell the node its routes. */
 export function switchIPv6(device: string, isOn: boolean): void {
   const values = isOn ? { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" } : { disable_ipv6: "1" };

@@ -1,4 +1,5 @@
-/** The cluster's addresses that move. What asks the link is loaded only where one of them is set. */
+/** Addresses beside the node's own: its public one, and the cluster's that move. What asks the link is loaded only where one of them is set. */
+import { changeNodeSettings } from "#cluster/node-settings.ts";
 import { single } from "#config/changes.ts";
 import { parseRanges } from "#kinds/ip-ranges.ts";
 import { ofCluster } from "./cluster-groups.ts";
@@ -30,4 +31,14 @@ const pool: Group = {
   },
 };
 
-export const addressGroups = [apiAddress, pool];
+const publicAddress: Group = {
+  name: "wireguard-endpoint",
+  keys: ["wireguard-endpoint"],
+  prepare: ({ "wireguard-endpoint": wireguardEndpoint }, { dataDir }) => ({
+    facts: single(wireguardEndpoint),
+    needsRestart: true,
+    write: () => changeNodeSettings(dataDir, { wireguardEndpoint }),
+  }),
+};
+
+export const addressGroups = [publicAddress, apiAddress, pool];

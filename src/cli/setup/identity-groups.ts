@@ -15,6 +15,9 @@ import type { Group } from "./group.ts";
 type FixedKey =
   | "name"
   | "role"
+  | "cni"
+  | "service-proxy"
+  | "wireguard"
   | "failure-domain"
   | `${"api" | "peer" | "agent"}-port`
   | `${"cluster" | "service"}-cidr`;
@@ -107,6 +110,9 @@ export const identityGroups: Group[] = [
   fixed("agent-port", "node", ({ ports }) => ports.agent),
   fixed("cluster-cidr", "cluster", ({ settings }) => settings.clusterCidr),
   fixed("service-cidr", "cluster", ({ settings }) => settings.serviceCidr),
+  fixed("cni", "cluster", ({ settings }) => settings.cni ?? "trivet"),
+  fixed("service-proxy", "cluster", ({ settings }) => settings.serviceProxy ?? "trivet"),
+  fixed("wireguard", "cluster", ({ settings }) => String(settings.wireguard ?? false)),
   join,
   address,
   etcdApi,
@@ -133,7 +139,8 @@ function fixed(
     name: key,
     keys: [key],
     ...(owner === "cluster" && { isClusterWide: true }),
-    prepare({ [key]: value }, { identity }) {
+    prepare({ [key]: given }, { identity }) {
+      const value = given?.toString();
       if (value === undefined || identity === undefined) return { facts: single(value), present: [] };
       const has = valueIn(identity);
       const refusal = `this ${owner} was made with ${has || "none"}, and only a new ${owner} takes another`;

@@ -97,6 +97,9 @@ export function clusterSettings(values: Settings): ClusterSettings {
     clusterCidr: values["cluster-cidr"] ?? defaultSettings.clusterCidr,
     serviceCidr: values["service-cidr"] ?? defaultSettings.serviceCidr,
     voters: values.voters ?? defaultVoters,
+    ...(values.cni === "none" && { cni: "none" }),
+    ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),
+    ...(values.wireguard === true && { wireguard: true }),
     ...declaredDatastore(values),
   };
 }

@@ -89,7 +89,10 @@ async function makeNode(run: Run, invitation?: Invitation): Promise<void> {
     const cluster = isJoining ? `the cluster at ${endpoints.join(", ")}` : "a new cluster";
     return context.print(`dry run: this machine would become ${role} node ${node.name} of ${cluster}`);
   }
+  // Who joins learns of it from the cluster.
+  if (!isJoining && given.all.wireguard) await prepareWireGuard(context);
   await begin(beginning, run);
+  if (isJoining && readIdentity(dataDir)?.settings.wireguard) await prepareWireGuard(context);
   writePlan(plan, dataDir);
   const kubeconfig = await startAndSend(run, plan);
   if (!isJoining) printNextSteps(context, kubeconfig);
@@ -117,6 +120,7 @@ async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
   const staysUp = !mustRestart && findNode(dataDir) !== undefined && (await notReadyReason(dataDir)) === "";
   // Before the node is stopped: a full disk must not leave it down.
   if (!staysUp && identity.role !== "witness") await prepareMachine(context, dataDir);
+  if (!staysUp && identity.settings.wireguard) await prepareWireGuard(context);
   if (mustRestart)
     await context.progress.step("stopping the node (containers go on running)", () =>
       stopNode(dataDir, stopTimeoutMs),
@@ -138,6 +142,10 @@ async function changeNode(run: Run, identity: NodeIdentity): Promise<void> {
   }
   if (identity.role === "control-plane" && (!hasChanges || identity.state === "creating"))
     printNextSteps(context, kubeconfig);
+}
+
+async function prepareWireGuard(context: CommandContext): Promise<void> {
+  await (await import("../wireguard.ts")).prepareWireGuard(context);
 }
 
 /** Returns the user's kubeconfig. */

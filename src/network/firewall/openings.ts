@@ -15,6 +15,8 @@ export interface FirewallNeeds {
   peerIPs: readonly string[];
   /** TCP ports of this node that pods and other nodes call: the API's and the kubelet's. */
   servedPorts: readonly number[];
+  /** The tunnel between the nodes, whose packets this one may have to pass on. */
+  relayDevice?: string | undefined;
 }
 
 /** Packets of which all of this is true. */
@@ -80,6 +82,7 @@ function matchesOf(needs: FirewallNeeds, family: IpFamily): Record<Hook, Match[]
       ...portsForPeers(needs).flatMap((to) => peerIPs.map((source) => ({ source, to }))),
     ],
     forward: [
+      ...(needs.relayDevice ? [{ inDevice: needs.relayDevice, outDevice: needs.relayDevice }] : []),
       { inDevice: overlay.bridge },
       { inDevice: overlay.device, outDevice: overlay.bridge },
       ...podDevices.flatMap((outDevice): Match[] => [

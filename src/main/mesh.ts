@@ -1,0 +1,27 @@
+/** Composes the encrypted links of a node, which stand before it says anything else. Loaded only in a cluster that has them. */
+import { splitHostPort } from "#base/host-port.ts";
+import type { Logger } from "#base/ports.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { readNodeSettings } from "#cluster/node-settings.ts";
+import { ensureNodePki, readCredentials } from "#cluster/pki.ts";
+import { anyAddress, blocksIn } from "#kinds/ip-families.ts";
+import { startMesh } from "#wireguard/mesh.ts";
+import type { Mesh } from "#wireguard/mesh.ts";
+
+export async function startNodeMesh(dataDir: string, identity: NodeIdentity, logger: Logger): Promise<Mesh> {
+  const { name, role, address, settings, endpoints } = identity;
+  if (role === "control-plane") await ensureNodePki(dataDir, identity, clock.nowMs());
+  const endpoint = readNodeSettings(dataDir).wireguardEndpoint;
+  return startMesh({
+    dataDir,
+    self: { name, role, addresses: [address], ...(endpoint && { endpoint }) },
+    joinHost: endpoints[0] && splitHostPort(endpoints[0]).host,
+    blocks: [settings.clusterCidr, settings.serviceCidr].flatMap(blocksIn),
+    listenHost: anyAddress(settings.serviceCidr),
+    clientCredentials: () => readCredentials(dataDir, role === "witness" ? "peer" : "agent"),
+    serverCredentials: (of) => readCredentials(dataDir, of === "witness" ? "peer" : "api-server"),
+    clock,
+    logger,
+  });
+}

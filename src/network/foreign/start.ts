@@ -1,0 +1,102 @@
+/**
+ * The node's networking where a plugin of somebody else connects the pods and enforces their policies (`cni: none`). What is
+ * left here: the kernel's switches, the DNS Service's address, the rules of Services unless those are somebody else's too,
+ * and the watch over other machines, which goes by the nodes' own addresses.
+ */
+import { createInformer } from "#client/informer.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import { bearerOf } from "#kinds/core/load-balancing.ts";
+import { familiesIn, familyOf, hostBlock, ofFamily } from "#kinds/ip-families.ts";
+import { formatIp, parseIp } from "#kinds/ip.ts";
+import { AddedRanges } from "../added-ranges.ts";
+import { runCommand as run } from "../command.ts";
+import type { Peer } from "../compile-overlay.ts";
+import { watchMachines } from "../liveness/machine-watch.ts";
+import { watchNetfilter } from "../netfilter-watch.ts";
+import { resources } from "../objects.ts";
+import type { Node } from "../objects.ts";
+import { startProxy } from "../proxy.ts";
+import type { Network, NetworkOptions } from "../start.ts";
+import { loadBridgeFilter, setSysctls } from "../sysctls.ts";
+
+/** It is ready when the rules of Services stand: the plugin's own pods call the API by its Service. */
+export type ForeignNetwork = Omit<Network, "ready"> & { readonly ready: Promise<void> };
+
+/** Tells the addresses that this room has put on the loopback device. */
+const ownMetric = 4047;
+
+export async function startForeignNetwork(options: NetworkOptions): Promise<ForeignNetwork> {
+  const { client, clock, logger, nodeName, nodeIP, secondIP, ownServiceIPs = [] } = options;
+  const families = familiesIn(options.clusterCidr);
+  await loadBridgeFilter(run, logger);
+  setSysctls(families);
+  // Not on a device of its own, which a plugin that looks for the node's address might choose.
+  for (const ip of ownServiceIPs)
+    await run("ip", [
+      "addr",
+      "replace",
+      hostBlock(ip),
+      "dev",
+      "lo",
+      "metric",
+      String(ownMetric),
+      "preferred_lft",
+      "0",
+    ]);
+
+  const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const node = {
+    name: nodeName,
+    nodeIP,
+    nodeIPs: [nodeIP].concat(secondIP ?? []),
+    clusterCidr: options.clusterCidr,
+    serviceCidr: options.serviceCidr,
+    ownServiceIPs,
+  };
+  const ranges = new AddedRanges({ client, clock, logger, node, nodes });
+  const proxy = options.leavesServices ? undefined : startProxy({ ...options, run, node, nodes, ranges });
+  const watch =
+    proxy &&
+    watchNetfilter({ clock, logger, families, onTransaction: () => proxy.repair(), onForeignChange() {} });
+  const machineWatch = watchMachines(nodeIP, options);
+  const follower = new Reconciler(
+    { name: "following the nodes", clock, logger, gatherMs: 20, resyncMs: 60_000 },
+    async () => {
+      setSysctls(families);
+      ranges.review();
+      machineWatch.follow(nodes.list().flatMap((each) => asPeer(each, nodeIP)));
+    },
+  );
+  nodes.onChange((now, old) => {
+    const addresses = (each?: Node) => each && bearerOf(each).addresses.join();
+    if (addresses(now) !== addresses(old)) follower.trigger();
+  });
+  return {
+    ready: proxy?.ready ?? Promise.resolve(),
+    // Host firewalls are the plugin's and the administrator's.
+    serveAlso() {},
+    async close() {
+      watch?.close();
+      nodes.stop();
+      ranges.close();
+      await Promise.all([proxy?.close(), follower.close()]);
+      machineWatch.close();
+    },
+  };
+}
+
+export async function removeOwnAddresses(): Promise<void> {
+  const [{ addr_info: addresses }] = JSON.parse(await run("ip", ["-json", "addr", "show", "dev", "lo"])) as [
+    { addr_info: { local: string; metric?: number }[] },
+  ];
+  for (const { local } of addresses.filter(({ metric }) => metric === ownMetric))
+    await run("ip", ["addr", "del", hostBlock(local), "dev", "lo"]);
+}
+
+/** Without routes: a plugin need not give pods the addresses of their Node's block. */
+function asPeer(node: Node, ownIP: string): Peer[] {
+  const { name, addresses } = bearerOf(node);
+  const hostIPs = addresses.flatMap((each) => parseIp(each) ?? []).map(formatIp);
+  const [nodeIP = ownIP] = ofFamily(familyOf(ownIP), hostIPs);
+  return nodeIP === ownIP ? [] : [{ name, nodeIP, hostIPs, tunnelIP: nodeIP, mac: "", routes: [] }];
+}

@@ -1,0 +1,86 @@
+/**
+ * Who is in the mesh, with which key, and whom each can't reach. It holds no secret. The datastore has it; nodes hand it
+ * to each other beside the tunnel, since the datastore speaks through the tunnel. Pure.
+ */
+import { StatusError } from "#base/errors.ts";
+import { equalJson, isObject } from "#base/json.ts";
+import { subnetContains } from "#kinds/ip-ranges.ts";
+import { formatIp, parseIp } from "#kinds/ip.ts";
+
+export interface Directory {
+  /** Of two, the higher one counts. */
+  version: number;
+  nodes: Entry[];
+}
+
+/** What a node says of itself. */
+export interface Report {
+  /** What the tunnel carries to it: the node's address, and that of the other family. */
+  addresses: string[];
+  /** Where it is reached from outside of its network, if not at its first address. */
+  endpoint?: string;
+  /** Absent from its admission until its first start. */
+  publicKey?: string;
+  /** The nodes from which it hears nothing directly, sorted. */
+  misses: string[];
+}
+
+export interface Entry extends Report {
+  name: string;
+  role: "control-plane" | "worker" | "witness";
+}
+
+export const emptyDirectory: Directory = { version: 0, nodes: [] };
+
+const missesMax = 1000;
+const unroutable = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/8", "ff00::/8"];
+
+export function entryOf(directory: Directory, name: string): Entry | undefined {
+  return directory.nodes.find((each) => each.name === name);
+}
+
+/**
+ * The nodes with this one in place of its namesake. Throws a StatusError where it claims an address that is another's,
+ * or one of the cluster's `blocks`: all nodes would send it that address's traffic.
+ */
+export function withEntry(nodes: readonly Entry[], entry: Entry, blocks: readonly string[]): Entry[] {
+  const others = nodes.filter(({ name }) => name !== entry.name);
+  for (const address of entry.addresses) {
+    const block = [...unroutable, ...blocks].find((each) => subnetContains(each, address));
+    if (block !== undefined)
+      throw new StatusError("BadRequest", `${address} can't be a node's: it is in ${block}`);
+    const owner = others.find(({ addresses }) => addresses.includes(address));
+    if (owner !== undefined)
+      throw new StatusError(
+        "Conflict",
+        `node "${owner.name}" has the address ${address}, and the tunnel knows nodes by their addresses: give this machine another, or run "trivet remove-node ${owner.name}"`,
+      );
+  }
+  const twin = others.find(({ publicKey }) => publicKey !== undefined && publicKey === entry.publicKey);
+  if (twin !== undefined) throw new StatusError("Conflict", `node "${twin.name}" has this key`);
+  return [...others, entry].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The version follows the clock, so that it rises also from a directory that a backup has brought back. */
+export function nextDirectory(present: Directory, nodes: Entry[], nowMs: number): Directory {
+  return equalJson(nodes, present.nodes) ? present : { version: Math.max(present.version + 1, nowMs), nodes };
+}
+
+/** All of it ends up in the commands of every other node. Throws a StatusError. */
+export function checkedReport(value: unknown): Report {
+  const { addresses, endpoint, publicKey, misses } = isObject(value) ? value : {};
+  const isAddress = (each: unknown): each is string => {
+    const ip = typeof each === "string" ? parseIp(each) : undefined;
+    return ip !== undefined && formatIp(ip) === each;
+  };
+  const isName = (each: unknown): each is string => typeof each === "string" && each.length <= 253;
+  if (!Array.isArray(addresses) || ![1, 2].includes(addresses.length) || !addresses.every(isAddress))
+    throw new StatusError("BadRequest", "the report has not one or two addresses");
+  if (endpoint !== undefined && !isAddress(endpoint))
+    throw new StatusError("BadRequest", "the report's endpoint is no address");
+  if (typeof publicKey !== "string" || !/^[A-Za-z\d+/]{42}[AEIMQUYcgkosw048]=$/.test(publicKey))
+    throw new StatusError("BadRequest", "the report has no public key");
+  if (!Array.isArray(misses) || misses.length > missesMax || !misses.every(isName))
+    throw new StatusError("BadRequest", "the report's misses are no names of nodes");
+  return { addresses, ...(endpoint !== undefined && { endpoint }), publicKey, misses };
+}

@@ -1,0 +1,119 @@
+/** Keeps a question for the next directory open at each control-plane node, so that a dead one delays nothing. */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { setTimeout as delay } from "node:timers/promises";
+
+import type { Logger } from "#base/ports.ts";
+import { firstToSucceed } from "#client/staggered.ts";
+import type { Report } from "./directory.ts";
+import { pollMs, readJson } from "./exchange.ts";
+import type { Answer, Credentials } from "./exchange.ts";
+import type { KnownDirectory } from "./known-directory.ts";
+import { tunnel } from "./tunnel.ts";
+
+const { Agent, request: httpsRequest } = process.getBuiltinModule("node:https");
+
+export interface ExchangeClientOptions {
+  nodeName: string;
+  /** The host at which this node has joined: perhaps a name, or a public address that no node knows of. */
+  joinHost: string | undefined;
+  serverName: string;
+  credentials(): Credentials;
+  known: KnownDirectory;
+  logger: Logger;
+}
+
+const serversMax = 7;
+const answerMs = 5000;
+const retryMs = { first: 250, longest: 10_000 };
+
+export class ExchangeClient {
+  readonly #options: ExchangeClientOptions;
+  readonly #agent = new Agent({ keepAlive: true, maxCachedSessions: 0 });
+  readonly #polls = new Map<string, AbortController>();
+
+  constructor(options: ExchangeClientOptions) {
+    this.#options = options;
+  }
+
+  /** Call it when the directory has changed. */
+  follow(): void {
+    const hosts = this.#hosts();
+    for (const [host, poll] of this.#polls) {
+      if (hosts.includes(host)) continue;
+      poll.abort();
+      this.#polls.delete(host);
+    }
+    for (const host of hosts.filter((each) => !this.#polls.has(each))) {
+      this.#polls.set(host, new AbortController());
+      void this.#poll(host, this.#polls.get(host)!.signal);
+    }
+  }
+
+  /** Resolves when the directory has it. */
+  async report(report: Report): Promise<void> {
+    await firstToSucceed(this.#hosts(), {
+      headStartMs: 1000,
+      attempt: (host, lost) =>
+        this.#call(host, AbortSignal.any([lost, AbortSignal.timeout(answerMs)]), report),
+      discard: () => undefined,
+    }).catch(({ errors }: AggregateError) => {
+      throw new Error(`no control-plane node takes this node's key: ${errors.map(String).join("; ")}`);
+    });
+  }
+
+  close(): void {
+    for (const poll of this.#polls.values()) poll.abort();
+    this.#agent.destroy();
+  }
+
+  #hosts(): string[] {
+    const { known, nodeName, joinHost } = this.#options;
+    const servers = known.directory.nodes
+      .filter(({ name, role }) => role === "control-plane" && name !== nodeName)
+      .slice(0, serversMax)
+      .flatMap(({ addresses, endpoint }) => [endpoint, addresses[0]]);
+    return [...new Set([joinHost, ...servers].filter((host) => host !== undefined))];
+  }
+
+  async #poll(host: string, ended: AbortSignal): Promise<void> {
+    // The first answer comes at once, and says who is there.
+    for (let pauseMs = retryMs.first, isFirst = true; !ended.aborted;) {
+      try {
+        const deadline = AbortSignal.timeout(answerMs + (isFirst ? 0 : pollMs));
+        await this.#call(host, AbortSignal.any([ended, deadline]), undefined, isFirst);
+        [pauseMs, isFirst] = [retryMs.first, false];
+      } catch (error) {
+        this.#options.logger.debug("the tunnel's directory can't be fetched", { host, error: String(error) });
+        await delay(pauseMs, undefined, { signal: ended }).catch(() => undefined);
+        [pauseMs, isFirst] = [Math.min(2 * pauseMs, retryMs.longest), true];
+      }
+    }
+  }
+
+  async #call(host: string, signal: AbortSignal, report?: Report, atOnce = true): Promise<void> {
+    const { known, serverName, joinHost } = this.#options;
+    const request = httpsRequest({
+      ...this.#options.credentials(),
+      host,
+      port: tunnel.port,
+      servername: serverName,
+      method: report === undefined ? "GET" : "POST",
+      path: atOnce ? "/" : `/?after=${known.directory.version}`,
+      agent: this.#agent,
+      signal,
+    });
+    const [response] = (await once(request.end(report && JSON.stringify(report)), "response")) as [
+      IncomingMessage,
+    ];
+    request.on("error", (error) => response.destroy(error));
+    const address = response.socket.remoteAddress;
+    const {
+      node,
+      directory = known.directory,
+      message,
+    } = (await readJson(response)) as Answer & { message?: string };
+    if (response.statusCode !== 200) throw new Error(`${host}: ${message}`);
+    known.adopt(directory, host === joinHost && address !== undefined ? { node, address } : undefined);
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Where nodes fetch the directory and report on themselves: HTTPS on each control-plane node, beside the tunnel. Nodes show
+ * the certificates that they have anyway. Reading needs no majority, so a node that was away finds its way back to one.
+ */
+import { constants } from "node:crypto";
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { createSecureContext } from "node:tls";
+import type { TLSSocket } from "node:tls";
+
+import { FatalError, StatusError } from "#base/errors.ts";
+import { nodeNameOf } from "#base/node-users.ts";
+import type { Clock } from "#base/ports.ts";
+import { checkedReport, entryOf } from "./directory.ts";
+import { pollMs, readJson, serverNames } from "./exchange.ts";
+import type { Answer, Credentials } from "./exchange.ts";
+import type { KnownDirectory } from "./known-directory.ts";
+import type { Registrar } from "./registrar.ts";
+import { tunnel } from "./tunnel.ts";
+
+const { createServer } = process.getBuiltinModule("node:https");
+
+export interface ExchangeServerOptions {
+  nodeName: string;
+  host: string;
+  /** A witness knows only the authority of the replicas. */
+  credentials(of: keyof typeof serverNames): Credentials;
+  known: KnownDirectory;
+  /** Undefined until the datastore is open. */
+  registrar(): Registrar | undefined;
+  clock: Clock;
+}
+
+const connectionsMax = 4096;
+const handshakeTimeoutMs = 5000;
+
+export async function serveExchange(options: ExchangeServerOptions): Promise<{ close(): void }> {
+  const server = createServer(
+    {
+      requestCert: true,
+      rejectUnauthorized: true,
+      // No authority but the one that the name chooses, and no session that began under the other name.
+      ca: [],
+      secureOptions: constants.SSL_OP_NO_TICKET,
+      minVersion: "TLSv1.3",
+      handshakeTimeout: handshakeTimeoutMs,
+      SNICallback(name, answer) {
+        try {
+          answer(
+            null,
+            createSecureContext(options.credentials(name === serverNames.witness ? "witness" : "node")),
+          );
+        } catch (error) {
+          answer(error as Error);
+        }
+      },
+    },
+    (request, response) => {
+      const gone = new AbortController();
+      response.once("close", () => gone.abort());
+      respond(options, request, gone.signal).then(
+        (answer) => response.end(JSON.stringify(answer)),
+        (error: Error) => {
+          response.statusCode = error instanceof StatusError ? error.code : 500;
+          response.end(JSON.stringify({ message: error.message }));
+        },
+      );
+    },
+  );
+  server.maxConnections = connectionsMax;
+  server.timeout = 2 * pollMs;
+  await once(server.listen(tunnel.port, options.host), "listening").catch((cause: unknown) => {
+    throw new FatalError("portTaken", `port ${tunnel.port} (WireGuard's keys) is taken by another program`, {
+      cause,
+    });
+  });
+  return {
+    close() {
+      server.close();
+      server.closeAllConnections();
+    },
+  };
+}
+
+async function respond(
+  options: ExchangeServerOptions,
+  request: IncomingMessage,
+  gone: AbortSignal,
+): Promise<Answer> {
+  const { known, nodeName } = options;
+  const name = callerOf(request.socket as TLSSocket, known);
+  if (request.method === "POST") {
+    const report = checkedReport(await readJson(request));
+    const registrar = options.registrar();
+    if (registrar === undefined) throw new StatusError("ServiceUnavailable", "the node is starting");
+    await registrar.report(name, report);
+  } else {
+    const after = Number(/after=(\d+)/.exec(request.url ?? "")?.[1] ?? -1);
+    if (known.directory.version <= after) await nextChange(options, gone);
+    if (known.directory.version <= after) return { node: nodeName };
+  }
+  return { node: nodeName, directory: known.directory };
+}
+
+function callerOf(socket: TLSSocket, { directory }: KnownDirectory): string {
+  const { CN = "", O = [] } = socket.getPeerCertificate().subject;
+  const isWitness = socket.servername === serverNames.witness;
+  const name = isWitness ? String(CN) : nodeNameOf({ name: String(CN), groups: [O].flat() });
+  const entry = entryOf(directory, name ?? "");
+  if (entry === undefined || (entry.role === "witness") !== isWitness)
+    throw new StatusError("Forbidden", `${JSON.stringify(CN)} is no node of this cluster`);
+  return entry.name;
+}
+
+async function nextChange({ known, clock }: ExchangeServerOptions, gone: AbortSignal): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = clock.setTimer(pollMs, resolve);
+  const unsubscribe = known.onChange(resolve);
+  gone.addEventListener("abort", () => resolve());
+  await promise;
+  timer.cancel();
+  unsubscribe();
+}

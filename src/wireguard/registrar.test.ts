@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, utimesSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { checkedReport } from "./directory.ts";
+import { Keys } from "./keys.ts";
+import { KnownDirectory } from "./known-directory.ts";
+import { Registrar } from "./registrar.ts";
+
+const scratch = mkdtempSync(join(tmpdir(), "trivet-wireguard-"));
+after(() => rmSync(scratch, { recursive: true }));
+const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+const dataDir = () => mkdtempSync(join(scratch, "node-"));
+const registrarOf = (known: KnownDirectory) =>
+  new Registrar(new MemoryBackend(), known, ["10.42.0.0/16"], systemClock);
+const report = { addresses: ["192.0.2.1"], publicKey: new Keys(dataDir()).inUse, misses: [] };
+
+test("only an admitted node is entered, and not with another's address or key, or a pod's address", async () => {
+  const dir = dataDir();
+  const registrar = registrarOf(new KnownDirectory(dir, quiet));
+  await assert.rejects(registrar.report("a", report), /there is no node "a"/);
+  await registrar.admit("a", "worker", "192.0.2.1");
+  await registrar.report("a", report);
+  await assert.rejects(registrar.admit("b", "worker", "192.0.2.1"), /node "a" has the address 192.0.2.1/);
+  await registrar.admit("b", "worker", "192.0.2.2");
+  await assert.rejects(
+    registrar.report("b", { ...report, addresses: ["192.0.2.2"] }),
+    /node "a" has this key/,
+  );
+  await assert.rejects(
+    registrar.report("b", { ...report, addresses: ["10.42.1.5"] }),
+    /it is in 10.42.0.0\/16/,
+  );
+  assert.deepEqual(new KnownDirectory(dir, quiet).directory.nodes[0], {
+    name: "a",
+    role: "worker",
+    ...report,
+  });
+});
+
+test("the directory that a backup has brought back replaces a newer one", async () => {
+  const known = new KnownDirectory(dataDir(), quiet);
+  await registrarOf(known).admit("later", "worker", "192.0.2.1");
+  await registrarOf(known).refresh();
+  assert.deepEqual(known.directory.nodes, []);
+});
+
+test("a report has nothing that a command could take for more than one value", () => {
+  assert.deepEqual(checkedReport({ ...report, role: "control-plane" }), report);
+  const faults = [
+    { addresses: ["192.0.2.1\nrule flush"] },
+    { addresses: [] },
+    { endpoint: "a b" },
+    { publicKey: "remove" },
+    { misses: [7] },
+  ];
+  for (const fault of faults) assert.throws(() => checkedReport({ ...report, ...fault }), /the report/);
+});
+
+test("a key is replaced after a week, and used only once it is published, also across a crash", () => {
+  const dir = dataDir();
+  const keys = new Keys(dir);
+  const first = keys.inUse;
+  utimesSync(keys.path, 0, 0);
+  keys.follow(first, 6 * 86_400_000);
+  assert.equal(keys.wanted, first);
+  keys.follow(first, 8 * 86_400_000);
+  const restarted = new Keys(dir);
+  assert.deepEqual([restarted.inUse, restarted.wanted], [first, keys.wanted]);
+  assert.notEqual(keys.wanted, first);
+  restarted.follow(keys.wanted, Date.now());
+  assert.equal(new Keys(dir).inUse, keys.wanted);
+});
