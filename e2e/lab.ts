@@ -3,6 +3,7 @@ import { cpSync, existsSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import assert from "node:assert/strict";
+import { joinHostPort } from "#base/host-port.ts";
 import type { NodeStatus } from "#cli/node-status.ts";
 import { Kubectl, launcher, must, run, waitFor } from "./harness.ts";
 
@@ -65,7 +66,9 @@ export class TestLab {
   }
 
   endpoints(except: string[] = []): string[] {
-    return this.nodes.filter((each) => !except.includes(each.name)).map((each) => `${each.address}:16443`);
+    return this.nodes
+      .filter((each) => !except.includes(each.name))
+      .map((each) => joinHostPort(each.address, 16443));
   }
 
   node(name: string): LabNode {
@@ -76,7 +79,7 @@ export class TestLab {
 
   /** From now on `kubectl` asks this node's API server: the kubeconfig's own may be the one that dies. */
   talkTo(name: string): void {
-    this.kubectl = new Kubectl(this.kubeconfig, `https://${this.node(name).address}:16443`);
+    this.kubectl = new Kubectl(this.kubeconfig, `https://${joinHostPort(this.node(name).address, 16443)}`);
   }
 
   /** Runs `trivet lab VERB NODE ...`. */

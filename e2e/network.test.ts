@@ -88,6 +88,19 @@ test("a NodePort answers on every node, and keeps the source where the policy sa
   assert.equal(await askFromMachine(lab.host("n1").address, 30081), "");
 });
 
+test("a NodePort answers at 127.0.0.1 where that is wanted, and no neighbour gets there", async () => {
+  assert.match(await askFromHost("n2", "127.0.0.1", 30080), /^(a1|a2|c1) /);
+  assert.match((await lab.run("n2", client("127.0.0.1", 30080, "udp"))).stdout, /^(a1|a2|c1) /);
+  assert.equal(await askFromHost("n1", "127.0.0.1", 30080), "");
+  const server = ["busybox", "nc", "-ll", "-p", "2223", "-e", "echo", "host"];
+  await lab.spawn("n2", "port-2223", server, { once: true });
+  await eventually(async () => assert.equal(await askFromHost("n2", "127.0.0.9", 2223), "host"));
+  const detour = `ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo
+    echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet; ip route add 127.0.0.9 via 10.42.2.1`;
+  assert.equal((await inPod("b1", ["sh", "-ec", detour])).code, 0);
+  assert.equal(await ask("b1", "127.0.0.9", 2223), "");
+});
+
 test("a load balancer's address needs no node port, may be a node's own, and admits its source ranges alone", async () => {
   const [n1, n2] = [lab.host("n1").address, lab.host("n2").address];
   await publish({ balancedFor: [`${lab.machineAddress}/32`, "10.42.0.0/16"] });

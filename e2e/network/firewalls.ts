@@ -39,3 +39,25 @@ table ip filter {
   }
 }
 `;
+
+/** Shell commands. The administrator has opened the nodes' own device for ICMPv6 and the ports of API and datastore. */
+export const firewallsOfBothFamilies = {
+  iptables: `for tool in iptables ip6tables; do
+    $tool -A INPUT -i lo -j ACCEPT
+    $tool -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+    $tool -A INPUT -i eth0 -p ipv6-icmp -j ACCEPT
+    $tool -A INPUT -i eth0 -p tcp -m multiport --dports 16443,19001 -j ACCEPT
+    $tool -P INPUT DROP
+    $tool -P FORWARD DROP
+  done`,
+  nftables: `nft 'flush ruleset; table inet filter {
+    chain input {
+      type filter hook input priority 0; policy drop;
+      ct state established,related accept
+      iif lo accept
+      iif eth0 meta l4proto ipv6-icmp accept
+      iif eth0 tcp dport { 16443, 19001 } accept
+    }
+    chain forward { type filter hook forward priority 0; policy drop; }
+  }'`,
+};

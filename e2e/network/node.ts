@@ -50,6 +50,7 @@ const network = await startNetwork({
   serviceCidr: "10.43.0.0/16",
   ownServiceIPs: ["10.43.0.10"],
   servedPorts: [10_250],
+  localhostNodePorts: nodeName === "n2",
   machines,
   cniConfDir: "/etc/cni/net.d",
   cniDataDir: "/var/lib/trivet/cni/data",

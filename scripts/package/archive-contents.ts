@@ -30,7 +30,7 @@ export const contents: Record<string, Content> = {
   },
   "docker-registry": { license: "Apache-2.0", bin: ["usr/bin/docker-registry"] },
   "busybox-static": { license: "GPL-2.0-only", bin: ["bin/busybox"] },
-  iproute2: { license: "GPL-2.0-only", bin: ["bin/ip", "sbin/bridge"] },
+  iproute2: { license: "GPL-2.0-only", bin: ["bin/ip", "sbin/bridge", "sbin/tc"] },
   nftables: { license: "GPL-2.0-only", fallback: ["usr/sbin/nft"] },
   iptables: { license: "GPL-2.0-only", libexec: ["usr/sbin/xtables-nft-multi"] },
   mount: { license: "GPL-2.0-or-later", fallback: ["bin/mount", "bin/umount"] },
@@ -69,7 +69,7 @@ export const contents: Record<string, Content> = {
 };
 
 /** The names by which Trivet and the portmap plugin call xtables-nft-multi. */
-export const iptablesNames = ["iptables", "iptables-nft", "ip6tables"].flatMap((name) => [
+export const iptablesNames = ["iptables", "iptables-nft", "ip6tables", "ip6tables-nft"].flatMap((name) => [
   name,
   `${name}-restore`,
 ]);

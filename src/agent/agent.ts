@@ -14,6 +14,7 @@ import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { Client, Informer } from "#client/types.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import { PluginRegistry } from "#plugins/registry.ts";
 import type { VolumeContext } from "#volumes/context.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
@@ -93,6 +94,7 @@ export interface AgentOptions extends PullOptions {
   imageSharing?: SharingOptions;
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
+  onSandbox?: AgentContext["onSandbox"];
   clusterDomain: string;
   staticLabels?: Readonly<Record<string, string>>;
   initialMarks?: RegistrationOptions["initialMarks"];
@@ -221,7 +223,7 @@ class NodeAgent implements Agent {
       meter,
       runtime,
       lookForRuntimes: options.lookForRuntimes,
-      cache: new RuntimeCache(runtime, paths, clock, logger, meter),
+      cache: new RuntimeCache(runtime, paths, clock, logger, meter, familyOf(options.nodeIPs[0] ?? "")),
       admission: new Admission({
         clock,
         hasAppArmor: machine.hasAppArmor,
@@ -257,6 +259,7 @@ class NodeAgent implements Agent {
       tokens,
       cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
       paths,
+      onSandbox: options.onSandbox,
       get clusterDns() {
         const { clusterDNS = [] } = settings.current;
         return {

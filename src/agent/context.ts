@@ -45,6 +45,8 @@ export interface AgentContext {
   cgroups: Cgroups;
   paths: AgentPaths;
   clusterDns: ClusterDns;
+  /** The pod has its network, and no container yet. A rejection keeps it from starting. */
+  onSandbox?: ((pod: Pod, sandboxId: string) => Promise<void>) | undefined;
   /** The node's own resolver, read anew at each use. */
   hostDns: () => Promise<DnsConfig>;
   node: () => NodeFacts;

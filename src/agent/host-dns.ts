@@ -1,6 +1,7 @@
 /** Reads the host's resolver configuration, anew each time: DHCP and NetworkManager change it while the node runs. */
 import { readFile } from "node:fs/promises";
 
+import { familyOf } from "#kinds/ip-families.ts";
 import { isReachableFromPods, parseResolvConf } from "./plan/dns-config.ts";
 import type { DnsConfig, HostDns } from "./plan/dns-config.ts";
 
@@ -13,7 +14,8 @@ const listsOfStubs = [
 
 export async function readHostDns(path = "/etc/resolv.conf", lists = listsOfStubs): Promise<HostDns> {
   const host = await read(path);
-  if (host.servers.some(isReachableFromPods) || host.servers.length === 0) return host;
+  const isDirect = (server: string): boolean => isReachableFromPods(server) && familyOf(server) === "IPv4";
+  if (host.servers.some(isDirect) || host.servers.length === 0) return host;
   for (const list of lists) {
     const behindStub = (await read(list)).servers.filter(isReachableFromPods);
     if (behindStub.length > 0) return { ...host, behindStub };

@@ -2,6 +2,7 @@
  * The node authorizer: a kubelet reads what belongs to its node, and otherwise has the role system:node
  * (k8s.io/kubernetes, plugin/pkg/auth/authorizer/node). What it writes is limited by NodeRestriction.
  */
+import { dnsSettingsName, dnsSettingsNamespace } from "#base/dns-settings.ts";
 import { addonsName, addonsNamespace } from "#base/node-addons.ts";
 import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import { nodeNameOf, trivetNodesGroup } from "#base/node-users.ts";
@@ -25,6 +26,7 @@ const trivetRules = [
   ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
+  [`get,list,watch | core | configmaps | ${dnsSettingsName}`, dnsSettingsNamespace],
   [`get | core | configmaps | ${addonsName}`, addonsNamespace],
   [`get | core | configmaps | ${settingsName}`, settingsNamespace],
 ].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));

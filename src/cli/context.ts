@@ -1,6 +1,7 @@
 /** What every command is given: where it writes, which Trivet it belongs to, and what `main` lends it. */
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
+import type { RangeWishes } from "#cluster/ranges.ts";
 import type { ReleaseFacts } from "#release/manifest.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import type { ImageOverview, ShareOutcome } from "./image-texts.ts";
@@ -11,7 +12,8 @@ export interface ServeOptions {
   components: readonly string[];
   /** Only with components "api": port of the API server; 0 for any free one. */
   port?: number;
-  serviceCidr?: string;
+  /** Of a new cluster. */
+  ranges?: RangeWishes;
   /** Serve the etcd API: true, or its port. */
   etcdApi?: string | true;
   external?: DatastoreFlags;

@@ -6,11 +6,13 @@ import { equalJson } from "#base/json.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import type { SettingKey, Settings } from "#config/settings.ts";
 import { datastoreKeys, defaultVoters, identityKeys } from "#config/settings.ts";
+import { familiesIn } from "#kinds/ip-families.ts";
 import { mayCorrect } from "./datastore.ts";
 
 const forNewNodes: SettingKey[] = [
   ...identityKeys,
   ...datastoreKeys,
+  "ip-families",
   "cluster-cidr",
   "service-cidr",
   "voters",
@@ -32,11 +34,12 @@ export function notTaken(present: NodeIdentity, flags: Settings, datastore?: Dat
     ["api-port", ports.api],
     ["peer-port", ports.peer],
     ["agent-port", ports.agent],
+    ["ip-families", familiesIn(settings.serviceCidr).join()],
     ["cluster-cidr", settings.clusterCidr],
     ["service-cidr", settings.serviceCidr],
   ];
   const lines = kept
-    .filter(([key, is]) => key in flags && flags[key] !== is)
+    .filter(([key, is]) => key in flags && String(flags[key] as string | number | string[]) !== String(is))
     .map(
       ([key, is, instead = "only a new node takes another"]) =>
         `--${key}: this node keeps ${is === "" ? "none" : is}; ${instead}`,

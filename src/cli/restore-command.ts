@@ -1,5 +1,4 @@
 /** `trivet restore`: a one-node cluster from a backup, on this machine, in place of the node that may be here. */
-import { isIPv4 } from "node:net";
 import { resolve } from "node:path";
 import { StatusError } from "#base/errors.ts";
 import type { BackupSecrets, BackupSummary } from "#cluster/backup.ts";
@@ -13,6 +12,7 @@ import { restoreDataKeys } from "#encryption/command-side.ts";
 import type { BackupInput, PassphraseFlags } from "./backup-command.ts";
 import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
+import { movedAddress } from "./moved-node.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import { requireLinux, requireRoot } from "./system.ts";
@@ -163,14 +163,12 @@ function nodeOf(flags: RestoreFlags, present: NodeIdentity | undefined): NewNode
   if (present === undefined) return describeNode(flags);
   if (present.role !== "control-plane")
     throw new Error(`this machine is a ${present.role}: restore on a control-plane node or on a new machine`);
-  if (flags.address !== undefined && !isIPv4(flags.address))
-    throw new Error(`--address takes an IPv4 address of this machine, not "${flags.address}"`);
   const { name, address, failureDomain, ports } = present;
   const addressGiven = flags.address !== undefined || present.addressGiven === true;
   return {
     dataDir: flags.dataDir,
     name,
-    address: flags.address ?? address,
+    address: flags.address === undefined ? address : movedAddress(flags.address, present),
     ...(addressGiven ? { addressGiven } : {}),
     failureDomain,
     ports,

@@ -1,6 +1,8 @@
 /** The words of `trivet serve`. It reads no config.yaml: a node starts with what `up` has applied, whatever has been edited since. */
 import type { Command } from "commander";
 import { datastoreKeys, settings } from "#config/settings.ts";
+import { readTyped } from "#config/sources.ts";
+import { ipFamilies, podRanges } from "#config/values.ts";
 import type { CommandContext } from "./context.ts";
 import { dataDir } from "./flags.ts";
 import { podFailoverFlag } from "./pod-failover-time.ts";
@@ -8,7 +10,7 @@ import { parseVoters } from "./voter-count.ts";
 
 export function addServeCommand(program: Command, context: CommandContext): void {
   const serve = dataDir(program.command("serve").description("run the node in the foreground"));
-  for (const key of [...datastoreKeys, "etcd-api"] as const)
+  for (const key of [...datastoreKeys, "etcd-api", "ip-families", "cluster-cidr"] as const)
     serve.option(`--${key} ${settings[key].argument}`, settings[key].description);
   serve
     .option(
@@ -17,7 +19,7 @@ export function addServeCommand(program: Command, context: CommandContext): void
       "all",
     )
     .option("--port <port>", "with --components api: port of the API server, 0 for any")
-    .option("--service-cidr <block>", "with --components api: addresses of Services")
+    .option("--service-cidr <blocks>", "addresses of Services, where the data directory holds no node yet")
     .option("--name <name>", "name of the node, where the data directory holds none yet")
     .option("--address <ip>", "its address, where the data directory holds none yet")
     .option("--failure-domain <name>", "its failure domain, where the data directory holds none yet")
@@ -39,7 +41,11 @@ export function addServeCommand(program: Command, context: CommandContext): void
         wireguard: flags.wireguard,
         external: flags,
         ...(flags.port === undefined ? {} : { port: Number(flags.port) }),
-        ...(flags.serviceCidr === undefined ? {} : { serviceCidr: flags.serviceCidr }),
+        ranges: {
+          "ip-families": flags.ipFamilies && readTyped(ipFamilies, "--ip-families", [flags.ipFamilies]),
+          "cluster-cidr": flags.clusterCidr && readTyped(podRanges, "--cluster-cidr", [flags.clusterCidr]),
+          "service-cidr": flags.serviceCidr,
+        },
       }),
     );
 }

@@ -5,7 +5,6 @@
 import { execFile } from "node:child_process";
 import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
-import { networkInterfaces } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { FatalError } from "#base/errors.ts";
@@ -119,27 +118,6 @@ export function parseTimeoutMs(text: string): number {
   if (text.trim() === "" || !Number.isFinite(seconds) || seconds < 0)
     throw new Error(`--timeout takes a number of seconds, not "${text}"`);
   return seconds * 1000;
-}
-
-/** The address that this machine is reached at: of the interface with the default route, else the first that is not loopback. */
-export function defaultAddress(): string {
-  const interfaces = networkInterfaces();
-  const route = readFileSync("/proc/net/route", "utf8")
-    .split("\n")
-    .map((line) => line.split("\t"))
-    .find((fields) => fields[1] === "00000000");
-  const names = [...(route?.[0] === undefined ? [] : [route[0]]), ...Object.keys(interfaces)];
-  for (const name of names) {
-    if (/^(lo|veth|trivet|docker|cni)/.test(name)) continue;
-    const found = interfaces[name]?.find((each) => each.family === "IPv4" && !each.internal);
-    if (found !== undefined) return found.address;
-  }
-  return "127.0.0.1";
-}
-
-/** All addresses that the machine has now. */
-export function machineAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((each) => (each ?? []).map(({ address }) => address));
 }
 
 function holder(port: number): string {

@@ -9,6 +9,7 @@ import type { ClusterSettings } from "./identity.ts";
 import type { NodeTaint, TaintedNodes } from "./node-taints.ts";
 import { checkTaints, noteOwnTaints } from "./node-taints.ts";
 import type { Authorities } from "./pki.ts";
+import { requirePrimaryFamily } from "./ranges.ts";
 import type { HostDirectory } from "./taken-hosts.ts";
 import { freeHosts } from "./taken-hosts.ts";
 import type { NodeRole } from "./token.ts";
@@ -165,6 +166,7 @@ export function checkJoinRequest(options: AdmissionOptions, request: JoinRequest
       throw new StatusError("BadRequest", `the join request has no ${field}`);
   if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", `${JSON.stringify(request.address)} is no IP address`);
+  requirePrimaryFamily(request.address, options.settings);
   for (const field of ["peerPort", "apiPort"] as const)
     if (!Number.isInteger(request[field]) || request[field] < 1 || request[field] > 65_535)
       throw new StatusError(

@@ -10,6 +10,7 @@ import type { NodeRole } from "./token.ts";
 
 /** Settings that all nodes of a cluster share; a joining node receives them. */
 export interface ClusterSettings {
+  /** Each is one block, or one of each IP family with a comma between them; both have the same families. */
   clusterCidr: string;
   serviceCidr: string;
   clusterDomain: string;
@@ -58,6 +59,8 @@ export interface NodeIdentity {
   role: NodeRole;
   /** The IP address that other nodes reach this node at. */
   address: string;
+  /** With dual stack: its address in the second family, as of its last start. Nodes do not use it among themselves. */
+  secondAddress?: string | undefined;
   /** It was given by the node's owner, and is not replaced when the machine has another one. */
   addressGiven?: boolean;
   failureDomain: string;

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { FatalError } from "#base/errors.ts";
+import { FatalError, StatusError } from "#base/errors.ts";
 import { createRequest } from "./certificates.ts";
 import type { NodeIdentity, NodePorts } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
@@ -18,6 +18,8 @@ export interface NewNode {
   dataDir: string;
   name: string;
   address: string;
+  /** Found on the machine too, in the other family: for a cluster whose nodes have that. */
+  otherAddress?: string;
   /** The address was chosen by the owner, not found. */
   addressGiven?: boolean;
   failureDomain: string;
@@ -94,12 +96,19 @@ export async function enterCluster(
     ...(pending === undefined ? {} : { certificateRequest: pending.request }),
     taints: node.taints ?? [],
   };
-  const answer = await askCluster<JoinAnswer>(endpoint, "join", request, authority);
+  const ask = () => askCluster<JoinAnswer>(endpoint, "join", request, authority);
+  const answer = await ask().catch((error: unknown) => {
+    // Only the cluster knows which family its nodes have.
+    if (!(error instanceof StatusError && error.reason === "Invalid") || node.otherAddress === undefined)
+      throw error;
+    request.address = node.otherAddress;
+    return ask();
+  });
   const identity: NodeIdentity = {
     format: 1,
     name: node.name,
     role,
-    address: node.address,
+    address: request.address,
     ...(node.addressGiven === true ? { addressGiven: true } : {}),
     failureDomain: node.failureDomain,
     ports: node.ports,

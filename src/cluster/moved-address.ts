@@ -7,10 +7,12 @@ import type { NodeIdentity } from "./identity.ts";
  */
 export function followAddress(
   identity: NodeIdentity,
-  machine: { addresses: readonly string[]; default(): string },
+  machine: { addresses: readonly string[]; default(): string | undefined },
 ): NodeIdentity | undefined {
   if (identity.addressGiven === true || machine.addresses.includes(identity.address)) return undefined;
   const address = machine.default();
   // A machine whose network is not up yet has none.
-  return address.startsWith("127.") || address === identity.address ? undefined : { ...identity, address };
+  return address === undefined || address.startsWith("127.") || address === identity.address
+    ? undefined
+    : { ...identity, address };
 }

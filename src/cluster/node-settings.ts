@@ -17,7 +17,9 @@ export interface NodeSettings {
   registryLogins: Record<string, RegistryLogin[]>;
   /** By the handler of a RuntimeClass. Read at the start alone. */
   runtimes?: Record<string, { program?: string; type?: string; options?: Record<string, string> }>;
-  /** Unlike the others, these two are read at the start alone. */
+  /** Unlike the others, these are read at the start alone. */
+  secondAddress?: string | undefined;
+  localhostNodePorts?: boolean | undefined;
   kubeletConfig?: string | undefined;
   apiServer?: ApiServerFlags;
 }

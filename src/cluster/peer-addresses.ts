@@ -3,21 +3,26 @@
  * the nodes have found each other, their records say it.
  */
 import { rmSync } from "node:fs";
+import { isIP } from "node:net";
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
+import { joinHostPort, splitHostPort, unbracketed } from "#base/host-port.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 
 /** host:port by the node's name. */
 export type PeerAddresses = Record<string, string>;
 
-/** Parses "n2=10.0.0.2,n3=10.0.0.3:19001". Throws an Error that says what is wrong. */
+/** Parses "n2=10.0.0.2,n3=10.0.0.3:19001,n4=[fd00::4]:19001". Throws an Error that says what is wrong. */
 export function parsePeerAddresses(text: string, defaultPort: number): PeerAddresses {
   const found: PeerAddresses = {};
   for (const part of text.split(",").map((each) => each.trim())) {
-    const match = /^([a-z0-9][-a-z0-9.]*)=(\d{1,3}(?:\.\d{1,3}){3})(?::(\d{1,5}))?$/.exec(part);
-    if (match === null) throw new Error(`--peers takes NAME=ADDRESS,NAME=ADDRESS, not "${part}"`);
-    const [, name = "", address = "", port] = match;
-    found[name] = `${address}:${port ?? defaultPort}`;
+    const [, name, place = ""] = /^([a-z0-9][-a-z0-9.]*)=(.+)$/.exec(part) ?? [];
+    const bare = unbracketed(place);
+    const { host, port } = isIP(bare) === 0 ? splitHostPort(place) : { host: bare, port: defaultPort };
+    if (name === undefined || isIP(host) === 0)
+      throw new Error(`--peers takes NAME=ADDRESS,NAME=ADDRESS, not "${part}"`);
+    found[name] = joinHostPort(canonicalAddress(host), port);
   }
   return found;
 }

@@ -6,7 +6,7 @@
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
-import { addressInBlock } from "#kinds/ip-families.ts";
+import { addressInBlock, familiesIn } from "#kinds/ip-families.ts";
 import { readApiServers } from "./api-servers.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
@@ -103,6 +103,8 @@ export function apiServerHosts(identity: NodeIdentity): string[] {
     "127.0.0.1",
     addressInBlock(identity.settings.serviceCidr, 1),
     identity.address,
+    ...(familiesIn(identity.settings.serviceCidr).includes("IPv6") ? ["::1"] : []),
+    ...(identity.secondAddress === undefined ? [] : [identity.secondAddress]),
   ];
 }
 

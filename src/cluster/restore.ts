@@ -14,6 +14,7 @@ import type { ClusterSettings, NodeIdentity } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
 import type { NewNode } from "./join.ts";
 import { readAuthorities, writeAuthorities } from "./pki.ts";
+import { requirePrimaryFamily } from "./ranges.ts";
 
 export interface NodeRestore {
   node: NewNode;
@@ -58,6 +59,7 @@ export async function prepareRestore(restore: NodeRestore): Promise<Restored> {
     const { authorities } = restored.secrets as Partial<BackupSecrets>;
     if (authorities === undefined)
       throw new StatusError("BadRequest", "the backup can't be used: it has no keys");
+    requirePrimaryFamily(node.address, restored.header.settings as ClusterSettings);
     writeAuthorities(directory, authorities);
     readAuthorities(directory);
     restore.keepSecrets?.(directory, restored.secrets as Partial<BackupSecrets>);

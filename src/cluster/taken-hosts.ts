@@ -2,9 +2,13 @@
  * The names and addresses that a worker's serving certificate must not have. A worker states its own, and one CA signs
  * for workers and API servers: with another's, it could pose as that one to whoever trusts the CA.
  */
-import { BlockList, isIP, isIPv4 } from "node:net";
+import { isIP } from "node:net";
 import type { Backend } from "#base/backend.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import { equalJson } from "#base/json.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { blocksIn, familiesIn, familyOf } from "#kinds/ip-families.ts";
+import { cidrContains, formatIp, parseCidr, parseIp } from "#kinds/ip.ts";
 import type { ClusterSettings } from "./identity.ts";
 import { changeStored, readStored } from "./stored-json.ts";
 
@@ -46,18 +50,25 @@ export async function freeHosts(
     "kubernetes",
     "kubernetes.default",
     ...Object.values((await readStored<ApiNames>(backend, apiNamesKey)) ?? {}).flat(),
-    ...(await membership.members()).flatMap((each) => [each.name, each.address.replace(/:\d+$/, "")]),
+    ...(await membership.members()).flatMap((each) => [each.name, splitHostPort(each.address).host]),
     ...(await nodes.hostsExcept(name)),
   ]);
-  const reserved = new BlockList();
-  for (const block of ["0.0.0.0/8", "127.0.0.0/8", settings.serviceCidr, ...(await nodes.serviceRanges())]) {
-    const [base = "", bits] = block.split("/");
-    if (isIPv4(base)) reserved.addSubnet(base, Number(bits));
-  }
+  const special = ["0.0.0.0/8", "127.0.0.0/8", "::/96"];
+  const reserved = [...special, ...blocksIn(settings.serviceCidr), ...(await nodes.serviceRanges())].flatMap(
+    (block) => parseCidr(block) ?? [],
+  );
+  // An IPv6 address has many spellings, and can spell an IPv4 one.
+  const takenIPs = new Set([...taken].map(canonicalAddress));
   return [name, address].filter((host) => {
     if (taken.has(host)) return false;
-    // Nodes have IPv4 addresses, and an IPv6 one can spell any of them.
-    if (isIP(host) !== 0) return isIPv4(host) && !reserved.check(host);
+    if (isIP(host) !== 0) {
+      const ip = parseIp(host);
+      if (ip === undefined || formatIp(ip) !== host || takenIPs.has(host)) return false;
+      return (
+        familiesIn(settings.serviceCidr).includes(familyOf(host)) &&
+        !reserved.some((block) => cidrContains(block, ip))
+      );
+    }
     const isOfService = host.endsWith(".svc") || host.endsWith(`.svc.${settings.clusterDomain}`);
     return !isOfService && !taken.has(host.replace(/^[^.]+/, "*"));
   });

@@ -31,6 +31,11 @@ export const settings = {
     value.nodeAddress,
     "the address that other nodes reach this one at (default: of the default route)",
   ),
+  "second-address": setting(
+    "<ip>",
+    value.nodeAddress,
+    "with dual stack, its address in the second family (default: of the same device)",
+  ),
   "failure-domain": setting("<name>", value.text, "nodes of one domain fail together (rack, site)"),
   "api-port": setting("<port>", value.port, `port of the API server (default ${defaultPorts.api})`),
   "peer-port": setting("<port>", value.port, `port of the datastore (default ${defaultPorts.peer})`),
@@ -45,6 +50,7 @@ export const settings = {
     value.etcdApi,
     `serve the etcd v3 API, to holders of a certificate (default port ${defaultEtcdApiPort})`,
   ),
+  "localhost-node-ports": setting("[yes]", value.yesOrNo, "NodePorts answer at 127.0.0.1 too"),
   labels: setting("<labels>", labels, "labels of this node: KEY=VALUE"),
   taints: setting("<taints>", taints, "taints of this node: KEY=VALUE:EFFECT"),
   registries: setting("<yaml>", registries, "mirrors, CAs and logins of image registries, by host"),
@@ -72,15 +78,20 @@ export const settings = {
     `how long to wait until the node is Ready (default ${defaultTimeoutSeconds.ready}), and for the cluster to join (default ${defaultTimeoutSeconds.join})`,
   ),
 
+  "ip-families": setting(
+    "<families>",
+    value.ipFamilies,
+    "ipv4 (default), ipv6, or both for dual stack, the primary one first",
+  ),
   "cluster-cidr": setting(
-    "<block>",
-    value.addressBlock,
-    `addresses of pods (default ${defaultSettings.clusterCidr})`,
+    "<blocks>",
+    value.podRanges,
+    `addresses of pods, a block for each family (default ${defaultSettings.clusterCidr})`,
   ),
   "service-cidr": setting(
-    "<block>",
-    value.addressBlock,
-    `addresses of Services (default ${defaultSettings.serviceCidr})`,
+    "<blocks>",
+    value.serviceRanges,
+    `addresses of Services, a block for each family (default ${defaultSettings.serviceCidr})`,
   ),
   cni: setting(
     "<plugin>",

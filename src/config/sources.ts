@@ -57,7 +57,10 @@ export function gather(sources: Sources): Given {
 export function readTyped<T>(shape: Shape<T>, name: string, texts: readonly string[], directory = "/"): T {
   const read = (raw: unknown): T => readNamed(shape, raw, directory, (path) => pathText([name, ...path]));
   if (!shape.isCollection) return read(texts.at(-1));
-  const raws = texts.map((text) => (/^\s*[[{]/.test(text) ? readYaml(text, name).value : text));
+  // A bracket begins a list, unless it is that of an IPv6 address.
+  const raws = texts.map((text) =>
+    /^\s*(\{|\[(?![\da-f]*:[\da-f]*:[\da-f:.]*\]))/i.test(text) ? readYaml(text, name).value : text,
+  );
   // As one, so that rules between the entries hold.
   if (raws.every((raw) => typeof raw === "string")) return read(raws.join(","));
   const values = raws.map(read);

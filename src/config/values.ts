@@ -1,13 +1,17 @@
 /** The shapes of single values: ports, addresses, paths, names. */
-import { isIP, isIPv4 } from "node:net";
+import { isIP } from "node:net";
 import { resolve } from "node:path";
 import { truthOf } from "#apiconfig/layout.ts";
+import { joinHostPort, unbracketed } from "#base/host-port.ts";
 import { isPodFailover, podFailoverSeconds } from "#base/pod-failover.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/identity.ts";
-import { formatIp, parseIp } from "#kinds/ip.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { familyOf, ipFamilies as allFamilies } from "#kinds/ip-families.ts";
+import { formatCidr, formatIp, parseCidr, parseIp } from "#kinds/ip.ts";
 import { dnsSubdomainErrors } from "#kinds/names.ts";
 import { parseDuration } from "#kinds/time.ts";
-import { scalar, ShapeError } from "./shapes.ts";
+import { checked, list, scalar, ShapeError } from "./shapes.ts";
+import type { Shape } from "./shapes.ts";
 
 const string = { type: "string" };
 const portRange = { minimum: 1, maximum: 65_535 };
@@ -44,17 +48,44 @@ export const nodeName = scalar("a name", { type: ["string", "number"] }, (typed,
   );
 });
 
-export const nodeAddress = scalar("an IPv4 address of this machine", { ...string, format: "ipv4" }, (typed) =>
-  isIPv4(typed) ? typed : undefined,
+export const nodeAddress = scalar("an IPv4 address of this machine, or an IPv6 one", string, nodeAddressOf);
+
+/** In its usual spelling. A link-local address means nothing without its device. */
+export function nodeAddressOf(typed: string): string | undefined {
+  return isIP(typed) === 0 || /%|^fe80:|^::$/i.test(typed) ? undefined : canonicalAddress(typed);
+}
+
+export const ipFamilies = checked(
+  list(
+    scalar("ipv4 or ipv6", { enum: ["ipv4", "ipv6", "IPv4", "IPv6"] }, (typed) =>
+      allFamilies.find((each) => each.toLowerCase() === typed.toLowerCase()),
+    ),
+  ),
+  (families) =>
+    families.length === 0 || new Set(families).size < families.length
+      ? "takes ipv4, ipv6, or each of them once"
+      : undefined,
 );
 
-const blockPattern = /^([\d.]+)\/([89]|1\d|2[0-4])$/;
+export const podRanges = ranges({ 4: [8, 24], 6: [32, 104] }, "10.42.0.0/16");
+export const serviceRanges = ranges({ 4: [8, 24], 6: [64, 120] }, "10.43.0.0/16");
 
-export const addressBlock = scalar(
-  "an IPv4 block from /8 to /24, such as 10.42.0.0/16",
-  { ...string, pattern: blockPattern.source },
-  (typed) => (isIPv4(blockPattern.exec(typed)?.[1] ?? "") ? typed : undefined),
-);
+/** One block or one of each family, with a comma between them. `lengths`: the least and the most, by family. */
+function ranges(lengths: Record<4 | 6, [number, number]>, example: string): Shape<string> {
+  const between = (family: 4 | 6): string => `IPv${family} block from /${lengths[family].join(" to /")}`;
+  const block = scalar(`an ${between(4)}, such as ${example}, or an ${between(6)}`, string, (typed) => {
+    const cidr = isIP(typed.split("/")[0]!) === 0 ? undefined : parseCidr(typed);
+    if (cidr === undefined || cidr.bits < lengths[cidr.family][0] || cidr.bits > lengths[cidr.family][1])
+      return undefined;
+    return cidr.family === 4 ? canonicalAddress(typed) : formatCidr(cidr);
+  });
+  const blocks = checked(list(block), (all) =>
+    all.length === 0 || new Set(all.map(familyOf)).size < all.length
+      ? "takes one block, or one of each IP family"
+      : undefined,
+  );
+  return { schema: blocks.schema, read: (raw, place) => blocks.read(raw, place).join() };
+}
 
 export const ipAddress = scalar("an IP address", string, usualSpelling);
 
@@ -64,14 +95,15 @@ export const apiAddress = scalar('an IP address, or "off"', { type: ["string", "
 
 export const certificateName = scalar("a DNS name or an IP address", string, (typed) => {
   const name = typed.toLowerCase();
-  return isIP(name) !== 0 || isHostName(name.replace(/^\*\./, "")) ? name : undefined;
+  return isIP(name) !== 0 ? canonicalAddress(name) : isHostName(name.replace(/^\*\./, "")) ? name : undefined;
 });
 
 /** As HOST:PORT. */
 export const apiEndpoint = scalar("HOST or HOST:PORT of a control-plane node", string, (typed) => {
-  const [, host = "", number = String(defaultPorts.api)] =
-    /^(?:https:\/\/)?([^:/]+)(?::(\d+))?\/?$/.exec(typed.toLowerCase()) ?? [];
-  return (isIPv4(host) || isHostName(host)) && portOf(number) ? `${host}:${number}` : undefined;
+  const text = typed.toLowerCase().replace(/^https:\/\/|\/$/g, "");
+  const [, host = text, number = String(defaultPorts.api)] = /^(\[.*\]|[^:/]+)(?::(\d+))?$/.exec(text) ?? [];
+  const known = isHostName(host) ? host : nodeAddressOf(unbracketed(host));
+  return known !== undefined && portOf(number) ? joinHostPort(known, number) : undefined;
 });
 
 /** Without a final slash. */

@@ -4,14 +4,20 @@ import { claimKeysOf, poolKey } from "#kinds/resource/claim-users.ts";
 import type { ResourceClaim, ResourceSlice } from "#kinds/resource/types.ts";
 import type { Pod } from "./kubernetes.ts";
 import { controllerOf, orphansOf } from "./owner.ts";
+import { held } from "./services/held.ts";
 
-/** "controller": by the uid of the controlling owner, or `orphansOf` their namespace. "owner": by the uid of any owner. "node": pods and volume attachments by node name. "podBlock": nodes by their blocks of pod addresses. */
+/** "controller": by the uid of the controlling owner, or `orphansOf` their namespace. "owner": by the uid of any owner. "node": pods and volume attachments by node name. "podBlock": nodes by their blocks of pod addresses. "held": Services by their addresses and node ports. */
 export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readonly string[]>> = {
   controller(object) {
     const owner = controllerOf(object);
     return [owner?.uid ?? orphansOf(object.metadata.namespace)];
   },
   owner: (object) => (object.metadata.ownerReferences ?? []).map((each) => each.uid),
+  held(object) {
+    if (object.kind !== "Service" || object["spec"] === undefined) return [];
+    const { addresses, ports } = held({ spec: object["spec"] as object });
+    return [...addresses, ...ports.map(String)];
+  },
   podBlock(object) {
     if (object.kind !== "Node" || object["spec"] === undefined) return [];
     const { podCIDR, podCIDRs } = object["spec"] as { podCIDR?: string; podCIDRs?: string[] };

@@ -4,9 +4,10 @@
  * asked twice at a time goes out once.
  */
 import { createSocket } from "node:dgram";
-import { connect } from "node:net";
+import { connect, isIP } from "node:net";
 import { encode } from "dns-packet";
 
+import { splitHostPort } from "#base/host-port.ts";
 import { stopwatch } from "#base/metrics.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import { optRecord } from "./message.ts";
@@ -14,12 +15,15 @@ import type { Query } from "./message.ts";
 import type { DnsMeter } from "./meter.ts";
 import { questionBytes, readRawReply, rewrite } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
+import { recent } from "./recent.ts";
 
-/** Addresses, with `:port` or `#port` behind an IPv4 address if it isn't 53; or how to read those of the moment. */
+/** Addresses, as HOST:PORT or HOST#PORT where the port isn't 53; or how to read those of the moment. */
 export type Upstreams = readonly string[] | (() => Promise<readonly string[]>);
 
 export interface ForwarderOptions {
   upstreams: Upstreams;
+  /** Who is asked for this name instead, if anybody. */
+  serversFor?: (name: string) => readonly string[];
   /** Where this server listens: a host that uses the cluster's DNS names it among its servers. */
   ownAddresses?: readonly string[];
   clock: Clock;
@@ -32,7 +36,6 @@ const attemptTimeoutMs = 2_000;
 const attempts = 2;
 const keepSecondsMax = 30;
 const cacheEntriesMax = 10_000;
-const upstreamsKeepMs = 1_000;
 const pendingMax = 1_000;
 
 interface Kept {
@@ -45,17 +48,28 @@ export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #cache = new Map<string, Kept>();
   readonly #pending = new Map<string, Promise<RawReply | undefined>>();
-  #upstreams: { list: Promise<readonly string[]>; untilMs: number } | undefined;
+  readonly #upstreams: () => Promise<readonly string[]>;
+  /** Counts how often all was forgotten. */
+  #era = 0;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
+    const { upstreams, clock } = options;
+    this.#upstreams =
+      typeof upstreams === "function" ? recent(upstreams, clock) : () => Promise.resolve(upstreams);
     options.meter?.showCache(() => Array.from(this.#cache.values(), ({ reply }) => reply.rcode));
+  }
+
+  /** Other servers are asked from now on: what the earlier ones said, or are about to say, is not kept. */
+  forget(): void {
+    this.#cache.clear();
+    this.#era++;
   }
 
   /** The answer's bytes, ready for the asker of `packet`; undefined if no upstream answers. */
   async resolve(query: Query, packet: Buffer): Promise<Buffer | undefined> {
     const { type, name } = query.question;
-    const key = `${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
+    const key = `${this.#era} ${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
     const nowMs = this.#options.clock.monotonicMs();
     const kept = this.#cache.get(key);
     const isKept = kept !== undefined && kept.untilMs > nowMs;
@@ -65,7 +79,10 @@ export class Forwarder {
 
     let pending = this.#pending.get(key);
     if (pending === undefined) {
-      if (this.#pending.size >= pendingMax) return undefined;
+      if (this.#pending.size >= pendingMax) {
+        this.#options.meter?.rejected();
+        return undefined;
+      }
       pending = this.#ask(query).finally(() => this.#pending.delete(key));
       this.#pending.set(key, pending);
     }
@@ -77,7 +94,10 @@ export class Forwarder {
 
   async #ask(query: Query): Promise<RawReply | undefined> {
     const { clock, random, logger, ownAddresses, meter } = this.#options;
-    const upstreams = (await this.#currentUpstreams()).filter((each) => !ownAddresses?.includes(each));
+    const chosen = this.#options.serversFor?.(query.question.name) ?? [];
+    const upstreams = (chosen.length > 0 ? chosen : await this.#upstreams()).filter(
+      (each) => !ownAddresses?.includes(each),
+    );
     const id = random.integer(65_536);
     const packet = encode({
       id,
@@ -98,22 +118,14 @@ export class Forwarder {
           if (reply.rcode !== 2 && reply.rcode !== 5) return reply;
           refused = reply;
         } catch (error) {
+          meter?.failed(upstream);
           logger.debug("upstream DNS server does not answer", { upstream, error: String(error) });
         }
       }
       if (refused !== undefined) return refused;
     }
+    meter?.allFailed();
     return undefined;
-  }
-
-  /** Read when a question needs them, so that following them costs an idle node nothing. */
-  async #currentUpstreams(): Promise<readonly string[]> {
-    const { upstreams, clock } = this.#options;
-    if (typeof upstreams !== "function") return upstreams;
-    const nowMs = clock.monotonicMs();
-    if (this.#upstreams === undefined || this.#upstreams.untilMs <= nowMs)
-      this.#upstreams = { list: upstreams(), untilMs: nowMs + upstreamsKeepMs };
-    return this.#upstreams.list;
   }
 
   #keep(key: string, reply: RawReply): void {
@@ -188,6 +200,5 @@ function answerTo(packet: Buffer, bytes: Buffer): RawReply | undefined {
 }
 
 function splitAddress(upstream: string): { host: string; port: number } {
-  const match = /^(\d+\.\d+\.\d+\.\d+)[:#](\d+)$/.exec(upstream);
-  return match === null ? { host: upstream, port: 53 } : { host: match[1]!, port: Number(match[2]) };
+  return isIP(upstream) === 0 ? splitHostPort(upstream.replace("#", ":")) : { host: upstream, port: 53 };
 }

@@ -5,6 +5,7 @@
 import { StatusError } from "#base/errors.ts";
 import type { StatusReason } from "#base/errors.ts";
 import type { Client, ResourceName } from "#client/types.ts";
+import { familyOf } from "#kinds/ip-families.ts";
 import type { KubeObject } from "#kinds/object.ts";
 
 const services: ResourceName = { group: "", version: "v1", plural: "services" };
@@ -55,7 +56,7 @@ export async function publishEndpoint(client: Client, nodeName: string, address:
       },
       ownerReferences: [{ apiVersion: "v1", kind: "Node", name: nodeName, uid: node.metadata.uid! }],
     },
-    addressType: "IPv4",
+    addressType: familyOf(address),
     endpoints: [
       { addresses: [address], nodeName, conditions: { ready: true, serving: true, terminating: false } },
     ],

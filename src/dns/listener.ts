@@ -6,8 +6,12 @@ import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
 import type { Socket } from "node:net";
 
-/** The handler is told how large its answer may be and must never reject. */
-export type MessageHandler = (message: Buffer, transport: "udp" | "tcp") => Promise<Buffer | undefined>;
+/** Must never reject. */
+export type MessageHandler = (
+  message: Buffer,
+  transport: "udp" | "tcp",
+  client: string,
+) => Promise<Buffer | undefined>;
 
 const connectionsMax = 256;
 /** RFC 7766, section 6.2.3: the server may close what is idle. */
@@ -18,11 +22,16 @@ export async function listen(
   port: number,
   handle: MessageHandler,
 ): Promise<{ close(): Promise<void> }> {
-  const udp = createSocket({ type: address.includes(":") ? "udp6" : "udp4" });
+  const family = address.includes(":") ? 6 : 4;
+  const udp = createSocket({
+    type: `udp${family}`,
+    // All that it is given are addresses, which Node would examine anew for each answer.
+    lookup: (ip, _options, found) => found(null, ip, family),
+  });
   // Sending on a closed socket throws, and a forwarded question may be answered that late.
   let closed = false;
   udp.on("message", (message, client) => {
-    void handle(message, "udp").then((answer) => {
+    void handle(message, "udp", client.address).then((answer) => {
       // An answer that can't be sent is as good as lost on the way; the asker asks again.
       if (answer !== undefined && !closed) udp.send(answer, client.port, client.address, () => {});
     });
@@ -75,7 +84,7 @@ function serveConnection(socket: Socket, handle: MessageHandler): void {
     while (received.length >= 2 && received.length >= 2 + received.readUInt16BE(0)) {
       const message = received.subarray(2, 2 + received.readUInt16BE(0));
       received = received.subarray(2 + message.length);
-      void handle(message, "tcp").then((answer) => {
+      void handle(message, "tcp", socket.remoteAddress ?? "").then((answer) => {
         if (answer === undefined) return void socket.destroy();
         const length = Buffer.alloc(2);
         length.writeUInt16BE(answer.length);

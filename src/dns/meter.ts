@@ -5,10 +5,26 @@ import { rcodes } from "./message.ts";
 import type { Query } from "./message.ts";
 
 export interface DnsMeter {
-  answered(query: Query, proto: string, request: Buffer, response: Buffer, seconds: number): void;
+  answered(
+    query: Query,
+    from: { proto: string; client: string },
+    request: Buffer,
+    response: Buffer,
+    seconds: number,
+  ): void;
+  /** Answering has thrown. */
+  panicked(): void;
+  /** A search path was walked for a pod, and led to a name. */
+  searched(): void;
   /** Of a name outside of the cluster. `rcode`: of the answer that was kept, if one was. */
   lookedUp(rcode: number | undefined): void;
   forwarded(to: string, rcode: number, seconds: number): void;
+  failed(to: string): void;
+  /** No upstream server has answered. */
+  allFailed(): void;
+  /** Too many questions wait for upstream servers. */
+  rejected(): void;
+  showHosts(count: number, loadedAtMs: number): void;
   /** `read` gives the rcodes of the answers that are kept. */
   showCache(read: () => number[]): void;
 }
@@ -33,17 +49,39 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
   const requestSizes = measure("dns_request_size_bytes", "Sizes of questions.", bytesBounds);
   const responseSizes = measure("dns_response_size_bytes", "Sizes of answers.", bytesBounds);
   const upstreams = measure("proxy_request_duration_seconds", "Waits for upstream servers.", secondsBounds);
+  const failures = count("proxy_healthcheck_failures", "Questions that an upstream server did not answer.");
+  const lookups = count("cache_requests", "Forwarded questions that the cache was asked.")({ server });
+  const tally = (name: string, help: string, labels = {}) => {
+    const counter = count(name, help)(labels);
+    return () => void counter.value++;
+  };
   return {
-    answered({ question: { type }, dnssec }, proto, request, response, seconds) {
-      requests({ family: "1", proto, server, type: types.has(type) ? type : "other", zone }).value++;
+    panicked: tally("panics", "Questions whose answering failed by a bug."),
+    searched: tally("autopath_success", "Names found by walking a pod's search path.", { server }),
+    allFailed: tally("forward_healthcheck_broken", "Questions that no upstream server answered."),
+    rejected: tally("forward_max_concurrent_rejects", "Questions refused because too many wait."),
+    failed: (to) => void failures({ proxy_name: "forward", to }).value++,
+    showHosts(entries, loadedAtMs) {
+      metrics.gauge("coredns_hosts_entries", "Names and addresses of the hosts entries.", () => entries);
+      metrics.gauge(
+        "coredns_hosts_reload_timestamp_seconds",
+        "When they were read.",
+        () => loadedAtMs / 1000,
+      );
+    },
+    answered({ question: { type }, dnssec }, { proto, client }, request, response, seconds) {
+      const family = client.includes(":") ? "2" : "1";
+      requests({ family, proto, server, type: types.has(type) ? type : "other", zone }).value++;
       if (dnssec) secure.value++;
       responses({ rcode: rcodeName(response.readUInt8(3) & 0xf), server, zone }).value++;
       durations({ server, zone }).observe(seconds);
       requestSizes({ proto, server, zone }).observe(request.length);
       responseSizes({ proto, server, zone }).observe(response.length);
     },
-    lookedUp: (rcode) =>
-      void (rcode === undefined ? misses : hits({ server, type: cacheType(rcode) })).value++,
+    lookedUp(rcode) {
+      lookups.value++;
+      (rcode === undefined ? misses : hits({ server, type: cacheType(rcode) })).value++;
+    },
     forwarded: (to, rcode, seconds) =>
       upstreams({ proxy_name: "forward", rcode: rcodeName(rcode), to }).observe(seconds),
     showCache: (read) =>

@@ -1,16 +1,16 @@
 /** One message in, one message out: the zone answers what is the cluster's, the forwarder the rest. */
+import { decode } from "dns-packet";
 import type { Answer } from "dns-packet";
 import { stopwatch } from "#base/metrics.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { Forwarder } from "./forwarder.ts";
-import { readQuery, writeRefusal, writeReply } from "./message.ts";
+import { rcodes, readQuery, writeRefusal, writeReply } from "./message.ts";
 import type { Query, Reply } from "./message.ts";
 import type { MessageHandler } from "./listener.ts";
 import type { DnsMeter } from "./meter.ts";
 import { truncate } from "./raw-reply.ts";
 import { resolve, startOfAuthority } from "./zone.ts";
 import type { ZoneOptions, ZoneResult, ZoneView } from "./zone.ts";
-import { decode } from "dns-packet";
 
 export interface ResolverOptions {
   view: ZoneView;
@@ -18,6 +18,8 @@ export interface ResolverOptions {
   /** False until the view is complete: until then a missing name proves nothing. */
   isSynced: () => boolean;
   forwarder: Forwarder;
+  /** The domains that this client appends to a name, in its order, if they are known and to be tried for it. */
+  searchPathOf?: (client: string) => Promise<readonly string[] | undefined> | undefined;
   random: Random;
   logger: Logger;
   clock: Clock;
@@ -25,28 +27,37 @@ export interface ResolverOptions {
 }
 
 const tcpSizeBytesMax = 65_535;
+const nameLengthMax = 253;
+/** ExternalName Services may name each other in a circle. */
+const aliasesMax = 8;
 const failure: Reply = { rcode: "SERVFAIL", authoritative: false, answers: [] };
 
 export function createResolver(options: ResolverOptions): MessageHandler {
-  return async (message, transport) => {
+  return async (message, transport, client) => {
     const query = readQuery(message);
     if (query === undefined) return undefined;
     if ("refuse" in query) return writeRefusal(query.id, query.refuse);
     const limitBytes = transport === "tcp" ? tcpSizeBytesMax : query.udpSizeBytes;
     const seconds = stopwatch(options.clock);
-    const reply = await answer(query, message, limitBytes, options).catch((error: unknown) => {
+    const reply = await answer({ query, message, limitBytes, client }, options).catch((error: unknown) => {
+      options.meter?.panicked();
       options.logger.error("a DNS query failed", { name: query.question.name, error: String(error) });
       return writeReply(query, failure, limitBytes);
     });
-    options.meter?.answered(query, transport, message, reply, seconds());
+    options.meter?.answered(query, { proto: transport, client }, message, reply, seconds());
     return reply;
   };
 }
 
+interface Request {
+  query: Query;
+  message: Buffer;
+  limitBytes: number;
+  client: string;
+}
+
 async function answer(
-  query: Query,
-  message: Buffer,
-  limitBytes: number,
+  { query, message, limitBytes, client }: Request,
   options: ResolverOptions,
 ): Promise<Buffer> {
   const result: ZoneResult = resolve(query.question, options.view, options.zone);
@@ -58,6 +69,9 @@ async function answer(
   if (!options.isSynced()) return writeReply(query, failure, limitBytes);
   if (result.kind === "alias")
     return writeReply(query, await follow(query, result.answer, options), limitBytes);
+  const path = result.kind === "unknown-name" ? await options.searchPathOf?.(client) : undefined;
+  const found = path && (await search(query, path, options));
+  if (found) return writeReply(query, found, limitBytes);
   const answers = result.kind === "records" ? shuffled(result.answers, options.random) : [];
   const reply: Reply = {
     rcode: result.kind === "unknown-name" ? "NXDOMAIN" : "NOERROR",
@@ -69,23 +83,62 @@ async function answer(
   return writeReply(query, reply, limitBytes);
 }
 
+/**
+ * For an unknown name that ends in the first domain of the client's search path: an alias of the first name that the
+ * client would find by the rest of its path. Undefined leaves the search to the client.
+ */
+async function search(
+  query: Query,
+  [first, ...rest]: readonly string[],
+  options: ResolverOptions,
+): Promise<Reply | undefined> {
+  const { name } = query.question;
+  if (!name.toLowerCase().endsWith(`.${first}`)) return undefined;
+  const bare = name.slice(0, -`.${first}`.length);
+  for (const candidate of [...rest.map((domain) => `${bare}.${domain}`), bare]) {
+    if (candidate.length > nameLengthMax) continue;
+    const answers = await lookUp(query, candidate, options);
+    if (answers === "unknown-name") continue;
+    if (answers === "failure") return undefined;
+    options.meter?.searched();
+    const alias: Answer = { type: "CNAME", name, ttl: options.zone.ttlSeconds, data: candidate };
+    return { rcode: "NOERROR", authoritative: true, answers: [alias, ...answers] };
+  }
+  return undefined;
+}
+
 /** The alias, and what the name it stands for has, when an upstream knows. */
 async function follow(
   query: Query,
   alias: Answer & { data: string },
   options: ResolverOptions,
+  aliasesLeft = aliasesMax,
 ): Promise<Reply> {
   const reply: Reply = { rcode: "NOERROR", authoritative: true, answers: [alias] };
-  if (query.question.type === "CNAME") return reply;
-  const question = { ...query.question, name: alias.data };
-  const target = resolve(question, options.view, options.zone);
-  if (target.kind === "records") reply.answers.push(...target.answers);
-  if (target.kind !== "elsewhere") return reply;
-  const asked = { ...query, question };
+  if (query.question.type === "CNAME" || aliasesLeft === 0) return reply;
+  const answers = await lookUp(query, alias.data, options, aliasesLeft - 1);
+  if (Array.isArray(answers)) reply.answers.push(...answers);
+  return reply;
+}
+
+/** The query's question about another name, in the zone or outside of it. */
+async function lookUp(
+  query: Query,
+  name: string,
+  options: ResolverOptions,
+  aliasesLeft = aliasesMax,
+): Promise<Answer[] | "unknown-name" | "failure"> {
+  const asked = { ...query, question: { ...query.question, name } };
+  const result = resolve(asked.question, options.view, options.zone);
+  if (result.kind === "unknown-name") return "unknown-name";
+  if (result.kind === "records") return shuffled(result.answers, options.random);
+  if (result.kind === "alias") return (await follow(asked, result.answer, options, aliasesLeft)).answers;
   const bytes = writeReply(asked, { rcode: "NOERROR", authoritative: false, answers: [] }, tcpSizeBytesMax);
   const forwarded = await options.forwarder.resolve(asked, bytes);
-  if (forwarded !== undefined) reply.answers.push(...(decode(forwarded).answers ?? []));
-  return reply;
+  if (forwarded === undefined) return "failure";
+  const rcode = forwarded.readUInt8(3) & 0xf;
+  if (rcode === rcodes.NOERROR) return decode(forwarded).answers ?? [];
+  return rcode === rcodes.NXDOMAIN ? "unknown-name" : "failure";
 }
 
 /** So that clients which take the first answer spread over all. */

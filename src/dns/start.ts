@@ -13,7 +13,12 @@ import type { Upstreams } from "./forwarder.ts";
 import { ensureDnsService, isPublishedBy, publishEndpoint } from "./kube-dns.ts";
 import { listen } from "./listener.ts";
 import { dnsMeter } from "./meter.ts";
+import { recent } from "./recent.ts";
 import { createResolver } from "./resolver.ts";
+import type { SearchPaths } from "./search-paths.ts";
+import { watchSearchPaths } from "./search-paths.ts";
+import { watchSettings } from "./settings-watch.ts";
+import { noSettings, serversFor } from "./settings.ts";
 import { clusterIPs } from "./zone.ts";
 import type { EndpointSlice, Service, ZoneView } from "./zone.ts";
 
@@ -27,6 +32,8 @@ export interface DnsOptions {
   dnsServiceIP: string;
   /** For names outside of the cluster. */
   upstreams: Upstreams;
+  /** The search domains of the host. */
+  hostSearches?: () => Promise<readonly string[]>;
   /** Which addresses are on machines that do not answer. */
   avoids: (ip: string) => boolean;
   clock: Clock;
@@ -61,6 +68,8 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     resource: { group: "", version: "v1", plural: "namespaces" },
   });
   const informers = [services, slices, namespaces];
+  let settings = noSettings;
+  let searchPaths: SearchPaths | undefined;
 
   const view: ZoneView = {
     service: (namespace, name) => services.get(`${namespace}/${name}`),
@@ -69,14 +78,37 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     servicesByAddress: (ip) => services.byIndex("address", ip),
     slicesByAddress: (ip) => slices.byIndex("address", ip),
     avoids: options.avoids,
+    hosts: () => settings.hosts,
   };
   const { upstreams, bindAddresses: ownAddresses } = options;
   const meter = options.metrics && dnsMeter(options.metrics);
+  const forwarder = new Forwarder({
+    upstreams,
+    serversFor: (name) => serversFor(name, settings),
+    ownAddresses,
+    clock,
+    random,
+    logger,
+    meter,
+  });
+  const settingsWatch = watchSettings(options, (next) => {
+    settings = next;
+    forwarder.forget();
+    meter?.showHosts(next.hosts.addressesOf.size + next.hosts.namesOf.size, clock.nowMs());
+    if (next.autopath) {
+      const hostSearches = options.hostSearches && recent(options.hostSearches, clock);
+      searchPaths ??= watchSearchPaths({ ...options, hostSearches });
+    } else {
+      searchPaths?.stop();
+      searchPaths = undefined;
+    }
+  });
   const handle = createResolver({
     view,
     zone: { clusterDomain, dnsServiceIP, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
-    forwarder: new Forwarder({ upstreams, ownAddresses, clock, random, logger, meter }),
+    forwarder,
+    searchPathOf: (address) => searchPaths?.of(address),
     clock,
     meter,
     random,
@@ -85,7 +117,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
 
   const listeners: { close(): Promise<void> }[] = [];
   const stop = async () => {
-    for (const informer of informers) informer.stop();
+    for (const each of [...informers, settingsWatch, searchPaths]) each?.stop();
     await Promise.all(listeners.map((listener) => listener.close()));
   };
   try {

@@ -5,9 +5,11 @@
 import { isIP } from "node:net";
 import type { Answer, Question, SrvAnswer, StringAnswer } from "dns-packet";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { formatIp } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type * as core from "kubernetes-types/core/v1.d.ts";
 import type * as discovery from "kubernetes-types/discovery/v1.d.ts";
+import type { Hosts } from "./settings.ts";
 
 export type Service = KubeObject & core.Service;
 export type EndpointSlice = KubeObject & discovery.EndpointSlice;
@@ -21,6 +23,8 @@ export interface ZoneView {
   slicesByAddress(ip: string): readonly EndpointSlice[];
   /** The address is on a machine that does not answer this node. */
   avoids?: (ip: string) => boolean;
+  /** The administrator's entries, which go before all else. */
+  hosts?: () => Hosts;
 }
 
 export interface ZoneOptions {
@@ -47,6 +51,10 @@ export function resolve(question: Question, view: ZoneView, options: ZoneOptions
   const name = question.name.toLowerCase().replace(/\.$/, "");
   const reverse = addressOfReverseName(name);
   if (reverse !== undefined) return resolveReverse(question, reverse, view, options);
+  const entered = view.hosts?.().addressesOf.get(name);
+  // Its other records, such as MX, are still those of the name's owner.
+  if (entered !== undefined && (question.type === "A" || question.type === "AAAA"))
+    return addresses(question, options, entered);
   const { clusterDomain } = options;
   if (name === clusterDomain) return resolveApex(question, options);
   if (!name.endsWith(`.${clusterDomain}`)) return { kind: "elsewhere" };
@@ -198,7 +206,10 @@ function resolvePod(question: Question, labels: string[], view: ZoneView, option
 }
 
 function resolveReverse(question: Question, ip: string, view: ZoneView, options: ZoneOptions): ZoneResult {
-  const names = view.servicesByAddress(ip).map((service) => nameOf(service, options));
+  const names = [
+    ...(view.hosts?.().namesOf.get(ip) ??
+      view.servicesByAddress(ip).map((service) => nameOf(service, options))),
+  ];
   for (const slice of names.length > 0 ? [] : view.slicesByAddress(ip)) {
     const { namespace, labels } = slice.metadata;
     const service = view.service(namespace!, labels?.["kubernetes.io/service-name"] ?? "");
@@ -248,7 +259,7 @@ function records(answers: Answer[]): ZoneResult {
 }
 
 /** Of these, the ones that the question's type asks for. */
-function addresses(question: Question, options: ZoneOptions, ips: string[]): ZoneResult {
+function addresses(question: Question, options: ZoneOptions, ips: readonly string[]): ZoneResult {
   const fitting = ips.filter((ip) => question.type === (ip.includes(":") ? "AAAA" : "A"));
   return records(
     fitting.map((ip) => ({
@@ -276,18 +287,5 @@ function addressOfReverseName(name: string): string | undefined {
   }
   if (!name.endsWith(".ip6.arpa")) return undefined;
   const nibbles = name.slice(0, -".ip6.arpa".length).split(".").toReversed().join("");
-  return /^[0-9a-f]{32}$/.test(nibbles) ? compressed(nibbles.match(/.{4}/g)!) : undefined;
-}
-
-/** The canonical text of an IPv6 address (RFC 5952). */
-function compressed(groups: string[]): string {
-  const short = groups.map((group) => group.replace(/^0{1,3}/, ""));
-  const text = short.join(":");
-  const zeros = [...text.matchAll(/(?<![0-9a-f])0(:0)+(?![0-9a-f])/g)].sort(
-    (a, b) => b[0].length - a[0].length,
-  )[0];
-  if (zeros === undefined) return text;
-  const before = text.slice(0, zeros.index).replace(/:$/, "");
-  const after = text.slice(zeros.index + zeros[0].length).replace(/^:/, "");
-  return `${before}::${after}`;
+  return /^[0-9a-f]{32}$/.test(nibbles) ? formatIp({ family: 6, value: BigInt(`0x${nibbles}`) }) : undefined;
 }

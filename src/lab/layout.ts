@@ -1,6 +1,8 @@
 /** From what is asked of a lab to its hosts, names and addresses. Checks the wishes, and makes nothing. */
 import { createHash } from "node:crypto";
 
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
 import type { RelayDelay } from "./relay.ts";
 import type { HostState, LabState } from "./state.ts";
 
@@ -15,6 +17,8 @@ export interface LabOptions {
   witnesses?: number;
   /** A /24. Default 10.66.0.0/24. */
   subnet?: string;
+  /** Default IPv4. The hosts' IPv6 addresses have the same digits: 10.66.0.11 goes with fd00:10:66::11. */
+  families?: readonly IpFamily[];
   /**
    * The switch is a program, so that `delay` works. From the start every frame between two nodes takes this
    * long, in milliseconds; may be 0. Undefined: the kernel's switch.
@@ -45,10 +49,20 @@ export function layOut(dir: string, options: LabOptions): LabState {
   const subnet = options.subnet ?? "10.66.0.0/24";
   if (!/^(\d+\.){3}0\/24$/.test(subnet)) throw new Error(`the lab's subnet must be a /24, not ${subnet}`);
   const base = subnet.slice(0, subnet.lastIndexOf("."));
+  const [first = "IPv4", second] = options.families ?? [];
+  const addressOf = (family: IpFamily, number: number): string =>
+    family === "IPv4"
+      ? `${base}.${number}`
+      : canonicalAddress(`fd00:${base.replaceAll(".", ":")}::${number}`);
+  const linkOf = (family: IpFamily) => ({
+    subnet: `${addressOf(family, 0)}/${family === "IPv4" ? 24 : 64}`,
+    machineAddress: addressOf(family, 1),
+  });
   const hosts: HostState[] = Array.from({ length: count }, (_, at) => ({
     name: `n${at + 1}`,
     index: at + 1,
-    address: `${base}.${10 + at + 1}`,
+    address: addressOf(first, 10 + at + 1),
+    ...(second && { secondAddress: addressOf(second, 10 + at + 1) }),
     role: at < options.nodes ? "control-plane" : at < serving ? "worker" : "witness",
     paused: false,
     services: {},
@@ -57,8 +71,8 @@ export function layOut(dir: string, options: LabOptions): LabState {
     version: 1,
     id: createHash("sha256").update(dir).digest("hex").slice(0, 6),
     dir,
-    subnet,
-    machineAddress: `${base}.1`,
+    ...linkOf(first),
+    ...(second && { second: linkOf(second) }),
     hosts,
     faults: { cuts: [], loss: {}, delay: {} },
     madePaths: [],

@@ -4,6 +4,8 @@ import type { Command } from "commander";
 import type { CommandContext } from "#cli/context.ts";
 import { parsePodFailover, podFailoverFlag } from "#cli/pod-failover-time.ts";
 
+import { readTyped } from "#config/sources.ts";
+import { ipFamilies } from "#config/values.ts";
 import type * as commands from "./commands.ts";
 
 export function addLabCommands(program: Command, context: CommandContext): void {
@@ -26,11 +28,14 @@ export function addLabCommands(program: Command, context: CommandContext): void 
     .option(...podFailoverFlag)
     .option("--delay <ms>", "every frame between nodes takes this long; also makes `lab delay` possible (0)")
     .option("--disk-size <MiB>", "a disk of this size for each node; makes `lab disk-full` possible")
+    .option("--ip-families <families>", "of hosts and cluster: ipv4, ipv6, or both, the primary one first")
     .option("--movable-clocks", "makes `lab clock` possible")
     .option("--format <format>", "pretty or json", "pretty")
     .action(async (serveOptions, flags) => {
       if (flags.podFailover !== undefined)
         serveOptions.push("--pod-failover", String(parsePodFailover(flags.podFailover) ?? "off"));
+      const families = flags.ipFamilies && readTyped(ipFamilies, "--ip-families", [flags.ipFamilies]);
+      if (families) serveOptions.push("--ip-families", families.join());
       const { labUp, trivetProgram } = await use();
       const [{ prepareMachine }, { defaultLabDir }] = await Promise.all([
         import("#cli/up.ts"),
@@ -43,6 +48,7 @@ export function addLabCommands(program: Command, context: CommandContext): void 
         witnesses: count(flags.witnesses, "--witnesses", 0),
         ...(flags.delay === undefined ? {} : { delayMs: number(flags.delay, "--delay") }),
         ...(flags.diskSize === undefined ? {} : { diskSizeMiB: diskSize(flags.diskSize) }),
+        ...(families && { families }),
         movableClocks: flags.movableClocks === true,
         program: trivetProgram([context.launcher], serveOptions),
         timeoutSeconds: Number(flags.timeout),

@@ -22,7 +22,10 @@ export interface HostState {
   name: string;
   /** From 1. Node N has the address 10 + N in the lab's subnet and the port pN of the switch. */
   index: number;
+  /** In the lab's first family. */
   address: string;
+  /** In its second one. */
+  secondAddress?: string;
   role: "control-plane" | "worker" | "witness";
   /** The first process of the host's namespaces; while it lives the host is on. */
   init?: ProcessId;
@@ -45,9 +48,12 @@ export interface LabState {
   /** Names everything of this lab: switch namespace, machine's device, cgroups. */
   id: string;
   dir: string;
+  /** Of the first family. */
   subnet: string;
   /** Address of the machine itself in the lab's subnet. */
   machineAddress: string;
+  /** The same two in a lab with both families. */
+  second?: { subnet: string; machineAddress: string };
   hosts: HostState[];
   faults: FaultState;
   /** The switch is a program, which can do more than the kernel's. */

@@ -3,6 +3,8 @@
  * the machine, with one port per host and one for the machine. Faults are nftables rules on the bridge. A lab
  * with the user-space switch has a bridge per port instead (`user-switch.ts`), and faults are that one's.
  */
+import { familyOf } from "#kinds/ip-families.ts";
+import { parseIp } from "#kinds/ip.ts";
 import { must, execute, isAlive } from "./processes.ts";
 import type { FaultState, HostState, LabState } from "./state.ts";
 import { applyUserFaults, bridgeOf, createUserSwitch, removeUserSwitch } from "./user-switch.ts";
@@ -44,7 +46,6 @@ export async function createSwitch(lab: LabState): Promise<void> {
     await must("ip", ["-n", namespace, "link", "set", "dev", "br0", "up"]);
   }
   const device = machineDevice(lab);
-  const prefix = lab.subnet.split("/")[1];
   await must("ip", [
     "link",
     "add",
@@ -59,8 +60,10 @@ export async function createSwitch(lab: LabState): Promise<void> {
     namespace,
   ]);
   await must("ip", ["-n", namespace, "link", "set", "dev", machinePort, "master", machineBridge, "up"]);
-  await must("ip", ["rule", "add", ...noForwarding(lab)]);
-  await must("ip", ["addr", "add", `${lab.machineAddress}/${prefix}`, "dev", device]);
+  for (const link of linksOf(lab)) {
+    await must("ip", [link.flag, "rule", "add", ...noForwarding(lab)]);
+    await must("ip", link.addAddress(link.machineAddress, device).split(" "));
+  }
   await must("ip", ["link", "set", "dev", device, "up"]);
 }
 
@@ -75,7 +78,7 @@ function noForwarding(lab: LabState): string[] {
 
 export async function removeSwitch(lab: LabState): Promise<void> {
   await execute("ip", ["link", "del", "dev", machineDevice(lab)]);
-  await execute("ip", ["rule", "del", ...noForwarding(lab)]);
+  for (const { flag } of linksOf(lab)) await execute("ip", [flag, "rule", "del", ...noForwarding(lab)]);
   const namespace = switchNamespace(lab);
   await removeUserSwitch(lab, namespace);
   await execute("ip", ["netns", "del", namespace]);
@@ -90,12 +93,14 @@ export async function plugIn(lab: LabState, host: HostState): Promise<void> {
   const veth = ["link", "add", "name", port, "type", "veth", "peer", "name", "eth0"];
   await must("ip", ["-n", namespace, ...veth, "address", macOf(host.address), "netns", pid]);
   await must("ip", ["-n", namespace, "link", "set", "dev", port, "master", bridgeFor(lab, host), "up"]);
-  const prefix = lab.subnet.split("/")[1];
+  const addresses = [host.address, host.secondAddress];
   const lines = [
     "link set dev lo up",
-    `addr add ${host.address}/${prefix} dev eth0`,
     "link set dev eth0 up",
-    `route add default via ${lab.machineAddress}`,
+    ...linksOf(lab).flatMap((link, at) => [
+      link.addAddress(addresses[at]!, "eth0"),
+      `route add default via ${link.machineAddress}`,
+    ]),
   ];
   await must("nsenter", ["-t", pid, "-n", "ip", "-batch", "-"], `${lines.join("\n")}\n`);
 }
@@ -140,7 +145,17 @@ function bridgeFor(lab: LabState, host: HostState): string {
   return lab.userSwitch === true ? bridgeOf(host) : "br0";
 }
 
+/** The lab's subnet in each of its families. */
+function linksOf(lab: LabState) {
+  return [lab, ...(lab.second === undefined ? [] : [lab.second])].map(({ subnet, machineAddress }) => {
+    const isIPv6 = familyOf(subnet) === "IPv6";
+    const addAddress = (address: string, device: string): string =>
+      `addr add ${address}/${subnet.split("/")[1]} dev ${device}${isIPv6 ? " nodad" : ""}`;
+    return { machineAddress, flag: isIPv6 ? "-6" : "-4", addAddress };
+  });
+}
+
 function macOf(address: string): string {
-  const bytes = address.split(".").map((byte) => Number(byte).toString(16).padStart(2, "0"));
-  return `02:1a:${bytes.join(":")}`;
+  const digits = BigInt.asUintN(32, parseIp(address)!.value).toString(16).padStart(8, "0");
+  return `02:1a:${digits.match(/../g)!.join(":")}`;
 }

@@ -16,6 +16,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { startDns } from "#dns/start.ts";
 import { addressInBlock, anyAddress } from "#kinds/ip-families.ts";
+import { limitBandwidth } from "#network/bandwidth.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
@@ -81,7 +82,8 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     client: clientOver(options.agentTransport, "kubelet", metrics.agent),
     metrics: metrics.agent,
     nodeName: identity.name,
-    nodeIPs: [identity.address],
+    nodeIPs:
+      identity.secondAddress === undefined ? [identity.address] : [identity.address, identity.secondAddress],
     containerdSocket: containerd.socket,
     volumePlugins: storage.plugins,
     lookForRuntimes: () => containerd.renew(),
@@ -114,6 +116,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       }),
     },
     clusterDns: [dnsServiceIP],
+    onSandbox: ({ metadata }, sandboxId) => limitBandwidth(metadata.annotations ?? {}, sandboxId),
     clusterDomain: settings.clusterDomain,
     fencing: options.fencing,
     settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
@@ -140,6 +143,8 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     metrics: metrics.proxy,
     nodeName: identity.name,
     nodeIP: identity.address,
+    secondIP: identity.secondAddress,
+    localhostNodePorts: readNodeSettings(paths.dataDir).localhostNodePorts,
     clusterCidr: settings.clusterCidr,
     serviceCidr: settings.serviceCidr,
     ownServiceIPs: [dnsServiceIP],
@@ -199,6 +204,7 @@ function movableDns(
         clusterDomain: identity.settings.clusterDomain,
         dnsServiceIP,
         upstreams: hostNameServers,
+        hostSearches: async () => (await readHostDns()).searches,
         avoids: (ip) => options.machines.avoidance.covers(ip),
         clock,
         random: systemRandom,

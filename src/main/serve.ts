@@ -14,13 +14,17 @@ import {
   stopTimeoutMs,
   writePidFile,
 } from "#cli/process-control.ts";
-import { defaultAddress, machineAddresses } from "#cli/system.ts";
+import { defaultAddress, defaultAddresses, machineAddresses } from "#cli/machine-addresses.ts";
 import { isShuttingDown } from "#client/host-processes.ts";
 import { createCluster } from "#cluster/join.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { defaultPorts, defaultSettings, readIdentity, writeIdentity } from "#cluster/identity.ts";
 import { followAddress } from "#cluster/moved-address.ts";
 import { hostname } from "node:os";
+import { readNodeSettings } from "#cluster/node-settings.ts";
+import { chooseRanges, inPrimaryFamily } from "#cluster/ranges.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { familiesIn, familyOf, ofFamily } from "#kinds/ip-families.ts";
 import { collectWhenIdle } from "#replica/idle-collection.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
 import { createLogger } from "./logger.ts";
@@ -50,7 +54,11 @@ export async function serve(options: ServeOptions): Promise<void> {
   const logger = createLogger("node");
   const found =
     known === undefined ? await newCluster(options, components) : moved(options.dataDir, known, logger);
-  const identity = rememberEtcdApi(options.dataDir, found, options.etcdApi);
+  const identity = rememberEtcdApi(
+    options.dataDir,
+    withSecondAddress(options.dataDir, found),
+    options.etcdApi,
+  );
   // Until those who renew certificates listen, it must not end the node.
   process.on(renewalSignal, () => undefined);
   writePidFile(options.dataDir);
@@ -140,22 +148,41 @@ function moved(
   logger: ReturnType<typeof createLogger>,
 ): NodeIdentity {
   if (identity.ports.peer === 0) return identity;
-  const now = followAddress(identity, { addresses: machineAddresses(), default: defaultAddress });
+  const now = followAddress(identity, {
+    addresses: machineAddresses(),
+    default: () => defaultAddress(familyOf(identity.address)),
+  });
   if (now === undefined) return identity;
   logger.warn("this node has another address", { from: identity.address, to: now.address });
   writeIdentity(dataDir, now);
   return now;
 }
 
+/** As its owner gave it, or else one of the machine's, which stays while the machine has it. */
+function withSecondAddress(dataDir: string, identity: NodeIdentity): NodeIdentity {
+  const [, family] = familiesIn(identity.settings.serviceCidr);
+  if (family === undefined) return identity;
+  const given = ofFamily(family, [readNodeSettings(dataDir).secondAddress ?? []].flat());
+  const kept = machineAddresses().filter((each) => each === identity.secondAddress);
+  const secondAddress = given[0] ?? kept[0] ?? defaultAddress(family, identity.address);
+  if (secondAddress !== identity.secondAddress) writeIdentity(dataDir, { ...identity, secondAddress });
+  return { ...identity, secondAddress };
+}
+
 /** A data directory without a node becomes the first node of a new cluster. */
 async function newCluster(options: ServeOptions, components: string): Promise<NodeIdentity> {
   const apiOnly = components === "api";
+  const found = apiOnly ? { address: "127.0.0.1" } : defaultAddresses();
+  const place =
+    options.address === undefined
+      ? found
+      : { address: canonicalAddress(options.address), addressGiven: true };
+  const ranges = chooseRanges(options.ranges ?? {}, place.address);
   return createCluster(
     {
       dataDir: options.dataDir,
       name: (options.name ?? hostname()).toLowerCase(),
-      ...(options.address === undefined ? {} : { addressGiven: true }),
-      address: options.address ?? (apiOnly ? "127.0.0.1" : defaultAddress()),
+      ...(apiOnly ? place : inPrimaryFamily(place, ranges)),
       failureDomain: options.failureDomain ?? "",
       ports: apiOnly ? { api: options.port ?? defaultPorts.api, peer: 0, agent: 0 } : defaultPorts,
     },
@@ -165,7 +192,7 @@ async function newCluster(options: ServeOptions, components: string): Promise<No
       ...(options.wireguard && !apiOnly && { wireguard: true }),
       ...etcdSetting(options.etcdApi),
       ...datastoreSetting(options.external ?? {}),
-      ...(options.serviceCidr === undefined ? {} : { serviceCidr: options.serviceCidr }),
+      ...ranges,
     },
     apiOnly ? undefined : initialSettings(options.podFailover),
   );

@@ -14,7 +14,8 @@ export interface AddressLease {
 /** As the CNI library keeps it for the day when the pod's network is taken down. */
 export interface Attachment {
   capabilityArgs?: { portMappings?: { HostIP?: string }[] | null };
-  result: object;
+  /** `sandbox`: the path of the network namespace, for a device in the pod. */
+  result: { interfaces?: { name: string; sandbox?: string }[] };
 }
 
 const resultsDirectory = "/var/lib/cni/results";

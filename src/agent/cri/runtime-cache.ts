@@ -3,6 +3,7 @@
  * stream and, as a safety net, now and then. Only changed containers are asked for their details.
  * Knows CRI and the labels; decides nothing.
  */
+import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { readTerminationMessage } from "./termination-message.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import type { AgentPaths } from "../paths.ts";
@@ -42,6 +43,7 @@ export class RuntimeCache {
   #clock: Clock;
   #logger: Logger;
   #meter: AgentMeter | undefined;
+  #primaryFamily: IpFamily;
   #pods = new Map<string, RuntimePod>();
   #refreshedAt = new Map<string, number>();
   #sequence = 0;
@@ -55,7 +57,15 @@ export class RuntimeCache {
   #closed = false;
   #lastRelistMs = -Infinity;
 
-  constructor(runtime: RuntimeClient, paths: AgentPaths, clock: Clock, logger: Logger, meter?: AgentMeter) {
+  constructor(
+    runtime: RuntimeClient,
+    paths: AgentPaths,
+    clock: Clock,
+    logger: Logger,
+    meter?: AgentMeter,
+    primaryFamily: IpFamily = "IPv4",
+  ) {
+    this.#primaryFamily = primaryFamily;
     this.#meter = meter;
     this.#runtime = runtime;
     this.#paths = paths;
@@ -212,7 +222,9 @@ export class RuntimeCache {
       const status = await this.#runtime.sandboxStatus(sandbox.id);
       const network = status?.network;
       const ips = [network?.ip ?? "", ...(network?.additionalIps ?? []).map((each) => each.ip)];
-      known = { state: sandbox.state, ips: ips.filter((ip) => ip !== "") };
+      // containerd puts IPv4 first.
+      const rank = (ip: string): number => (familyOf(ip) === this.#primaryFamily ? 0 : 1);
+      known = { state: sandbox.state, ips: ips.filter((ip) => ip !== "").sort((a, b) => rank(a) - rank(b)) };
       this.#sandboxes.set(sandbox.id, known);
     }
     return {

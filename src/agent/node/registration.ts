@@ -182,7 +182,7 @@ export class Registration {
     if (text === this.#lastText && nowMs - this.#lastWrittenMs < fullStatusMs) return;
     try {
       this.#lastConditions = conditionsText(status);
-      const patch = { status };
+      const patch = { status: { ...status, addresses: addressesPatch(before, status) } };
       this.#node = await client.patch<Node>(nodes, undefined, nodeName, "strategic", patch, {
         subresource: "status",
       });
@@ -233,6 +233,15 @@ export class Registration {
   async #renew(): Promise<void> {
     if (this.uid !== undefined && !this.#options.fencing?.isBound) await this.#lease.renew(this.uid);
   }
+}
+
+/** Addresses merge by their type, and with dual stack two have the same: then the list is replaced, others' types kept. */
+function addressesPatch(before: NodeStatus | undefined, { addresses = [] }: NodeStatus): object[] {
+  const old = before?.addresses ?? [];
+  const repeatsType = (list: typeof old) => new Set(list.map(({ type }) => type)).size < list.length;
+  if (!repeatsType(addresses) && !repeatsType(old)) return addresses;
+  const others = old.filter(({ type }) => !addresses.some((own) => own.type === type));
+  return [...addresses, ...others, { $patch: "replace" }];
 }
 
 /** Only what this agent writes: other conditions are others'. */

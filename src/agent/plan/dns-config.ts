@@ -1,5 +1,6 @@
 /** A pod's resolver configuration and its /etc/hosts, from its dnsPolicy, dnsConfig and hostAliases. */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { familyOf, ofFamily } from "#kinds/ip-families.ts";
 import type { Pod } from "../types.ts";
 
 export interface DnsConfig {
@@ -51,13 +52,17 @@ function basis(pod: Pod, cluster: ClusterDns, host: HostDns): DnsConfig {
 
 /** Where the host knows none that a pod can reach, the cluster's DNS asks them for it. */
 function serversForPods(host: HostDns, cluster: ClusterDns): readonly string[] {
-  const reachable = host.behindStub ?? host.servers.filter(isReachableFromPods);
+  // Every pod has the family of the cluster's DNS.
+  const family = familyOf(cluster.servers[0] ?? "");
+  const reachable = ofFamily(family, [...host.servers, ...(host.behindStub ?? [])]).filter(
+    isReachableFromPods,
+  );
   return reachable.length > 0 ? reachable : cluster.servers;
 }
 
-/** A pod has a loopback of its own, and no IPv6. */
+/** A pod has a loopback and a link of its own. */
 export function isReachableFromPods(server: string): boolean {
-  return !/^(127|0)\.|:/.test(server);
+  return !/^(127\.|0\.|::1?$|fe80:)/i.test(server);
 }
 
 /** Reads the parts of a resolv.conf. */

@@ -11,7 +11,7 @@ import { splitHostPort } from "#base/host-port.ts";
 import type { HttpHandler } from "#base/http.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { deepEqual } from "#kinds/equality.ts";
-import { familyOf } from "#kinds/ip-families.ts";
+import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { nonSpecialIpErrors } from "#kinds/core/special-ip.ts";
 import { objectKey } from "#resources/registry.ts";
@@ -126,7 +126,7 @@ export class KubernetesEndpoints {
     }
     await this.#write("/api/v1/namespaces/default/endpoints", endpointsOf(servers), status.term);
     const slices = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
-    await this.#write(slices, sliceOf(servers), status.term);
+    await this.#write(slices, sliceOf(servers, familyOf(this.#options.own.address)), status.term);
   }
 
   #watchPorts(servers: readonly string[]): void {
@@ -236,7 +236,7 @@ function endpointsOf(servers: readonly ApiAddress[]): KubeObject {
 }
 
 /** A slice has one set of ports: of servers on several ports, those on the first one's. */
-function sliceOf(servers: readonly ApiAddress[]): KubeObject {
+function sliceOf(servers: readonly ApiAddress[], addressType: IpFamily): KubeObject {
   const port = servers[0]?.port ?? 0;
   const shown = servers.filter((each) => each.port === port);
   return {
@@ -247,7 +247,7 @@ function sliceOf(servers: readonly ApiAddress[]): KubeObject {
       namespace: "default",
       labels: { "kubernetes.io/service-name": "kubernetes" },
     },
-    addressType: familyOf(shown[0]?.address ?? ""),
+    addressType,
     endpoints: shown.map((each) => ({ addresses: [each.address], conditions: { ready: true } })),
     ports: [{ name: "https", protocol: "TCP", port }],
   };

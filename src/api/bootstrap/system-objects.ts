@@ -1,4 +1,5 @@
 /** The `kubernetes` Service and its range, the priority classes of the system's own pods, and since when the use of tokens is tracked. */
+import { blocksIn, familyOf } from "#kinds/ip-families.ts";
 import { formatCidr, parseCidr } from "#kinds/ip.ts";
 import { defaultServiceCidrName } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -34,7 +35,7 @@ export function defaultServiceCidr(cidr: string, now: string): BootstrapObjects 
     apiVersion: "networking.k8s.io/v1",
     kind: "ServiceCIDR",
     metadata: { name: defaultServiceCidrName },
-    spec: { cidrs: [formatCidr(parseCidr(cidr)!)] },
+    spec: { cidrs: blocksIn(cidr).map((block) => formatCidr(parseCidr(block)!)) },
     status: { conditions: [{ type: "Ready", status: "True", lastTransitionTime: now, reason: "", message }] },
   };
   return { group: "networking.k8s.io", version: "v1", plural: "servicecidrs", objects: [range] };
@@ -53,7 +54,7 @@ export function kubernetesService(clusterIP: string, targetPort: number): Bootst
       type: "ClusterIP",
       clusterIP,
       clusterIPs: [clusterIP],
-      ipFamilies: ["IPv4"],
+      ipFamilies: [familyOf(clusterIP)],
       ipFamilyPolicy: "SingleStack",
       sessionAffinity: "None",
       ports: [{ name: "https", protocol: "TCP", port: 443, targetPort }],

@@ -8,7 +8,8 @@
 import type { Compare, Operation } from "#base/backend.ts";
 import type { Clock, Random } from "#base/ports.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { type Cidr, formatIp, hostBitsOf, parseCidr, parseIp } from "#kinds/ip.ts";
+import { type IpFamily, blocksIn } from "#kinds/ip-families.ts";
+import { type Cidr, formatIp, hostBitsOf, parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 import { type IpAddress, ipAddress, ipAddressOf, isAllocated } from "#kinds/networking/ip-address.ts";
 import {
   type ServiceCidr,
@@ -38,19 +39,24 @@ const reservationPrefix = "/registry/trivet/serviceips/";
 const ownServices = ["default/kubernetes", "kube-system/kube-dns"];
 
 export class AddressBook {
+  /** Those of the default range, the primary one first: an added range brings no other. */
+  readonly families: IpFamily[];
   readonly services: StoredResource;
   readonly ipAddresses: StoredResource;
   readonly #serviceCidrs: StoredResource;
-  readonly #defaultBlock: Cidr;
+  readonly #defaultBlocks: Cidr[];
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #held: CacheIndex;
 
   constructor(options: { registry: ResourceRegistry; clock: Clock; random: Random; serviceCidr: string }) {
     const { registry } = options;
-    const block = parseCidr(options.serviceCidr);
-    if (block === undefined) throw new RangeError(`${options.serviceCidr} is not an address range`);
-    this.#defaultBlock = { ...block, value: block.value - hostBitsOf(block) };
+    this.#defaultBlocks = blocksIn(options.serviceCidr).map((text) => {
+      const block = parseCidr(text);
+      if (block === undefined) throw new RangeError(`${text} is not an address range`);
+      return { ...block, value: block.value - hostBitsOf(block) };
+    });
+    this.families = this.#defaultBlocks.map(familyOfBlock);
     this.services = storedOf(registry.builtIn("", "services"));
     this.ipAddresses = storedOf(registry.builtIn("networking.k8s.io", "ipaddresses"));
     this.#serviceCidrs = storedOf(registry.builtIn("networking.k8s.io", "servicecidrs"));
@@ -58,23 +64,27 @@ export class AddressBook {
     this.#random = options.random;
     this.#held = new CacheIndex(
       () => this.services.cache,
-      (entry) => [addressOf(entry.decode()) ?? []].flat(),
+      (entry) => addressesOf(entry.decode()),
     );
   }
 
   /** The `kubernetes` Service's. */
   get first(): string {
-    return addressAt(this.#defaultBlock, 1);
+    return addressAt(this.#defaultBlocks[0]!, 1);
   }
 
   /** What a dry run shows: no Service can have it. */
-  dummy(): string {
-    return addressAt(this.#openRanges()[0]?.block ?? this.#defaultBlock, 0);
+  dummy(family: IpFamily): string {
+    const blocks = [...this.#openRanges().map(({ block }) => block), ...this.#defaultBlocks];
+    return addressAt(
+      blocks.find((block) => familyOfBlock(block) === family)!,
+      0,
+    );
   }
 
   /** From the first range that has one. */
-  free(): string | undefined {
-    for (const { block } of this.#openRanges())
+  free(family: IpFamily): string | undefined {
+    for (const { block } of this.#openRanges().filter((each) => familyOfBlock(each.block) === family))
       for (const address of candidates(block, this.#random)) if (!this.#isTaken(address)) return address;
     return undefined;
   }
@@ -118,9 +128,12 @@ export class AddressBook {
     return { compare: [unchanged(key, this.recordOf(address))], operations: [put] };
   }
 
-  /** What is deleted to release an address. */
-  keysOf(address: string | undefined): string[] {
-    return address === undefined ? [] : [reservationPrefix + address, this.ipAddresses.keyPrefix + address];
+  /** What is deleted to release addresses. */
+  keysOf(addresses: readonly string[]): string[] {
+    return addresses.flatMap((address) => [
+      reservationPrefix + address,
+      this.ipAddresses.keyPrefix + address,
+    ]);
   }
 
   recordOf(address: string): Entry | undefined {
@@ -141,8 +154,12 @@ export class AddressBook {
 
   #rangeFor(service: KubeObject, address: string): OpenRange | undefined {
     const ip = parseIp(address);
-    const own = ownServices.includes(nameOf(service)) ? [{ block: this.#defaultBlock, compare: [] }] : [];
+    const own = ownServices.includes(nameOf(service)) ? this.#configuredRanges() : [];
     return ip && [...own, ...this.#openRanges()].find(({ block }) => isHostOf(block, ip));
+  }
+
+  #configuredRanges(): OpenRange[] {
+    return this.#defaultBlocks.map((block) => ({ block, compare: [] }));
   }
 
   /** The default range first: nodes of every release know it. While its object is missing it is as configured. */
@@ -150,18 +167,21 @@ export class AddressBook {
     const { cache, keyPrefix } = this.#serviceCidrs;
     const first = cache.get(keyPrefix + defaultServiceCidrName);
     return [
-      ...(first === undefined ? [{ block: this.#defaultBlock, compare: [] }] : openRangesOf(first)),
+      ...(first === undefined ? this.#configuredRanges() : openRangesOf(first)),
       ...cache.list("").flatMap((each) => (each === first ? [] : openRangesOf(each))),
     ];
   }
 }
 
-/** A Service's cluster address in its usual spelling, if it has one. */
-export function addressOf(service: KubeObject | undefined): string | undefined {
-  const { type, clusterIP } = (service?.["spec"] ?? {}) as { type?: string; clusterIP?: string };
-  return !clusterIP || clusterIP === "None" || type === "ExternalName"
-    ? undefined
-    : canonicalAddress(clusterIP);
+/** A Service's cluster addresses in their usual spelling. */
+export function addressesOf(service: KubeObject | undefined): string[] {
+  const {
+    type,
+    clusterIP,
+    clusterIPs = [],
+  } = (service?.["spec"] ?? {}) as { type?: string; clusterIP?: string; clusterIPs?: string[] };
+  if (!clusterIP || clusterIP === "None" || type === "ExternalName") return [];
+  return [clusterIP, ...clusterIPs.slice(1)].map(canonicalAddress);
 }
 
 /** Takes a key that nobody has. */
@@ -186,20 +206,23 @@ function openRangesOf(entry: Entry): OpenRange[] {
   const range = entry.decode() as ServiceCidr;
   const ready = range.status?.conditions?.find(({ type }) => type === "Ready")?.status ?? "True";
   if (ready !== "True" || range.metadata.deletionTimestamp !== undefined) return [];
-  return blocksOf(range)
-    .filter(({ family }) => family === 4)
-    .map((block) => ({ block, compare: [unchanged(entry.key, entry)] }));
+  return blocksOf(range).map((block) => ({ block, compare: [unchanged(entry.key, entry)] }));
 }
 
 /** All of a block's addresses, from a random one on. The lowest come last: they are left for people to choose. */
 function* candidates(block: Cidr, random: Random): Iterable<string> {
-  const size = 2 ** (32 - block.bits) - 2;
+  // IPv6 has no broadcast address, and blocks of which the beginning is more than enough.
+  const size = 2 ** Math.min(widthOf(block) - block.bits, 32) - (block.family === 4 ? 2 : 1);
   if (size < 1) return;
   const low = Math.min(Math.max(16, Math.floor(size / 16)), 256, Math.floor(size / 2));
   const start = random.integer(size - low);
   for (let step = 0; step < size - low; step++)
     yield addressAt(block, low + 1 + ((start + step) % (size - low)));
   for (let index = 1; index <= low; index++) yield addressAt(block, index);
+}
+
+function familyOfBlock({ family }: Cidr): IpFamily {
+  return `IPv${family}`;
 }
 
 function addressAt(block: Cidr, index: number): string {

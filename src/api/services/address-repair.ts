@@ -9,7 +9,7 @@ import { parseIp } from "#kinds/ip.ts";
 import { type IpAddress, ipAddressOf, isAllocated, parentService } from "#kinds/networking/ip-address.ts";
 import type { Entry } from "#resources/cache/entry.ts";
 import type { Companions } from "#resources/registry.ts";
-import { type AddressBook, addressOf, unchanged } from "./address-book.ts";
+import { type AddressBook, addressesOf, unchanged } from "./address-book.ts";
 
 export interface AddressRepairOptions {
   book: AddressBook;
@@ -37,7 +37,8 @@ export class AddressRepair {
 
   start(): void {
     const { services, ipAddresses } = this.#options.book;
-    const doubtService = (entry: Entry | undefined): void => this.#doubt(addressOf(entry?.decode()));
+    const doubtService = (entry: Entry | undefined): void =>
+      addressesOf(entry?.decode()).forEach((address) => this.#doubt(address));
     for (const entry of services.cache.list("")) doubtService(entry);
     for (const { name } of ipAddresses.cache.list("")) this.#doubt(name);
     services.cache.subscribe(({ entry, previous }) => [entry, previous].forEach(doubtService));
@@ -49,8 +50,8 @@ export class AddressRepair {
     this.#timer?.cancel();
   }
 
-  #doubt(address: string | undefined): void {
-    if (address === undefined || parseIp(address) === undefined) return;
+  #doubt(address: string): void {
+    if (parseIp(address) === undefined) return;
     this.#doubted.add(address);
     this.#schedule(gatherMs);
   }
@@ -63,11 +64,13 @@ export class AddressRepair {
     const { backend, book, logger } = this.#options;
     const left = this.#doubted;
     this.#doubted = new Set();
-    let holders: Map<string | undefined, Entry> | undefined;
+    let holders: Map<string, Entry> | undefined;
     const holderOf = (address: string): Entry | undefined =>
-      (holders ??= new Map(book.services.cache.list("").map((each) => [addressOf(each.decode()), each]))).get(
-        address,
-      );
+      (holders ??= new Map(
+        book.services.cache
+          .list("")
+          .flatMap((each) => addressesOf(each.decode()).map((held) => [held, each])),
+      )).get(address);
     try {
       for (const address of left) {
         if (this.#closed) return;
@@ -125,7 +128,7 @@ export class AddressRepair {
 
 function isRecordOf(parent: Entry, { metadata: { name, labels } }: IpAddress): boolean {
   const service = parent.decode();
-  if (name === undefined || addressOf(service) !== name) return false;
+  if (name === undefined || !addressesOf(service).includes(name)) return false;
   const wanted = ipAddressOf(service, name).metadata.labels ?? {};
   return Object.entries(wanted).every(([key, value]) => labels?.[key] === value);
 }

@@ -26,6 +26,57 @@ test("Services fill the default range, then an added one, and none that is drain
   );
 });
 
+test("with two families a Service gets what its policy says, in the order that it asks for", async (t) => {
+  const { send } = await start(t, new MemoryBackend(), "fd43::/112,10.96.0.0/16");
+  let count = 0;
+  async function made(spec: object): Promise<string> {
+    const { body } = await send("POST", services, {
+      metadata: { name: `s${count++}` },
+      spec: { ports: [{ port: 80 }], ...spec },
+    });
+    return body.message ?? `${body.spec.ipFamilies} ${body.spec.clusterIPs}`;
+  }
+  const ipFamilyPolicy = "PreferDualStack";
+  assert.match(await made({}), /^IPv6 fd43::\w+$/);
+  assert.match(await made({ ipFamilies: ["IPv4"] }), /^IPv4 10\.96\.[\d.]+$/);
+  assert.match(await made({ ipFamilyPolicy }), /^IPv6,IPv4 fd43::\w+,10\.96\./);
+  assert.match(
+    await made({ ipFamilyPolicy: "RequireDualStack", clusterIP: "10.96.0.9" }),
+    /^IPv4,IPv6 10\.96\.0\.9,fd43:/,
+  );
+  assert.equal(await made({ ipFamilyPolicy, clusterIP: "None", selector: { a: "b" } }), "IPv6,IPv4 None");
+  assert.match(await made({ ipFamilies: ["IPv4", "IPv6"] }), /when multiple IP families are specified/);
+  const taken = { ipFamilyPolicy, clusterIP: "fd43::9", clusterIPs: ["fd43::9", "10.96.0.9"] };
+  assert.match(await made(taken), /failed to allocate IP 10.96.0.9: provided IP is already allocated/);
+  assert.equal(await made({ clusterIP: "fd43::9" }), "IPv6 fd43::9");
+  assert.deepEqual((await send("GET", `${ranges}/kubernetes`)).body.spec.cidrs, [
+    "fd43::/112",
+    "10.96.0.0/16",
+  ]);
+  assert.equal((await send("GET", `${services}/kubernetes`)).body.spec.clusterIP, "fd43::1");
+});
+
+test("a second address comes and goes with the policy, and the first one stays", async (t) => {
+  const { send, create, parentOf } = await start(t, new MemoryBackend(), "10.96.0.0/16,fd43::/64");
+  const change = async (spec: object) => (await send("PATCH", `${services}/a`, { spec })).body;
+  await create("a", "10.96.0.9");
+  const [first, second] = (await change({ ipFamilyPolicy: "RequireDualStack" })).spec.clusterIPs;
+  assert.deepEqual([first, await parentOf(second)], ["10.96.0.9", "a"]);
+  assert.match(
+    (await change({ clusterIPs: [first] })).message,
+    /must be 'SingleStack' to release the secondary cluster IP/,
+  );
+  const { spec } = await change({ ipFamilyPolicy: "SingleStack" });
+  assert.deepEqual(
+    [spec.clusterIPs, spec.ipFamilies, await parentOf(second)],
+    [[first], ["IPv4"], undefined],
+  );
+  await change({ ipFamilyPolicy: "PreferDualStack", clusterIPs: [first, second] });
+  assert.equal(await parentOf(second), "a");
+  await send("DELETE", `${services}/a`);
+  assert.equal(await create("b", second), second);
+});
+
 test("the cluster's own Service gets its address while the default range is drained", async (t) => {
   const { send, create } = await start(t, new MemoryBackend());
   await send("PATCH", `${ranges}/kubernetes`, { metadata: { finalizers: ["example.com/held"] } });

@@ -6,16 +6,16 @@
 import type { Operation } from "#base/backend.ts";
 import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
-import { familyErrors } from "#kinds/core/service-families.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { isIPv6 } from "#kinds/ip.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
 import { ipAddress, ipAddressOf } from "#kinds/networking/ip-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { CacheIndex } from "#resources/cache/cache-index.ts";
 import type { ResourceCache } from "#resources/cache/resource-cache.ts";
 import type { Companions } from "#resources/registry.ts";
 import { internalError } from "#base/status.ts";
-import { type AddressBook, addressOf, reservation } from "./address-book.ts";
+import { type AddressBook, addressesOf, reservation } from "./address-book.ts";
+import { settleFamilies } from "./families.ts";
 
 interface ServicePort {
   name?: string;
@@ -66,18 +66,19 @@ export class ServiceAddresses {
     const spec = (object["spec"] ?? {}) as ServiceSpec;
     const oldSpec = (old?.["spec"] ?? {}) as ServiceSpec;
     object["spec"] = spec;
-    this.#assignAddress(object, spec, oldSpec, dryRun);
+    this.#assignAddresses(object, spec, oldSpec, dryRun);
     const taken = new Set<number>();
     this.#assignPorts(object, spec, old === undefined ? undefined : oldSpec, taken, dryRun);
     this.#assignHealthCheckPort(object, spec, oldSpec, taken, dryRun);
     const [ports, oldPorts] = [portKeys(object), portKeys(old)];
     const parts = ports.filter((key) => !oldPorts.includes(key)).map((key) => reservation(key, object));
     const released = oldPorts.filter((key) => !ports.includes(key)).map(deletion);
-    const [address, oldAddress] = [addressOf(object), addressOf(old)];
-    if (address !== oldAddress) {
-      if (address !== undefined) parts.push(this.#book.claim(object, address));
-      released.push(...this.#book.keysOf(oldAddress).map(deletion));
-    }
+    const [addresses, oldAddresses] = [addressesOf(object), addressesOf(old)];
+    for (const address of addresses)
+      if (!oldAddresses.includes(address)) parts.push(this.#book.claim(object, address));
+    released.push(
+      ...this.#book.keysOf(oldAddresses.filter((each) => !addresses.includes(each))).map(deletion),
+    );
     return {
       compare: parts.flatMap((each) => each.compare),
       operations: [...parts.flatMap((each) => each.operations), ...released],
@@ -86,14 +87,14 @@ export class ServiceAddresses {
 
   /** What the deletion of a Service releases. */
   release(old: KubeObject): Operation[] {
-    return [...this.#book.keysOf(addressOf(old)), ...portKeys(old)].map(deletion);
+    return [...this.#book.keysOf(addressesOf(old)), ...portKeys(old)].map(deletion);
   }
 
   #isTaken(key: string): boolean {
     return this.#taken.has(key);
   }
 
-  #assignAddress(object: KubeObject, spec: ServiceSpec, old: ServiceSpec, dryRun: boolean): void {
+  #assignAddresses(object: KubeObject, spec: ServiceSpec, old: ServiceSpec, dryRun: boolean): void {
     if (spec.type === "ExternalName") {
       delete spec.clusterIP;
       delete spec.clusterIPs;
@@ -103,32 +104,31 @@ export class ServiceAddresses {
     }
     if ((spec.clusterIP ?? "") === "" && (old.clusterIP ?? "") !== "" && old.type !== "ExternalName") {
       spec.clusterIP = old.clusterIP ?? "";
+      spec.clusterIPs = old.clusterIPs ?? [spec.clusterIP];
     }
-    const isSelectorless = spec.clusterIP === "None" && Object.keys(spec.selector ?? {}).length === 0;
-    spec.ipFamilyPolicy ??= isSelectorless ? "RequireDualStack" : "SingleStack";
-    checkFamilies(object, spec, isSelectorless);
-    spec.ipFamilies ??= ["IPv4"];
-    if (isSelectorless && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1) {
-      spec.ipFamilies = [...spec.ipFamilies, spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4"];
+    refuse(object, settleFamilies(spec, this.#book.families));
+    if (spec.clusterIP === "None") {
+      spec.clusterIPs = ["None"];
+      return;
     }
-    if ((spec.clusterIP ?? "") === "")
-      spec.clusterIP = dryRun ? this.#book.dummy() : this.#freeAddress(object);
-    else if (
-      spec.clusterIP !== "None" &&
-      canonicalAddress(spec.clusterIP ?? "") !== canonicalAddress(old.clusterIP ?? "")
-    )
-      this.#checkGivenAddress(object, spec.clusterIP ?? "");
-    spec.clusterIPs = [spec.clusterIP ?? ""];
+    const given = spec.clusterIPs ?? [];
+    const own = addressesOf({ metadata: {}, spec: old });
+    for (const address of given) {
+      const problem = own.includes(canonicalAddress(address))
+        ? undefined
+        : this.#book.problemWith(object, address);
+      if (problem !== undefined)
+        refuse(object, [invalid("spec.clusterIPs", given, `failed to allocate IP ${address}: ${problem}`)]);
+    }
+    spec.clusterIPs = (spec.ipFamilies as IpFamily[]).map(
+      (family, index) =>
+        given[index] ?? (dryRun ? this.#book.dummy(family) : this.#freeAddress(object, family)),
+    );
+    spec.clusterIP = spec.clusterIPs[0]!;
   }
 
-  #checkGivenAddress(object: KubeObject, address: string): void {
-    const problem = this.#book.problemWith(object, address);
-    if (problem !== undefined)
-      refuse(object, [invalid("spec.clusterIPs", [address], `failed to allocate IP ${address}: ${problem}`)]);
-  }
-
-  #freeAddress(object: KubeObject): string {
-    const address = this.#book.free();
+  #freeAddress(object: KubeObject, family: IpFamily): string {
+    const address = this.#book.free(family);
     if (address === undefined)
       throw internalError(new Error("failed to allocate a serviceIP: range is full"));
     const errors = ipAddress.validate?.(ipAddressOf(object, address)) ?? [];
@@ -227,38 +227,6 @@ export class ServiceAddresses {
     }
     throw internalError(new Error("failed to allocate a nodePort: range is full"));
   }
-}
-
-/** The cluster's services have IPv4 addresses only. */
-function checkFamilies(object: KubeObject, spec: ServiceSpec, isSelectorless: boolean): void {
-  const { clusterIPs = [], ipFamilies = [], ipFamilyPolicy: policy } = spec;
-  const at = "spec.ipFamilyPolicy";
-  refuse(object, familyErrors(spec));
-  const errors: FieldError[] = [];
-  if (policy === "SingleStack")
-    for (const [list, name] of [
-      [clusterIPs, "cluster IPs"],
-      [ipFamilies, "IP families"],
-    ] as const)
-      if (list.length === 2)
-        errors.push(
-          invalid(
-            at,
-            policy,
-            `must be 'RequireDualStack' or 'PreferDualStack' when multiple ${name} are specified`,
-          ),
-        );
-  for (const [index, ip] of clusterIPs.entries())
-    if (index >= ipFamilies.length && isIPv6(ip))
-      errors.push(invalid(`spec.clusterIPs[${index}]`, clusterIPs, "IPv6 is not configured on this cluster"));
-  if (errors.length === 0 && !isSelectorless) {
-    if (policy === "RequireDualStack")
-      errors.push(invalid(at, policy, "this cluster is not configured for dual-stack services"));
-    for (const [index, family] of ipFamilies.entries())
-      if (family !== "IPv4")
-        errors.push(invalid(`spec.ipFamilies[${index}]`, family, "not configured on this cluster"));
-  }
-  refuse(object, errors);
 }
 
 function refuse({ metadata }: KubeObject, errors: readonly FieldError[]): void {

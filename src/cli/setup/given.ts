@@ -13,7 +13,7 @@ import type { Given } from "#config/sources.ts";
 import { gather, readTyped } from "#config/sources.ts";
 import { nodeName } from "#config/values.ts";
 import { defaultDataDir } from "../context.ts";
-import { defaultAddress } from "../system.ts";
+import { defaultAddresses } from "../machine-addresses.ts";
 import { typedSettings } from "./setting-flags.ts";
 
 /** `flags`: all that the command has parsed. */
@@ -36,8 +36,9 @@ export function newNode(dataDir: string, settings: Settings): NewNode {
   return {
     dataDir,
     name: settings.name ?? readTyped(nodeName, "--name is needed: the host name", [hostname()]),
-    address: settings.address ?? defaultAddress(),
-    ...(settings.address === undefined ? {} : { addressGiven: true }),
+    ...(settings.address === undefined
+      ? defaultAddresses()
+      : { address: settings.address, addressGiven: true }),
     failureDomain: settings["failure-domain"] ?? "",
     ports: {
       api: settings["api-port"] ?? defaultPorts.api,

@@ -1,6 +1,7 @@
 /** Settings that stand in node.json. Most are what the node is, and stay; a few change with a restart. */
 import assert from "node:assert/strict";
 import { FatalError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
 import type { ClusterSettings, DatastoreSettings, NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity, writeIdentity } from "#cluster/identity.ts";
 import type { Fact } from "#config/changes.ts";
@@ -8,8 +9,10 @@ import { single } from "#config/changes.ts";
 import { digestOf } from "#config/input-files.ts";
 import type { Settings } from "#config/settings.ts";
 import { datastoreKeys } from "#config/settings.ts";
+import { familiesIn, familyOf } from "#kinds/ip-families.ts";
 import { datastoreSetting, mayCorrect } from "../datastore.ts";
-import { machineAddresses, requirePort } from "../system.ts";
+import { machineAddresses } from "../machine-addresses.ts";
+import { requirePort } from "../system.ts";
 import type { Group } from "./group.ts";
 
 type FixedKey =
@@ -19,6 +22,7 @@ type FixedKey =
   | "service-proxy"
   | "wireguard"
   | "failure-domain"
+  | "ip-families"
   | `${"api" | "peer" | "agent"}-port`
   | `${"cluster" | "service"}-cidr`;
 
@@ -30,9 +34,12 @@ const address: Group = {
     return {
       facts: single(address),
       present: single(identity.address),
-      refusal: machineAddresses().includes(address)
-        ? undefined
-        : `this machine does not have ${address}; behind NAT, run "trivet restart --address ${address}" first`,
+      refusal:
+        familyOf(address) !== familyOf(identity.address)
+          ? `the nodes of this cluster reach each other by ${familyOf(identity.address)}`
+          : machineAddresses().includes(address)
+            ? undefined
+            : `this machine does not have ${address}; behind NAT, run "trivet restart --address ${address}" first`,
       needsRestart: true,
       write: () => changeIdentity(dataDir, (now) => ({ ...now, address, addressGiven: true })),
     };
@@ -90,7 +97,7 @@ const join: Group = {
   keys: ["join"],
   prepare({ join = [] }, { identity }) {
     const facts = single(join.join(", ") || undefined);
-    const hosts = join.map((endpoint) => endpoint.split(":")[0]);
+    const hosts = join.map((endpoint) => splitHostPort(endpoint).host);
     const isElsewhere =
       identity?.initial !== undefined &&
       hosts.length > 0 &&
@@ -108,6 +115,7 @@ export const identityGroups: Group[] = [
   fixed("api-port", "node", ({ ports }) => ports.api),
   fixed("peer-port", "node", ({ ports }) => ports.peer),
   fixed("agent-port", "node", ({ ports }) => ports.agent),
+  fixed("ip-families", "cluster", ({ settings }) => familiesIn(settings.serviceCidr).join()),
   fixed("cluster-cidr", "cluster", ({ settings }) => settings.clusterCidr),
   fixed("service-cidr", "cluster", ({ settings }) => settings.serviceCidr),
   fixed("cni", "cluster", ({ settings }) => settings.cni ?? "trivet"),

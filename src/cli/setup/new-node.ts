@@ -5,12 +5,14 @@ import type { ClusterSettings } from "#cluster/identity.ts";
 import { defaultSettings } from "#cluster/identity.ts";
 import type { NewNode } from "#cluster/join.ts";
 import { createCluster, joinCluster } from "#cluster/join.ts";
+import { type Ranges, chooseRanges, inPrimaryFamily } from "#cluster/ranges.ts";
 import { joinBySharedToken } from "#cluster/shared-join.ts";
 import type { Invitation, NodeRole } from "#cluster/token.ts";
 import { readToken } from "#config/input-files.ts";
 import type { Settings } from "#config/settings.ts";
 import { defaultTimeoutSeconds, defaultVoters } from "#config/settings.ts";
 import type { Given } from "#config/sources.ts";
+import { familiesIn, familyOf } from "#kinds/ip-families.ts";
 import { initialSettings } from "../pod-failover-time.ts";
 import { requirePort } from "../system.ts";
 import { prepareMachine, requireFreePorts } from "../up.ts";
@@ -46,16 +48,27 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
         `${originOf("role")} is ${role}, which can't make a cluster: name a control-plane node in "join"`,
       );
     const initial = initialSettings(all["pod-failover"]?.toString());
+    const ranges = chooseRanges(all, node.address);
+    const first = inPrimaryFamily(node, ranges);
+    const second = all["second-address"];
+    if (second !== undefined && familyOf(second) !== familiesIn(ranges.serviceCidr)[1])
+      throw new Error(
+        `${originOf("second-address")} is ${second}, and ${familyOf(second)} is not the second of ip-families`,
+      );
+    const settings = clusterSettings(all, ranges);
     const make = async (): Promise<unknown> => {
       const { "api-address": address = "off" } = all;
       if (address !== "off")
-        await (await import("../addresses/api-address.ts")).requireUsable(address, clusterSettings(all));
-      return createCluster(node, clusterSettings(all), initial);
+        await (await import("../addresses/api-address.ts")).requireUsable(address, settings);
+      return createCluster(first, settings, initial);
     };
-    return { node, role, endpoints: [], make };
+    return { node: first, role, endpoints: [], make };
   }
   const endpoints = join.filter(
-    (each) => ![node.address, node.name].some((host) => each === joinHostPort(host, node.ports.api)),
+    (each) =>
+      ![node.address, node.otherAddress, node.name].some(
+        (host) => host !== undefined && each === joinHostPort(host, node.ports.api),
+      ),
   );
   if (endpoints.length === 0)
     throw new Error(`${originOf("join")} names only this machine: a cluster's first node has no "join"`);
@@ -91,11 +104,10 @@ export async function begin(beginning: Beginning, { context, dataDir }: Site): P
   });
 }
 
-export function clusterSettings(values: Settings): ClusterSettings {
+function clusterSettings(values: Settings, ranges: Ranges): ClusterSettings {
   return {
     ...defaultSettings,
-    clusterCidr: values["cluster-cidr"] ?? defaultSettings.clusterCidr,
-    serviceCidr: values["service-cidr"] ?? defaultSettings.serviceCidr,
+    ...ranges,
     voters: values.voters ?? defaultVoters,
     ...(values.cni === "none" && { cni: "none" }),
     ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),

@@ -7,6 +7,7 @@ import { taintId, taintText } from "#cluster/node-taints.ts";
 import { single } from "#config/changes.ts";
 import { digestOf } from "#config/input-files.ts";
 import { registryHosts, requireNoForeignFiles, writeRegistryHosts } from "#config/registry-hosts.ts";
+import { familiesIn, familyOf } from "#kinds/ip-families.ts";
 import { callManagement, callManagementOver } from "../management-client.ts";
 import { accessOf, withClient } from "../node-access.ts";
 import type { Group } from "./group.ts";
@@ -132,4 +133,44 @@ const kubeletConfig: Group = {
   }),
 };
 
-export const nodeGroups = [labels, taints, certificateNames, registries, runtimes, kubeletConfig];
+const secondAddress: Group = {
+  name: "second-address",
+  keys: ["second-address"],
+  roles: runningPods,
+  prepare({ "second-address": address }, { dataDir, identity }) {
+    const family = identity && familiesIn(identity.settings.serviceCidr)[1];
+    const fits = address === undefined || identity === undefined || familyOf(address) === family;
+    return {
+      facts: single(address),
+      needsRestart: true,
+      refusal: fits
+        ? undefined
+        : family
+          ? `the cluster's second family is ${family}`
+          : "the cluster has one IP family",
+      write: () => changeNodeSettings(dataDir, { secondAddress: address }),
+    };
+  },
+};
+
+const localhostNodePorts: Group = {
+  name: "localhost-node-ports",
+  keys: ["localhost-node-ports"],
+  roles: runningPods,
+  prepare: ({ "localhost-node-ports": isOn }, { dataDir }) => ({
+    facts: single(isOn ? "on" : undefined),
+    needsRestart: true,
+    write: () => changeNodeSettings(dataDir, { localhostNodePorts: isOn }),
+  }),
+};
+
+export const nodeGroups = [
+  secondAddress,
+  localhostNodePorts,
+  labels,
+  taints,
+  certificateNames,
+  registries,
+  runtimes,
+  kubeletConfig,
+];

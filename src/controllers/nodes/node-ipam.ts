@@ -1,18 +1,27 @@
 /**
- * Node addresses: each node gets a /24 of the cluster's range for its pods. One that was deleted and registers
- * again gets the block that its pods still live in, if that is free.
+ * Node addresses: each node gets a block of each of the cluster's ranges for its pods. One that was deleted and
+ * registers again gets the blocks that its pods still live in, if those are free.
  */
-import { cidrContains, formatIp, parseCidr, parseIp } from "#kinds/ip.ts";
+import { blocksIn } from "#kinds/ip-families.ts";
+import { type Cidr, cidrContains, formatCidr, hostBitsOf, parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 import { on, patch, record, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
 
-const nodeBits = 24;
+interface Range {
+  block: Cidr;
+  /** Length of a node's block. */
+  nodeBits: number;
+  /** Where the last block was found: the next is behind it, and those that were given back come around again. */
+  next: number;
+}
 
-/** `clusterCidr`: IPv4, at most 24 bits long. Plans run one at a time, so no block is given twice. */
+/** `clusterCidr`: one range, or one of each family. Plans run one at a time, so no block is given twice. */
 export function nodeIpamController(clusterCidr: string): Controller {
-  // Where the last block was found: the next is behind it, and those that were given back come around again.
-  const place = { next: 0 };
+  const ranges = blocksIn(clusterCidr).map((text) => {
+    const block = parseCidr(text)!;
+    return { block, nodeBits: nodeBitsOf(block), next: 0 };
+  });
   return {
     name: "node-ipam-controller",
     eventSource: "cidrAllocator",
@@ -20,58 +29,55 @@ export function nodeIpamController(clusterCidr: string): Controller {
     reads: [pods],
     writes: [nodes],
     concurrency: 1,
-    plan: (view, key) => planBlock(view, key, clusterCidr, place),
+    plan: (view, key) => planBlocks(view, key, ranges),
   };
 }
 
-function* planBlock(view: View, key: string, clusterCidr: string, place: { next: number }): Plan {
+/** Upstream's /24 and /64. An IPv6 range with fewer than 256 of those is cut into 65,536 smaller ones. */
+function nodeBitsOf({ family, bits }: Cidr): number {
+  if (family === 4) return 24;
+  return bits <= 56 ? 64 : bits + 16;
+}
+
+function* planBlocks(view: View, key: string, ranges: readonly Range[]): Plan {
   const node = view.get(nodes, undefined, key);
   if (node === undefined || (node.spec.podCIDR ?? "") !== "" || node.metadata.deletionTimestamp !== undefined)
     return;
-  const isTaken = (block: string) => view.byIndex(nodes, "podBlock", block).length > 0;
-  const block =
-    blocksInUse(view, key, clusterCidr).find((each) => !isTaken(each)) ??
-    freeBlock(clusterCidr, place, isTaken);
-  if (block === undefined) {
+  const isFree = (block: string) => view.byIndex(nodes, "podBlock", block).length === 0;
+  const blocks = ranges.flatMap(
+    (range) => blocksInUse(view, key, range).find(isFree) ?? freeBlock(range, isFree) ?? [],
+  );
+  if (blocks.length < ranges.length) {
     yield* record(node, "Normal", "CIDRNotAvailable", `Node ${key} status is now: CIDRNotAvailable`);
     return;
   }
   yield* patch(nodes, node, "merge", {
     metadata: { resourceVersion: node.metadata.resourceVersion },
-    spec: { podCIDR: block, podCIDRs: [block] },
+    spec: { podCIDR: blocks[0], podCIDRs: blocks },
   });
 }
 
-function blocksInUse(view: View, nodeName: string, clusterCidr: string): string[] {
-  const range = parseCidr(clusterCidr)!;
-  const hostBits = BigInt(32 - nodeBits);
+function blocksInUse(view: View, nodeName: string, { block, nodeBits }: Range): string[] {
   return view.byIndex(pods, "node", nodeName).flatMap(({ spec, status }) => {
-    const ip = parseIp(status?.podIP ?? "");
-    const hasEnded = status?.phase === "Succeeded" || status?.phase === "Failed";
-    if (ip === undefined || spec.hostNetwork || hasEnded || !cidrContains(range, ip)) return [];
-    return `${formatIp({ ...ip, value: (ip.value >> hostBits) << hostBits })}/${nodeBits}`;
+    if (spec.hostNetwork || status?.phase === "Succeeded" || status?.phase === "Failed") return [];
+    return [{ ip: status?.podIP }, ...(status?.podIPs ?? [])]
+      .flatMap(({ ip }) => parseIp(ip ?? "") ?? [])
+      .filter((ip) => cidrContains(block, ip))
+      .map((ip) => formatCidr({ ...ip, bits: nodeBits }));
   });
 }
 
-/** The first /24 of the range from there on that is not taken. */
-function freeBlock(
-  clusterCidr: string,
-  place: { next: number },
-  isTaken: (block: string) => boolean,
-): string | undefined {
-  const [address = "", bits = "16"] = clusterCidr.split("/");
-  const base = address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
-  const count = 2 ** (nodeBits - Number(bits));
+/** The first of the range from `next` on that is free. */
+function freeBlock(range: Range, isFree: (block: string) => boolean): string | undefined {
+  const { block, nodeBits } = range;
+  const count = 2 ** (nodeBits - block.bits);
   for (let step = 0; step < count; step++) {
-    const index = (place.next + step) % count;
-    const start = base + index * 256;
-    const text = [start / 2 ** 24, start / 2 ** 16, start / 2 ** 8, start]
-      .map((part) => Math.floor(part) % 256)
-      .join(".");
-    const block = `${text}/${nodeBits}`;
-    if (isTaken(block)) continue;
-    place.next = index + 1;
-    return block;
+    const index = (range.next + step) % count;
+    const value = block.value - hostBitsOf(block) + (BigInt(index) << BigInt(widthOf(block) - nodeBits));
+    const text = formatCidr({ ...block, value, bits: nodeBits });
+    if (!isFree(text)) continue;
+    range.next = index + 1;
+    return text;
   }
   return undefined;
 }

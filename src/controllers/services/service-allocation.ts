@@ -7,7 +7,8 @@ import { keyOf, list, on, record, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { serviceCidrs, services } from "../kubernetes.ts";
-import type { Service } from "../kubernetes.ts";
+import { held } from "./held.ts";
+import { blocksIn } from "#kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
 import { blocksOf } from "#kinds/networking/service-cidr.ts";
 
@@ -39,10 +40,8 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
   if (service === undefined) return;
   const { addresses, ports } = held(service);
   if (addresses.length === 0 && ports.length === 0) return;
-  const others = view
-    .list(services)
-    .filter((each) => keyOf(each) !== key)
-    .map(held);
+  const isShared = (what: string | number): boolean =>
+    view.byIndex(services, "held", String(what)).length > 1;
   for (const address of addresses) {
     const start = `Cluster IP [IPv${address.includes(":") ? 6 : 4}]:${address}`;
     if (!(yield* isInRange(address, serviceCidr)))
@@ -52,7 +51,7 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
         "ClusterIPOutOfRange",
         `${start} is not within any configured Service CIDR; please recreate service`,
       );
-    else if (others.some((each) => each.addresses.includes(address)))
+    else if (isShared(address))
       yield* record(
         service,
         "Warning",
@@ -68,7 +67,7 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
         "PortOutOfRange",
         `Port ${port} is not within the port range ${nodePorts.first}-${nodePorts.last}; please recreate service`,
       );
-    else if (others.some((each) => each.ports.includes(port)))
+    else if (isShared(port))
       yield* record(
         service,
         "Warning",
@@ -80,18 +79,10 @@ function* planService(view: View, key: string, { serviceCidr, nodePorts }: Servi
 
 /** Added ranges are asked of the API: the view may have a Service before it has its range. */
 function* isInRange(address: string, defaultRange: string): Plan<boolean> {
-  const [ip, block] = [parseIp(address), parseCidr(defaultRange)];
+  const ip = parseIp(address);
   if (ip === undefined) return false;
-  if (block === undefined || cidrContains(block, ip)) return true;
+  const blocks = blocksIn(defaultRange).map(parseCidr);
+  if (blocks.some((block) => block === undefined || cidrContains(block, ip))) return true;
   const ranges = yield* list(serviceCidrs, undefined);
   return ranges.flatMap(blocksOf).some((each) => cidrContains(each, ip));
-}
-
-function held({ spec }: Service): { addresses: string[]; ports: number[] } {
-  const addresses = spec.type === "ExternalName" ? [] : (spec.clusterIPs ?? [spec.clusterIP ?? ""]);
-  const ports = [...(spec.ports ?? []).map((each) => each.nodePort ?? 0), spec.healthCheckNodePort ?? 0];
-  return {
-    addresses: addresses.filter((each) => each !== "" && each !== "None"),
-    ports: [...new Set(ports.filter((each) => each !== 0))],
-  };
 }

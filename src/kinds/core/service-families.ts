@@ -53,6 +53,25 @@ export function familyErrors(spec: ServiceSpec): FieldError[] {
   return errors;
 }
 
+/** Shortening a list is not enough to give up the second family: the policy must say so. */
+export function familyReleaseErrors(spec: ServiceSpec, old: ServiceSpec): FieldError[] {
+  if (spec.ipFamilyPolicy === "SingleStack") return [];
+  return (
+    [
+      ["clusterIPs", "cluster IP"],
+      ["ipFamilies", "IP family"],
+    ] as const
+  )
+    .filter(([field]) => spec[field]?.length === 1 && old[field]?.length === 2)
+    .map(([, name]) =>
+      invalid(
+        "spec.ipFamilyPolicy",
+        spec.ipFamilyPolicy,
+        `must be 'SingleStack' to release the secondary ${name}`,
+      ),
+    );
+}
+
 /** The first address and family stay; a second one comes, and goes where the policy says so. */
 export function familyUpdateErrors(spec: ServiceSpec, old: ServiceSpec): FieldError[] {
   if (spec.type === "ExternalName" || old.type === "ExternalName") return [];
@@ -82,13 +101,5 @@ function listErrors(field: "clusterIPs" | "ipFamilies", spec: ServiceSpec, old: 
     errors.push(invalid(`${path}[0]`, given, `primary ${name} can not be unset`));
   if (is.length > 0 && was.length > 0 && is[0] !== was[0])
     errors.push(invalid(`${path}[0]`, addresses, once));
-  if (is.length === 1 && was.length > 1 && spec.ipFamilyPolicy !== "SingleStack")
-    errors.push(
-      invalid(
-        "spec.ipFamilyPolicy",
-        spec.ipFamilyPolicy,
-        `must be set to 'SingleStack' when releasing the secondary ${name}`,
-      ),
-    );
   return errors;
 }

@@ -16,7 +16,7 @@ import {
   qualifiedNameErrors,
 } from "../names.ts";
 import type { KubeObject } from "../object.ts";
-import { familyErrors } from "./service-families.ts";
+import { familyErrors, familyReleaseErrors } from "./service-families.ts";
 import { balancerClassErrors, hasHealthCheckPort, serviceUpdateErrors } from "./service-update.ts";
 import { clashingPortErrors, sharedPortErrors } from "./service-ports.ts";
 import { balancerWarnings, serviceWarnings } from "./service-warnings.ts";
@@ -66,7 +66,7 @@ export const service = defineKind<ServiceObject>({
   validate: (object) =>
     firstErrors(familyErrors(object.spec), clashingPortErrors(object.spec)) ?? validateService(object),
   validateUpdate: (object, old) =>
-    firstErrors(familyErrors(object.spec)) ?? [
+    firstErrors(familyErrors(object.spec), familyReleaseErrors(object.spec, old.spec)) ?? [
       ...serviceUpdateErrors(object.spec, old.spec),
       ...validateService(object),
     ],
@@ -170,6 +170,14 @@ function patchAllocated(spec: ServiceSpec, old: ServiceSpec): void {
   if (spec.ipFamilies === undefined && old.ipFamilies !== undefined) spec.ipFamilies = old.ipFamilies;
   if (spec.ipFamilyPolicy === undefined && old.ipFamilyPolicy !== undefined)
     spec.ipFamilyPolicy = old.ipFamilyPolicy;
+  // The policy alone is enough to give up the second family.
+  for (const field of ["clusterIPs", "ipFamilies"] as const)
+    if (
+      spec.ipFamilyPolicy === "SingleStack" &&
+      spec[field] !== undefined &&
+      deepEqual(spec[field], old[field])
+    )
+      spec[field] = spec[field].slice(0, 1);
   if (spec.type !== "ClusterIP" && old.type !== "ClusterIP") {
     const given = new Set(spec.ports?.map((port) => port.nodePort));
     for (const port of spec.ports ?? []) {

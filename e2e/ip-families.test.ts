@@ -1,0 +1,272 @@
+/** Whole clusters with IPv6, in the lab: real pods, and clients in them, on the nodes and outside. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, before, describe, test } from "node:test";
+import { demoImageName } from "#agent/images/images.ts";
+import { joinHostPort, unbracketed, unmapped } from "#base/host-port.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
+import type { EndpointSlice, Node, Pod, Service } from "#network/objects.ts";
+import { run, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import { firewallsOfBothFamilies } from "./network/firewalls.ts";
+
+const clusters = [
+  { families: ["IPv6", "IPv4"], nodes: 1, workers: 1, skip: skipUnlessRoot },
+  { families: ["IPv4", "IPv6"], nodes: 1, workers: 1, skip: skipUnlessLong },
+  { families: ["IPv6"], nodes: 3, workers: 0, skip: skipUnlessLong },
+] satisfies { families: IpFamily[]; [other: string]: unknown }[];
+const [nodePort, hostPort] = [30_080, 8088];
+let lab: TestLab;
+
+for (const { families, nodes, workers, skip } of clusters)
+  describe(`a cluster of ${families.join(" and ")}`, { skip }, () => {
+    let web: string[];
+    let client: string[];
+    let clusterIPs: string[];
+    let hostIPs: Record<string, string[]>;
+
+    before(async () => {
+      lab = await TestLab.up(nodes, workers, 0, [], ["--ip-families", families.join()]);
+      const selector = { app: "web" };
+      const ports = [{ name: "http", port: 80, targetPort: 8080 }];
+      const ipFamilyPolicy = "PreferDualStack";
+      await waitFor("pods are admitted", () =>
+        lab.kubectl.apply(
+          pod("web", "n2", { hostPort }),
+          pod("client", "n1"),
+          service("web", { type: "NodePort", selector, ipFamilyPolicy, ports: [{ ...ports[0], nodePort }] }),
+          service("each", { clusterIP: "None", selector, ipFamilyPolicy, ports }),
+        ),
+      );
+      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "--all", "--timeout=180s"]);
+      [web, client] = await Promise.all([podIPsOf("web"), podIPsOf("client")]);
+      clusterIPs = (await lab.kubectl.json<Service>(["get", "service", "web"])).spec!.clusterIPs!;
+      const { items } = await lab.kubectl.json<{ items: Node[] }>(["get", "nodes"]);
+      hostIPs = Object.fromEntries(
+        items.map(({ metadata, status }) => [
+          metadata.name,
+          status!.addresses!.filter(({ type }) => type === "InternalIP").map(({ address }) => address),
+        ]),
+      );
+    });
+    after(() => TestLab.down());
+
+    test("nodes, pods, Services and their slices have each family, the primary one first", async () => {
+      const { spec } = await lab.kubectl.json<Node>(["get", "node", "n2"]);
+      for (const addresses of [web, clusterIPs, hostIPs["n2"]!, spec!.podCIDRs!])
+        assert.deepEqual(addresses.map(familyOf), families);
+      assert.equal(await inPod("web", "echo $POD_IPS $HOST_IPS"), `${web.join()} ${hostIPs["n2"]!.join()}`);
+      await waitFor("a slice of each family", async () => {
+        const selector = "--selector=kubernetes.io/service-name=web";
+        const { items } = await lab.kubectl.json<{ items: EndpointSlice[] }>([
+          "get",
+          "endpointslices",
+          selector,
+        ]);
+        const addresses = items.flatMap(
+          ({ endpoints }) => endpoints?.flatMap((each) => each.addresses) ?? [],
+        );
+        assert.deepEqual(new Set(addresses), new Set(web));
+        return true;
+      });
+      const server = `https://${joinHostPort(hostIPs["n1"]![0]!, 16_443)}`;
+      assert.ok(readFileSync(lab.kubeconfig, "utf8").includes(server));
+    });
+
+    async function expectEveryWayOpen(): Promise<void> {
+      for (const at of families.keys()) {
+        await expectAnswer(() => ask("client", web[at]!, 8080), `web ${client[at]}`);
+        await expectAnswer(() => ask("client", clusterIPs[at]!, 80), `web ${client[at]}`);
+        await expectAnswer(() => ask("web", clusterIPs[at]!, 80), "web ");
+        await expectAnswer(() => askFromOutside(hostIPs["n1"]![at]!, nodePort), "web ");
+        await expectAnswer(() => askFromOutside(hostIPs["n2"]![at]!, hostPort), "web ");
+      }
+      await expectAnswer(() => ask("client", "web", 80), "web ");
+    }
+
+    test("pods, Services, node ports and host ports are reached in each family", expectEveryWayOpen);
+
+    test("nodes reach Services, pods the API, and an address without a Service refuses", async () => {
+      for (const address of clusterIPs) {
+        const url = `http://${joinHostPort(address, 80)}/cgi-bin/who`;
+        assert.match(await onNode("n1", `busybox wget -Y off -qO- ${url}`), /^web /);
+        assert.match(await inPod("client", `wget -qO- http://${joinHostPort(address, 81)}/ 2>&1`), /refused/);
+      }
+      const call = "timeout 5 nc $KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT </dev/null; echo $?";
+      assert.equal(await inPod("web", call), "0");
+    });
+
+    test("names have an address of each family, and the addresses have names", async () => {
+      const lookUp = (name: string) => inPod("client", `nslookup ${name}`);
+      for (const [name, addresses] of [
+        ["web", clusterIPs],
+        ["each", web],
+      ] as const) {
+        const answer = await lookUp(`${name}.default.svc.cluster.local`);
+        for (const address of addresses) assert.ok(answer.includes(`Address: ${address}`), answer);
+      }
+      for (const address of clusterIPs) assert.match(await lookUp(address), /name = web\.default\.svc/);
+    });
+
+    test("a worker follows the DNS's ConfigMap, and walks its pods' search paths", async () => {
+      const data = { hosts: "2001:db8::7 printer.example\nnonsense", autopath: "true" };
+      const metadata = { name: "kube-dns", namespace: "kube-system" };
+      await lab.kubectl.apply({ apiVersion: "v1", kind: "ConfigMap", metadata, data });
+      await waitFor("the short name is an alias", async () => {
+        const answer = await inPod(
+          "web",
+          "nslookup web.default.default.svc.cluster.local; nslookup printer.example",
+        );
+        assert.match(answer, /canonical name = web\.default\.svc\.cluster\.local[^]*Address: 2001:db8::7/);
+        return true;
+      });
+      await waitFor("the faulty line is named", async () =>
+        (await lab.kubectl.ok(["get", "events", "-n", "kube-system"])).includes("hosts: line 2 is not"),
+      );
+    });
+
+    test("a policy holds in each family, and for link-local addresses", async () => {
+      await lab.kubectl.apply(pod("near", "n2"));
+      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "near", "--timeout=180s"]);
+      const linkLocal = /inet6 (fe80[^/]+)/.exec(await inPod("web", "ip addr show eth0"))![1];
+      const knock = () => inPod("near", `timeout 1 nc ${linkLocal}%eth0 8080 </dev/null; echo $?`);
+      await expectAnswer(knock, "0");
+      const from = [{ podSelector: { matchLabels: { app: "client" } } }];
+      const spec = {
+        podSelector: { matchLabels: { app: "web" } },
+        ingress: [{ from }],
+        egress: [],
+        policyTypes: ["Ingress", "Egress"],
+      };
+      await lab.kubectl.apply({
+        apiVersion: "networking.k8s.io/v1",
+        kind: "NetworkPolicy",
+        metadata: { name: "web" },
+        spec,
+      });
+      await Promise.all(
+        web.map((address) =>
+          waitFor("the neighbour is shut out", async () => (await ask("near", address, 8080)) === ""),
+        ),
+      );
+      assert.notEqual(await knock(), "0");
+      // Neighbours must be found anew, through the policy.
+      await onNode("n2", "ip -6 neigh flush dev trivet0");
+      for (const address of web) await expectAnswer(() => ask("client", address, 8080), "web ");
+      await lab.kubectl.ok(["delete", "networkpolicy", "web"]);
+    });
+
+    test("the bandwidth annotations limit each direction", async () => {
+      const limits = { "kubernetes.io/ingress-bandwidth": "4M", "kubernetes.io/egress-bandwidth": "4M" };
+      await lab.kubectl.apply(pod("slow", "n1", { annotations: limits }));
+      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "slow", "--timeout=180s"]);
+      const [slow] = await podIPsOf("slow");
+      for (const [from, to] of [
+        ["slow", client[0]!],
+        ["client", slow!],
+      ] as const) {
+        const fetch = `wget -qO- http://${joinHostPort(to, 8080)}/megabyte | wc -c`;
+        const [began, bytes, ended] = (
+          await inPod(from, `cut -d' ' -f1 /proc/uptime; ${fetch}; cut -d' ' -f1 /proc/uptime`)
+        )
+          .split("\n")
+          .map(Number);
+        assert.equal(bytes, 1_000_000);
+        assert.ok(ended! - began! > 1.8, `8 Mbit took ${ended! - began!} s`);
+      }
+    });
+
+    test("routers' advertisements are still heard, but none from pods", async () => {
+      const paths = ["all/forwarding", "eth0/accept_ra", "trivet0/accept_ra"];
+      assert.equal(await onNode("n1", `cd /proc/sys/net/ipv6/conf; cat ${paths.join(" ")}`), "1\n2\n0");
+    });
+
+    test("firewalls that refuse by default are opened in each family", { skip: skipUnlessLong }, async () => {
+      await onNode("n1", firewallsOfBothFamilies.iptables);
+      await onNode("n2", firewallsOfBothFamilies.nftables);
+      for (const name of ["n1", "n2"])
+        await onNode(name, "ip neigh flush dev trivet0; ip -6 neigh flush dev trivet0");
+      await expectEveryWayOpen();
+    });
+
+    if (nodes < 3) return;
+    test("traffic leaves a dead machine, and the other replicas go on", async () => {
+      await lab.kubectl.apply(pod("spare", "n3", { app: "web" }));
+      await expectAnswer(() => ask("client", clusterIPs[0]!, 80), "spare ");
+      await lab.do("kill", "n2");
+      await waitFor("n1 has noticed", () =>
+        readFileSync("/var/lib/trivet-lab/logs/n1-trivet.log", "utf8").includes("traffic avoids a node"),
+      );
+      await waitFor("a write", () => lab.kubectl.ok(["create", "configmap", "after"]));
+      for (let attempt = 0; attempt < 8; attempt++)
+        assert.match(await ask("client", clusterIPs[0]!, 80), /^spare /);
+    });
+  });
+
+/** Tells each client its own name and the client's address. */
+function pod(
+  name: string,
+  nodeName: string,
+  options: { app?: string; hostPort?: number; annotations?: object } = {},
+) {
+  const script = `cd /www; mkdir cgi-bin; head -c 1000000 /dev/zero > megabyte
+    echo '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n${name} $REMOTE_ADDR"' > cgi-bin/who
+    chmod +x cgi-bin/who; exec httpd -f -p 8080`;
+  const env = Object.entries({ POD_IPS: "status.podIPs", HOST_IPS: "status.hostIPs" }).map(
+    ([variable, fieldPath]) => ({
+      name: variable,
+      valueFrom: { fieldRef: { fieldPath } },
+    }),
+  );
+  const container = {
+    name: "main",
+    image: demoImageName,
+    command: ["sh", "-ec", script],
+    env,
+    ports: [{ containerPort: 8080, hostPort: options.hostPort }],
+    readinessProbe: { httpGet: { port: 8080, path: "/cgi-bin/who" }, periodSeconds: 1, failureThreshold: 60 },
+    volumeMounts: [{ name: "www", mountPath: "/www" }],
+  };
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name, labels: { app: options.app ?? name }, annotations: options.annotations },
+    spec: { nodeName, containers: [container], volumes: [{ name: "www", emptyDir: {} }] },
+  };
+}
+
+function service(name: string, spec: object) {
+  return { apiVersion: "v1", kind: "Service", metadata: { name }, spec };
+}
+
+async function podIPsOf(name: string): Promise<string[]> {
+  return (await lab.kubectl.json<Pod>(["get", "pod", name])).status!.podIPs!.map(({ ip }) => ip!);
+}
+
+async function inPod(name: string, script: string): Promise<string> {
+  return (await lab.kubectl.run(["exec", name, "--", "sh", "-c", script])).stdout.trim();
+}
+
+async function onNode(name: string, script: string): Promise<string> {
+  return (await lab.do("exec", name, "--", "sh", "-ec", script)).trim();
+}
+
+/** Who has answered, and whom it saw; empty if nobody has. */
+async function ask(from: string, host: string, port: number): Promise<string> {
+  const answer = await inPod(from, `timeout 2 wget -qO- http://${joinHostPort(host, port)}/cgi-bin/who`);
+  return answer.replace(/ (.*)/, (_, seen: string) => ` ${canonicalAddress(unmapped(unbracketed(seen)))}`);
+}
+
+async function askFromOutside(host: string, port: number): Promise<string> {
+  const url = `http://${joinHostPort(host, port)}/cgi-bin/who`;
+  return (await run("timeout", ["2", "busybox", "wget", "-Y", "off", "-qO-", url])).stdout;
+}
+
+async function expectAnswer(question: () => Promise<string>, beginning: string): Promise<void> {
+  await waitFor(`an answer to ${question.toString()}`, async () => {
+    const answer = await question();
+    assert.equal(answer.slice(0, beginning.length), beginning);
+    return true;
+  });
+}

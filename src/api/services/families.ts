@@ -1,0 +1,62 @@
+/** Which IP families a Service gets, by what it asks for and what the cluster has. The refusals are upstream's. Pure. */
+import type { ServiceSpec } from "kubernetes-types/core/v1.d.ts";
+import { familyErrors } from "#kinds/core/service-families.ts";
+import { type FieldError, invalid } from "#kinds/field-error.ts";
+import type { IpFamily } from "#kinds/ip-families.ts";
+import { isIPv6 } from "#kinds/ip.ts";
+
+export type FamilyFields = Pick<
+  ServiceSpec,
+  "clusterIP" | "clusterIPs" | "ipFamilies" | "ipFamilyPolicy" | "selector"
+>;
+
+const policyPath = "spec.ipFamilyPolicy";
+
+/** Completes `ipFamilyPolicy` and `ipFamilies`, unless it returns errors. `configured`: the primary family first. */
+export function settleFamilies(spec: FamilyFields, configured: readonly IpFamily[]): FieldError[] {
+  // Its endpoints are its owner's business, and it takes no address: it may have any family in any cluster.
+  const isSelectorless = spec.clusterIP === "None" && Object.keys(spec.selector ?? {}).length === 0;
+  const policy = (spec.ipFamilyPolicy ??= isSelectorless ? "RequireDualStack" : "SingleStack");
+  const malformed = familyErrors(spec);
+  if (malformed.length > 0) return malformed;
+
+  const errors = policyErrors(spec);
+  const has = (family: string): boolean => configured.includes(family as IpFamily);
+  const families = [...(spec.ipFamilies ?? [])];
+  for (const [index, ip] of (spec.clusterIPs ?? []).entries()) {
+    if (ip === "None" || index < families.length) continue;
+    const family = isIPv6(ip) ? "IPv6" : "IPv4";
+    if (has(family)) families.push(family);
+    else
+      errors.push(
+        invalid(`spec.clusterIPs[${index}]`, spec.clusterIPs, `${family} is not configured on this cluster`),
+      );
+  }
+  if (errors.length === 0 && !isSelectorless) {
+    if (policy === "RequireDualStack" && configured.length < 2)
+      errors.push(invalid(policyPath, policy, "this cluster is not configured for dual-stack services"));
+    for (const [index, family] of families.entries())
+      if (!has(family))
+        errors.push(invalid(`spec.ipFamilies[${index}]`, family, "not configured on this cluster"));
+  }
+  if (errors.length > 0) return errors;
+
+  if (families.length === 0) families.push(configured[0]!);
+  if (policy !== "SingleStack" && families.length === 1 && (isSelectorless || configured.length === 2))
+    families.push(families[0] === "IPv4" ? "IPv6" : "IPv4");
+  spec.ipFamilies = families;
+  return [];
+}
+
+function policyErrors({ ipFamilyPolicy: policy, clusterIPs, ipFamilies }: FamilyFields): FieldError[] {
+  if (policy !== "SingleStack") return [];
+  return Object.entries({ "cluster IPs": clusterIPs, "IP families": ipFamilies })
+    .filter(([, list]) => list?.length === 2)
+    .map(([name]) =>
+      invalid(
+        policyPath,
+        policy,
+        `must be 'RequireDualStack' or 'PreferDualStack' when multiple ${name} are specified`,
+      ),
+    );
+}

@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { settings } from "./settings.ts";
+import type { SettingKey } from "./settings.ts";
+import type { Shape } from "./shapes.ts";
+import { readTyped } from "./sources.ts";
+
+function read(key: SettingKey, text: string): unknown {
+  return readTyped(settings[key].shape as Shape<unknown>, key, [text]);
+}
+
+test("IPv6 addresses, blocks and endpoints come out in their usual spelling", () => {
+  assert.equal(read("address", "2001:DB8:0::1"), "2001:db8::1");
+  assert.equal(read("cluster-cidr", "FD01:0::5/56, 10.1.0.0/16"), "fd01::/56,10.1.0.0/16");
+  assert.deepEqual(read("ip-families", "ipv6,IPv4"), ["IPv6", "IPv4"]);
+  assert.deepEqual(read("join", "[2001:db8:0::1]:7,2001:db8::2,https://[2001:db8::3]/,n4"), [
+    "[2001:db8::1]:7",
+    "[2001:db8::2]:16443",
+    "[2001:db8::3]:16443",
+    "n4:16443",
+  ]);
+});
+
+test("what can't be meant is refused", () => {
+  for (const [key, text, message] of [
+    ["address", "fe80::1", /takes an IPv4 address of this machine, or an IPv6 one/],
+    ["cluster-cidr", "fd01::/112", /IPv6 block from \/32 to \/104/],
+    ["service-cidr", "10.1.0.0/16,10.2.0.0/16", /one block, or one of each IP family/],
+    ["ip-families", "ipv4,ipv4", /each of them once/],
+    ["join", "[2001:db8::1]:0", /takes HOST or HOST:PORT/],
+  ] as const)
+    assert.throws(() => read(key, text), message);
+});

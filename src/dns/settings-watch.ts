@@ -1,0 +1,48 @@
+/**
+ * Follows the ConfigMap of the cluster's DNS, and tells of its faults in an event. Nothing waits for it: an API server
+ * of release 0.1.0 does not show it to workers.
+ */
+import { dnsSettingsName, dnsSettingsNamespace } from "#base/dns-settings.ts";
+import type { Clock, Logger } from "#base/ports.ts";
+import { createEventRecorder } from "#client/event-recorder.ts";
+import { createInformer } from "#client/informer.ts";
+import type { Client } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { noSettings, readSettings } from "./settings.ts";
+import type { DnsSettings } from "./settings.ts";
+
+export interface SettingsWatchOptions {
+  client: Client;
+  nodeName: string;
+  clusterDomain: string;
+  clock: Clock;
+  logger: Logger;
+}
+
+const problemsShownMax = 5;
+
+export function watchSettings(
+  { client, nodeName, clusterDomain, clock, logger }: SettingsWatchOptions,
+  onSettings: (settings: DnsSettings) => void,
+): { stop(): void } {
+  const [namespace, name] = [dnsSettingsNamespace, dnsSettingsName];
+  const informer = createInformer<KubeObject & { data?: Record<string, string> }>({
+    client,
+    clock,
+    logger,
+    resource: { group: "", version: "v1", plural: "configmaps" },
+    namespace,
+    fieldSelector: `metadata.name=${name}`,
+  });
+  const recorder = createEventRecorder({ client, clock, logger, component: "kube-dns", host: nodeName });
+  let current = noSettings;
+  informer.onChange((map) => {
+    const { settings, problems } = readSettings(map?.data ?? {}, current, clusterDomain);
+    current = settings;
+    onSettings(settings);
+    if (map === undefined || problems.length === 0) return;
+    const target = { apiVersion: "v1", kind: "ConfigMap", namespace, name, uid: map.metadata.uid! };
+    recorder.event(target, "Warning", "InvalidSetting", problems.slice(0, problemsShownMax).join("; "));
+  });
+  return informer;
+}

@@ -1,0 +1,48 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { noSettings, readSettings, serversFor } from "./settings.ts";
+
+const good = {
+  stubDomains: '{"corp.example": ["192.0.2.53:53"], "Lab.Corp.Example.": ["[2001:db8:0::53]:5353"]}',
+  upstreamNameservers: '["2001:db8::1"]',
+};
+
+test("a name goes to the servers of its longest stub domain, or else upstream", () => {
+  const { settings, problems } = readSettings(good, noSettings, "cluster.local");
+  assert.deepEqual(problems, []);
+  assert.deepEqual(
+    ["corp.example", "a.LAB.corp.example", "notcorp.example"].flatMap((name) => serversFor(name, settings)),
+    ["192.0.2.53", "[2001:db8::53]:5353", "2001:db8::1"],
+  );
+});
+
+test("each faulty entry is named, and the others hold", () => {
+  const { settings, problems } = readSettings(
+    {
+      stubDomains:
+        '{"svc.cluster.local": ["192.0.2.1"], "a b": ["192.0.2.1"], "ok": ["dns.example", "192.0.2.2"]}',
+      hosts: "# printers\n192.0.2.7 one Two. # both\nthree 192.0.2.8",
+      autopath: "yes",
+      Corefile: "",
+    },
+    noSettings,
+    "cluster.local",
+  );
+  assert.deepEqual(problems, [
+    "Corefile: no such key; there are stubDomains, upstreamNameservers, hosts and autopath",
+    'autopath: takes "true" or "false", not "yes"',
+    `stubDomains: "svc.cluster.local" is the cluster's own`,
+    'stubDomains: "a b" is no domain',
+    'stubDomains: "ok": "dns.example" is no IP address, with or without a port',
+    "hosts: line 3 is not an IP address followed by names",
+  ]);
+  assert.deepEqual([...settings.stubDomains], [["ok", ["192.0.2.2"]]]);
+  assert.deepEqual([...settings.hosts.namesOf], [["192.0.2.7", ["one", "two"]]]);
+});
+
+test("servers that can't be read stay as they were, and go with their key", () => {
+  const before = readSettings(good, noSettings, "cluster.local").settings;
+  const after = (data: Record<string, string>) => readSettings(data, before, "cluster.local").settings;
+  assert.deepEqual(after({ stubDomains: "{", upstreamNameservers: "2001:db8::1" }), before);
+  assert.deepEqual(after({}), noSettings);
+});

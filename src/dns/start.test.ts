@@ -1,0 +1,101 @@
+/** The server as a node composes it, over a fake API and with name servers on loopback that the test plays. */
+import assert from "node:assert/strict";
+import { Resolver } from "node:dns/promises";
+import { type TestContext, test } from "node:test";
+import { decode, encode } from "dns-packet";
+
+import { freePort } from "#base/free-port.test-suite.ts";
+import { Metrics } from "#base/metrics.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { createFakeApi } from "#client/fake-api.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { listen } from "./listener.ts";
+import { startDns } from "./start.ts";
+
+const loopback = "127.0.0.1";
+
+test("stub domains, upstreams and hosts follow the ConfigMap at once, whatever was cached", async (t) => {
+  const { configure, addressOf, dns } = await start(t);
+  const names = ["db.corp.example", "www.example"];
+  const answers = async () => (await Promise.all(names.map(addressOf))).join();
+  assert.equal(await answers(), "ENOTFOUND,192.0.2.1");
+  const other = await nameServer(t, { "db.corp.example": "192.0.2.2", "www.example": "192.0.2.3" });
+  configure({ stubDomains: JSON.stringify({ "corp.example": [other] }) });
+  await until(async () => (await answers()) === "192.0.2.2,192.0.2.1", "the stub domain");
+  configure({ upstreamNameservers: JSON.stringify([other]), hosts: "192.0.2.4 db.corp.example" });
+  await until(async () => (await answers()) === "192.0.2.4,192.0.2.3", "upstream and hosts");
+  assert.deepEqual(await dns.resolvePtr("4.2.0.192.in-addr.arpa"), ["db.corp.example"]);
+  configure({});
+  await until(async () => (await answers()) === "ENOTFOUND,192.0.2.1", "the defaults");
+});
+
+test("with autopath a pod's first question gets what its whole search would find", async (t) => {
+  const { configure, addressOf, metrics } = await start(t);
+  assert.equal(await addressOf("www.example.shop.svc.cluster.local"), "ENOTFOUND");
+  configure({ autopath: "true" });
+  await until(
+    async () => (await addressOf("www.example.shop.svc.cluster.local")) === "192.0.2.1",
+    "autopath",
+  );
+  assert.equal(await addressOf("web.blog.shop.svc.cluster.local"), "10.43.0.7");
+  assert.equal(
+    await addressOf("printer.shop.svc.cluster.local"),
+    "192.0.2.9",
+    "the host's domain goes first",
+  );
+  assert.equal(await addressOf("nothing.shop.svc.cluster.local"), "ENOTFOUND");
+  assert.equal(await addressOf("www.example.blog.svc.cluster.local"), "ENOTFOUND", "not this pod's path");
+  const counted = metrics.families().find(({ name }) => name === "coredns_autopath_success_total");
+  assert.equal(counted?.samples[0]?.value, 3);
+});
+
+async function start(t: TestContext) {
+  const api = createFakeApi();
+  const put = (plural: string, namespace: string, name: string, rest: object) =>
+    api.put(`/api/v1/${plural}`, `${namespace}/${name}`, { metadata: { namespace, name }, ...rest });
+  put("services", "blog", "web", { spec: { clusterIP: "10.43.0.7", ports: [{ port: 80 }] } });
+  put("pods", "shop", "asker", { spec: { nodeName: "n1" }, status: { podIPs: [{ ip: loopback }] } });
+  const upstream = await nameServer(t, {
+    "www.example": "192.0.2.1",
+    "printer.lan": "192.0.2.9",
+    printer: "192.0.2.8",
+  });
+  const [port, metrics] = [await freePort(), new Metrics()];
+  const server = await startDns({
+    client: createClient({ transport: api.handler, userAgent: "test" }),
+    nodeName: "n1",
+    bindAddresses: [loopback],
+    port,
+    clusterDomain: "cluster.local",
+    dnsServiceIP: "10.43.0.10",
+    upstreams: [upstream],
+    hostSearches: () => Promise.resolve(["lan"]),
+    avoids: () => false,
+    clock: systemClock,
+    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    metrics,
+  });
+  t.after(() => server.close());
+  const dns = new Resolver();
+  dns.setServers([`${loopback}:${port}`]);
+  const addressOf = (name: string) =>
+    dns.resolve4(name).then(String, ({ code }: NodeJS.ErrnoException) => code);
+  await until(async () => (await addressOf("web.blog.svc.cluster.local")) === "10.43.0.7", "the zone");
+  const configure = (data: object) => put("configmaps", "kube-system", "kube-dns", { data });
+  return { dns, metrics, addressOf, configure };
+}
+
+/** Resolves with its HOST:PORT. */
+async function nameServer(t: TestContext, addresses: Record<string, string>): Promise<string> {
+  const port = await freePort();
+  const server = await listen(loopback, port, async (message) => {
+    const { id = 0, questions = [] } = decode(message);
+    const { name } = questions[0]!;
+    const data = addresses[name];
+    const answers = data === undefined ? [] : [{ type: "A" as const, name, ttl: 60, data }];
+    return encode({ id, type: "response", flags: data === undefined ? 3 : 0, questions, answers });
+  });
+  t.after(() => server.close());
+  return `${loopback}:${port}`;
+}
