@@ -3,41 +3,79 @@
  * first, and the two must tell the same.
  */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { demoImageName } from "#agent/images/images.ts";
 import { nodes, runtimeClasses } from "#agent/types.ts";
 import type { Node } from "#agent/types.ts";
 import { needs } from "#base/needs.test-suite.ts";
-import { newerRuntimeDirectories } from "../scripts/newer-runtimes.ts";
+import { quantityValue } from "#kinds/quantity.ts";
+import { newerRuntimeDirectories, ociRuntimes } from "../scripts/newer-runtimes.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
-import { must, skipUnlessLong, waitFor } from "./harness.ts";
-import { compareAgents, runtimeStories } from "./pods/comparison.ts";
-import { removePod, runPod, shellIn } from "./pods/observing.ts";
+import { must, skipUnlessLong } from "./harness.ts";
+import { comparedStories } from "./pods/compared-stories.ts";
+import { compareAgents } from "./pods/comparison.ts";
+import { claiming, kubeletDir, startClaimedDevice, startPlugin } from "./pods/devices.ts";
+import { podWhen, removePod, runPod, shellIn } from "./pods/observing.ts";
 import { nodeName, startScratchNode } from "./pods/scratch-node.ts";
-import { idle, main } from "./pods/story.ts";
+import { idle, isOver, isReady, main } from "./pods/story.ts";
 
 const skip =
   skipUnlessLong || (!(hasUpstream && newerRuntimeDirectories.every(existsSync)) && needs.condaForge);
-process.env["PATH"] = [...newerRuntimeDirectories, process.env["PATH"]].join(":");
+const scratch = mkdtempSync("/tmp/trivet-containerd-2-");
+after(() => rmSync(scratch, { recursive: true }));
+process.env["PATH"] = [scratch, ...newerRuntimeDirectories, process.env["PATH"]].join(":");
 
-test("on containerd 2 the agent tells what the kubelet tells", { skip }, () =>
-  compareAgents(runtimeStories, async ({ client }) => {
-    for (const handler of ["crun", "absent"])
-      await client.create(runtimeClasses, { metadata: { name: handler }, handler });
-    const { status } = await waitFor("the handlers", async () => {
-      const node = await client.get<Node>(nodes, undefined, nodeName);
-      return node.status?.runtimeHandlers && node;
-    });
-    return [
-      status?.features,
-      status?.runtimeHandlers?.map((each) => [each.name ?? "", each.features]).sort(),
-    ];
-  }),
-);
+// crun refuses a machine with cgroup v1 whose second tree has a controller: it is not shown that tree.
+if (existsSync("/sys/fs/cgroup/unified/cgroup.controllers")) {
+  const script = `umount /sys/fs/cgroup/unified && exec ${ociRuntimes.path("crun")} "$@"`;
+  writeFileSync(join(scratch, "crun"), `#!/bin/sh\nexec unshare --mount sh -c '${script}' sh "$@"\n`, {
+    mode: 0o755,
+  });
+}
+
+test("on containerd 2 the agent tells what the kubelet tells", { skip }, () => {
+  const staticPodPath = join(scratch, "static.json");
+  writeFileSync(
+    staticPodPath,
+    JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "own" }, spec: main() }),
+  );
+  // The gate is on at Trivet's level.
+  const kubelet = { staticPodPath, featureGates: { ResourceHealthStatus: true } };
+  return compareAgents(
+    comparedStories,
+    { kubelet, trivet: { kubeletDir, settings: { staticPodPath } } },
+    async (node, stack, program) => {
+      const { client, directory } = node;
+      for (const handler of ["crun", "absent"])
+        await client.create(runtimeClasses, { metadata: { name: handler }, handler });
+      const plugin = await startPlugin(node, stack);
+      const { driver } = await startClaimedDevice(
+        node,
+        stack,
+        program === "kubelet" ? join(directory, "kubelet") : kubeletDir,
+      );
+      const { status } = await client.get<Node>(nodes, undefined, nodeName);
+      const { metadata, spec } = await podWhen(node, `own-${nodeName}`, isReady);
+      const handlers = status?.runtimeHandlers?.toSorted((a, b) =>
+        (a.name ?? "").localeCompare(b.name ?? ""),
+      );
+      return () => ({
+        node: [status?.features, handlers, Object.keys(status?.capacity ?? {}).sort()],
+        mirror: [Object.keys(metadata.annotations ?? {}).sort(), spec],
+        calls: [plugin.calls, [...new Set(driver.calls)].slice(0, 1)],
+      });
+    },
+  );
+});
 
 test("on containerd 2 pods get the isolation that they ask for", { skip }, async (t) => {
+  // Only this test's host sees the pages: those of the machine stay as they are.
+  const count = "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages";
+  writeFileSync(join(scratch, "count"), "8\n");
+  await must("mount", ["--bind", join(scratch, "count"), count]);
+  t.after(() => must("umount", [count]));
   const node = await startScratchNode("trivet");
   t.after(() => node.close());
   assert.match((await node.runtime.version()).runtimeVersion, /^v?2\./);
@@ -55,10 +93,8 @@ test("on containerd 2 pods get the isolation that they ask for", { skip }, async
     const firstId = async (name: string) => {
       const pod = await runPod(node, name, spec);
       assert.equal(
-        await shellIn(node, pod, "touch /v/f; stat -c %u /v/f /var/run/secrets/*/*/token/; true").then(
-          (text) => text.split("\n")[0],
-        ),
-        "0",
+        await shellIn(node, pod, "touch /v/f; stat -Lc %u /v/f /var/run/secrets/*/*/token"),
+        "0\n0",
       );
       assert.equal(await shellIn(node, pod, "grep -c ' /proc/' /proc/mounts"), "0");
       return Number(/^\s*0\s+(\d+)\s+65536$/.exec(await shellIn(node, pod, "cat /proc/self/uid_map"))?.[1]);
@@ -87,6 +123,34 @@ test("on containerd 2 pods get the isolation that they ask for", { skip }, async
     });
     assert.match(await shellIn(node, pod, "touch /Enabled/below/f"), /Read-only file system/);
     assert.equal(await shellIn(node, pod, "touch /Disabled/below/f"), "");
+  });
+
+  await t.test("the devices of a claim, by containerd's own CDI", async () => {
+    await using stack = new AsyncDisposableStack();
+    await startClaimedDevice(node, stack, join(node.directory, "agent"));
+    const pod = await runPod(node, "claiming", claiming("shared"));
+    assert.equal(await shellIn(node, pod, "echo $VENDOR; head -c3 /dev/accelerator | wc -c"), "example\n3");
+    await removePod(node, "claiming");
+  });
+
+  await t.test("huge pages are counted, and can be a volume", async () => {
+    const wanting = (size: string) => ({
+      volumes: [{ name: "v", emptyDir: { medium: "HugePages" } }],
+      ...main(idle, {
+        resources: { limits: { memory: "32Mi", "hugepages-2Mi": size } },
+        volumeMounts: [{ name: "v", mountPath: "/v" }],
+      }),
+    });
+    const pod = await runPod(node, "huge", wanting("10Mi"));
+    assert.match(await shellIn(node, pod, "grep ' /v ' /proc/mounts"), /hugetlbfs .*pagesize=2M/);
+    assert.equal((await runPod(node, "huger", wanting("8Mi"), isOver)).status?.reason, "OutOfhugepages-2Mi");
+    const { capacity = {}, allocatable = {} } =
+      (await node.client.get<Node>(nodes, undefined, nodeName)).status ?? {};
+    assert.equal(allocatable["hugepages-2Mi"], "16Mi");
+    assert.equal(
+      quantityValue(capacity["memory"]!) - quantityValue(allocatable["memory"]!),
+      quantityValue("116Mi"),
+    );
   });
 
   await t.test("crun, found on PATH; image volumes", async () => {

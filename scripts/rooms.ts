@@ -22,5 +22,6 @@ export const pureFolders: readonly string[] = [
   ...rooms.filter((room) => room.isPure).map((room) => room.name),
   "agent/plan",
   "storage/plan",
+  "hardware/plan",
   "undo/plan",
 ];

@@ -18,7 +18,7 @@ import {
 } from "#http2/frames.ts";
 import { HeaderDecoder } from "#http2/header-decoder.ts";
 import { errorCodes } from "#http2/error.ts";
-import { framed, MessageReader } from "#etcd/grpc/message-reader.ts";
+import { framed, MessageReader } from "#http2/grpc/message-reader.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 
 export interface Credentials extends KeyAndCertificate {

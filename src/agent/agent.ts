@@ -26,6 +26,7 @@ import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
+import { NodeHardware } from "./hardware/node-hardware.ts";
 import { readHostDns } from "./host-dns.ts";
 import { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
@@ -214,6 +215,15 @@ class NodeAgent implements Agent {
       onMounted: (uid) => this.#workers.get(uid)?.poke(),
       onRefusal: (uid, failure) => this.#workers.get(uid)?.reject(failure),
     });
+    const hardware = new NodeHardware({
+      context: () => this.#context,
+      nodeName: options.nodeName,
+      machine,
+      pods: () => this.#workers.runningPods(),
+      onAmounts: () => this.#registration.hurry(),
+      onHealth: (uid) => this.#workers.get(uid)?.report(),
+      onDriver: () => this.#workers.pokeAll(),
+    });
     this.#context = {
       client,
       clock,
@@ -224,8 +234,11 @@ class NodeAgent implements Agent {
       runtime,
       lookForRuntimes: options.lookForRuntimes,
       cache: new RuntimeCache(runtime, paths, clock, logger, meter, familyOf(options.nodeIPs[0] ?? "")),
+      hardware,
+      hugePages: machine.hugePages,
       admission: new Admission({
         clock,
+        hardware,
         hasAppArmor: machine.hasAppArmor,
         get allocatable() {
           const { milliCpu, memoryBytes } = allocatableOf(machine, settings.current);
@@ -277,7 +290,7 @@ class NodeAgent implements Agent {
     this.#workers = new PodWorkers(this.#context);
     this.#plugins = new PluginRegistry({
       directory: join(paths.kubeletDir, "plugins_registry"),
-      handlers: { CSIPlugin: () => plugins.csiHandler() },
+      handlers: { CSIPlugin: () => plugins.csiHandler(), ...hardware.handlers },
       clock,
       logger,
     });
@@ -354,6 +367,7 @@ class NodeAgent implements Agent {
     await volumes.start();
     await cache.start();
     await undoInterruptedStarts(this.#context);
+    await this.#context.hardware.start();
     await linkAdoptedLogs(this.#context.paths, cache.all()).catch((error: unknown) => {
       this.#context.logger.warn("logs could not be linked for collectors", { error: String(error) });
     });
@@ -408,7 +422,12 @@ class NodeAgent implements Agent {
     cache.close();
     probes.close();
     references.close();
-    await Promise.all([this.#workers.close(), this.#server?.close(), this.#weighing]);
+    await Promise.all([
+      this.#workers.close(),
+      this.#context.hardware.close(),
+      this.#server?.close(),
+      this.#weighing,
+    ]);
     await this.#imageSharing?.close();
     await recorder.flush();
     runtime.close();
@@ -419,6 +438,7 @@ class NodeAgent implements Agent {
     if (path === undefined) return;
     const { settings, clock, logger } = this.#context;
     const { followSettings } = await import("#agentconfig/follow.ts");
+    const { requirePolicies } = await import("./hardware/requirements.ts");
     this.#reloader = await followSettings(settings, {
       path,
       keptPath: join(dataDir, keptFileName),
@@ -426,7 +446,10 @@ class NodeAgent implements Agent {
       logger,
       node,
       onEvent: (type, reason, message) => this.#tell({ type, reason, message }),
-      check: (wanted) => requireRoom(this.#machine, wanted),
+      check: (wanted) => {
+        requireRoom(this.#machine, wanted);
+        requirePolicies(this.#machine, wanted);
+      },
     });
   }
 

@@ -8,6 +8,7 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { sendSignal } from "#client/host-processes.ts";
+import type { HugePageLimit } from "#hardware/huge-pages.ts";
 import { qosClassOf } from "#kinds/core/pod-requests.ts";
 import { ignoring } from "#files/pinned.ts";
 import type { Pod } from "./types.ts";
@@ -82,9 +83,27 @@ export class Cgroups {
   }
 
   /** Makes the pod's cgroup with its limits. Idempotent. */
-  async create(pod: Pod, pids = -1): Promise<void> {
-    await this.limit(pod, podLimits(pod.spec));
+  async create(pod: Pod, pids = -1, hasOwnCpus = false): Promise<void> {
+    await this.limit(pod, { ...podLimits(pod.spec), ...(hasOwnCpus && { cpuQuotaUs: undefined }) });
     if (pids > 0) await this.confine(this.podPath(pod), { pids }, "make");
+  }
+
+  /** Does nothing where the kernel does not count huge pages by cgroup. */
+  async limitHugePages(pod: Pod, limits: readonly HugePageLimit[]): Promise<void> {
+    if (limits.length === 0) return;
+    const [path, isV2] = [this.podPath(pod), this.version === 2];
+    const present = isV2
+      ? (await readFile(join(this.#root, "cgroup.controllers"), "utf8")).split(/\s/)
+      : await readdir(this.#root);
+    if (!present.includes("hugetlb")) return;
+    if (isV2) await this.#delegate(path, ["hugetlb"]);
+    else await mkdir(join(this.#root, "hugetlb", path), { recursive: true });
+    for (const { pageSize, limit } of limits)
+      await this.#write(
+        this.#within("hugetlb", path),
+        `hugetlb.${pageSize}.${isV2 ? "max" : "limit_in_bytes"}`,
+        limit,
+      );
   }
 
   /** Bounds any cgroup. Unless told to make it, it rejects with ENOENT for one that is missing. */
@@ -196,9 +215,9 @@ export class Cgroups {
    * On v2 a controller reaches a cgroup only if every ancestor passes it on. The cgroup passes them on itself, too: then
    * the kernel doesn't let systemd take away at the root those that none of its units uses.
    */
-  async #delegate(path: string): Promise<void> {
+  async #delegate(path: string, wanted = controllers): Promise<void> {
     const available = (await readFile(join(this.#root, "cgroup.controllers"), "utf8")).split(/\s/);
-    const missing = controllers.find((each) => !available.includes(each));
+    const missing = wanted.find((each) => !available.includes(each));
     if (missing)
       throw new Error(
         `the ${missing} controller of cgroup v2 is off: see cgroup_disable and cgroup_enable on the kernel's command line`,
@@ -207,7 +226,7 @@ export class Cgroups {
     let current = "";
     for (const step of path.split("/")) {
       current = join(current, step);
-      await this.#write(current, "cgroup.subtree_control", controllers.map((each) => `+${each}`).join(" "));
+      await this.#write(current, "cgroup.subtree_control", wanted.map((each) => `+${each}`).join(" "));
     }
   }
 

@@ -6,6 +6,7 @@ import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
 import type { ContainerConfig, IdMapping, SandboxConfig } from "./cri/messages.ts";
 import { errorDetails } from "./cri/runtime-client.ts";
+import { hugePagesFor } from "./hardware/huge-pages.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
 import type { ImageRequest } from "./image-puller.ts";
@@ -67,7 +68,8 @@ export async function startContainer(context: AgentContext, input: StartInput): 
         ensureImage(context, input, wanted, event),
       );
     }
-    return describe(context, input, image);
+    const config = await describe(context, input, image);
+    return (await context.hardware.loaded?.equip(pod, config)) ?? config;
   };
   const config = await prepare().catch((error: unknown) => {
     if (error instanceof StartError || input.signal.aborted) throw error;
@@ -198,6 +200,7 @@ async function describe(
     limits: containerLimits(pod.spec, container),
     oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),
     swapLimitBytes: await context.swapLimitBytes(pod, container),
+    hugepageLimits: await hugePagesFor(context, pod, container),
     cgroupVersion: context.cgroups.version,
   });
 }
@@ -212,7 +215,8 @@ async function create(
   const instance = { name: step.container.name, restartCount: step.restartCount };
   try {
     await prepareContainerLog(context.paths, pod, instance);
-    const id = await context.runtime.createContainer(input.sandboxId, config, input.sandboxConfig);
+    const make = () => context.runtime.createContainer(input.sandboxId, config, input.sandboxConfig);
+    const id = await (context.hardware.loaded?.create(config, make) ?? make());
     event("Normal", "Created", "Container created");
     await linkContainerLog(context.paths, pod, { ...instance, id }).catch((error: unknown) =>
       context.logger.warn("a container's log could not be linked for collectors", {

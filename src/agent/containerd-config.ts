@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { FatalError } from "#base/errors.ts";
 import { findCniPlugins, findProgram, programDirectories } from "#client/host-paths.ts";
+import { readHugePages } from "#hardware/huge-pages.ts";
 import { findRuntimes, runtimeTables } from "./containerd-runtimes.ts";
 import type { RuntimeSettings } from "./containerd-runtimes.ts";
 
@@ -90,7 +91,7 @@ oom_score = ${mayProtect ? -999 : 0}
   disable_apparmor = false
   restrict_oom_score_adj = ${!mayProtect}
   netns_mounts_under_state_dir = true
-  disable_hugetlb_controller = false
+  disable_hugetlb_controller = ${!Object.values(readHugePages()).some(Boolean)}
   tolerate_missing_hugetlb_controller = true
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true

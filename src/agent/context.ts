@@ -3,10 +3,12 @@ import type { LiveSettings } from "#agentconfig/settings.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
+import type { HugePages } from "#hardware/huge-pages.ts";
 import type { Cgroups } from "./cgroups.ts";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
+import type { NodeHardware } from "./hardware/node-hardware.ts";
 import type { ImagePuller } from "./image-puller.ts";
 import type { AgentPaths } from "./paths.ts";
 import type { ClusterDns, DnsConfig } from "./plan/dns-config.ts";
@@ -33,6 +35,8 @@ export interface AgentContext {
   cache: RuntimeCache;
   admission: Admission;
   fencing?: NodeFencing | undefined;
+  hardware: NodeHardware;
+  hugePages: HugePages;
   images: ImagePuller;
   /** A container or a volume is about to be made of the image with this id. */
   onImageUse(id: string): void;

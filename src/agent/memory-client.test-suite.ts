@@ -192,12 +192,13 @@ function missing(resource: ResourceName, name: string): StatusError {
 
 function matcher({ fieldSelector }: ListOptions): (object: KubeObject) => boolean {
   if (!fieldSelector) return () => true;
-  const [path = "", value] = fieldSelector.split("=");
-  return (object) => {
-    let node: unknown = object;
-    for (const step of path.split(".")) node = (node as Record<string, unknown> | undefined)?.[step];
-    return node === value;
-  };
+  return (object) =>
+    fieldSelector.split(",").every((term) => {
+      const [path = "", value] = term.split("=");
+      let node: unknown = object;
+      for (const step of path.split(".")) node = (node as Record<string, unknown> | undefined)?.[step];
+      return node === value;
+    });
 }
 
 function merge(target: unknown, patch: unknown, field: string): unknown {

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { BackendStatus } from "#base/backend.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { until } from "#base/until.test-suite.ts";
-import type { StreamingCall } from "./grpc/call.ts";
+import type { StreamingCall } from "#http2/grpc/call.ts";
 import { LeaderWatch } from "./leader-watch.ts";
 
 test("without a leader, the streams end that want one, and no others", async () => {

@@ -4,7 +4,7 @@
  */
 import type { Backend } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
-import type { StreamingCall } from "./grpc/call.ts";
+import type { StreamingCall } from "#http2/grpc/call.ts";
 
 const defaultIntervalMs = 1000;
 /** An election takes no longer than two looks. */

@@ -4,7 +4,7 @@ import { crc32 } from "node:zlib";
 import type { Backend, KeyValue } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import { wireId, writeHeader } from "./answers.ts";
-import type { StreamingCall } from "./grpc/call.ts";
+import type { StreamingCall } from "#http2/grpc/call.ts";
 import type { Service } from "./rpc.ts";
 import { encodeMessage, readIntegers, unary } from "./rpc.ts";
 import type { StatusMemory } from "./status-memory.ts";

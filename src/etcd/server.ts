@@ -6,7 +6,7 @@ import type { Backend, MemberStatus } from "#base/backend.ts";
 import type { Logger } from "#base/ports.ts";
 import { authService } from "./auth-service.ts";
 import { clusterService } from "./cluster-service.ts";
-import type { Method } from "./grpc/call.ts";
+import type { Method } from "#http2/grpc/call.ts";
 import { startGrpcServer } from "./grpc/server.ts";
 import { kvService } from "./kv-service.ts";
 import { leaseService } from "./lease-service.ts";

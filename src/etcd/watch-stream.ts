@@ -3,7 +3,7 @@ import type { Backend, Watch, WatchEvent } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import type { AnswerHeader } from "./answers.ts";
 import { writeHeader } from "./answers.ts";
-import type { MessageTaker, StreamingCall } from "./grpc/call.ts";
+import type { MessageTaker, StreamingCall } from "#http2/grpc/call.ts";
 import { LeaderWatch } from "./leader-watch.ts";
 import { ProtoReader } from "./protobuf.ts";
 import type { Answer, Service } from "./rpc.ts";

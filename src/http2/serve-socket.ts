@@ -1,5 +1,5 @@
-/** An HTTP/2 connection on a TLS socket. */
-import type { TLSSocket } from "node:tls";
+/** An HTTP/2 connection on a socket. */
+import type { Socket } from "node:net";
 import { Http2Connection } from "./connection.ts";
 import type { Accept, ConnectionLimits } from "./connection.ts";
 
@@ -12,7 +12,7 @@ const eventWriteMs = 4;
 const savedMs = 100;
 
 /** Ends with the socket: nothing else has to be done. */
-export function serveSocket(socket: TLSSocket, accept: Accept, limits: ConnectionLimits): Http2Connection {
+export function serveSocket(socket: Socket, accept: Accept, limits: ConnectionLimits): Http2Connection {
   let dueMs = 0;
   const link = {
     send: (parts: readonly Buffer[]) => sendTogether(socket, parts),
@@ -39,7 +39,7 @@ export function serveSocket(socket: TLSSocket, accept: Accept, limits: Connectio
   return connection;
 }
 
-function sendTogether(socket: TLSSocket, parts: readonly Buffer[]): void {
+function sendTogether(socket: Socket, parts: readonly Buffer[]): void {
   let sizeBytes = 0;
   for (const part of parts) sizeBytes += part.length;
   if (sizeBytes <= joinedBytes) {

@@ -36,6 +36,8 @@ await Promise.all([
   import("#agent/stream/configz.ts"),
   import("#agent/stream/log-query.ts"),
   import("./images.ts"),
+  import("#agent/hardware/agent-hardware.ts"),
+  import("#hardware/cdi-files.ts"),
   import("#agent/pulls/credential-providers.ts"),
   import("#agent/static/static-pods.ts"),
   import("#plugins/handshake.ts"),

@@ -12,24 +12,30 @@ export interface PluginServer {
   close(): Promise<void>;
 }
 
-/** What a method throws is answered with its `code`, or as Unknown. */
+/** What a method throws is answered with its `code`, or as Unknown. One that answers with a stream is given that. */
 export async function serveOnSocket(
   socketPath: string,
-  { file, name }: ServiceName,
+  services: ServiceName | ServiceName[],
   methods: Record<string, (request: never) => unknown>,
 ): Promise<PluginServer> {
-  const definition = loadSync(file, { longs: Number, enums: String, defaults: true, oneofs: true })[name];
-  const handlers = Object.entries(methods).map(([method, answer]) => {
-    const handler: grpc.handleUnaryCall<unknown, unknown> = ({ request }, callback) =>
-      Promise.try(answer, request as never).then(
-        (response) => callback(null, response ?? {}),
-        ({ code, message }: { code?: unknown; message: string }) =>
-          callback({ code: typeof code === "number" ? code : grpc.status.UNKNOWN, details: message }),
-      );
-    return [method, handler] as const;
-  });
   const server = new grpc.Server();
-  server.addService(definition as grpc.ServiceDefinition, Object.fromEntries(handlers));
+  for (const { file, name } of [services].flat()) {
+    const options = { longs: Number, enums: String, defaults: true, oneofs: true };
+    const definition = loadSync(file, options)[name] as grpc.ServiceDefinition;
+    const handlers = Object.entries(methods).map(([method, answer]) => {
+      const handler: grpc.handleUnaryCall<unknown, unknown> = ({ request }, reply) =>
+        Promise.try(answer, request as never).then(
+          (response) => reply(null, response ?? {}),
+          ({ code, message }: { code?: unknown; message: string }) =>
+            reply({ code: typeof code === "number" ? code : grpc.status.UNKNOWN, details: message }),
+        );
+      return [
+        method,
+        definition[method]?.responseStream ? (answer as unknown as typeof handler) : handler,
+      ] as const;
+    });
+    server.addService(definition, Object.fromEntries(handlers));
+  }
   await rm(socketPath, { force: true });
   await promisify(server.bindAsync.bind(server))(
     `unix://${socketPath}`,

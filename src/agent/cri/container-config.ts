@@ -20,6 +20,7 @@ export interface ContainerInput {
   limits: CgroupLimits;
   oomScoreAdj: number;
   swapLimitBytes?: number | undefined;
+  hugepageLimits?: LinuxResources["hugepageLimits"];
   cgroupVersion: 1 | 2;
 }
 
@@ -59,12 +60,14 @@ function linuxResources({
   limits,
   oomScoreAdj,
   swapLimitBytes,
+  hugepageLimits = [],
   cgroupVersion,
 }: ContainerInput): LinuxResources {
   const swap = swapLimitBytes === undefined ? {} : { "memory.swap.max": String(swapLimitBytes) };
   return {
     ...linuxLimits(limits),
     oomScoreAdj,
+    ...(hugepageLimits.length > 0 && { hugepageLimits }),
     // One process killed for memory takes its container with it, as upstream does on cgroup v2.
     ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1", ...swap } } : {}),
   };

@@ -20,6 +20,8 @@ export const preStopAnnotation = "io.kubernetes.container.preStopHandler";
 export const portsAnnotation = "io.kubernetes.container.ports";
 export const priorityAnnotation = "trivet.dev/priority";
 export const roundAnnotation = "trivet.dev/round";
+/** On a container with processors of its own: the quota that it does without. */
+export const cpuQuotaAnnotation = "trivet.dev/waived-cpu-quota";
 export const resourcesAnnotation = "trivet.dev/resources";
 
 export function podLabels(pod: Pod): Record<string, string> {

@@ -13,6 +13,7 @@ import { fileSource, sourceAnnotation } from "../plan/static-pod.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import {
   containerNameLabel,
+  cpuQuotaAnnotation,
   hashAnnotation,
   podNameLabel,
   podNamespaceLabel,
@@ -286,7 +287,7 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
     limits: linux
       ? {
           cpuShares: Number(linux.cpuShares),
-          cpuQuotaUs: Number(linux.cpuQuota) || undefined,
+          cpuQuotaUs: Number(container.annotations[cpuQuotaAnnotation] ?? linux.cpuQuota) || undefined,
           memoryLimitBytes: Number(linux.memoryLimitInBytes) || undefined,
         }
       : undefined,

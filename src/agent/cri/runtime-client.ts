@@ -285,11 +285,18 @@ export class RuntimeClient {
 
   /** Whether containerd has a record of this sandbox or container. CRI lists a sandbox only once it has started. */
   async hasRecord(id: string): Promise<boolean> {
-    this.#containers ??= this.#open(
-      "containerd-containers.proto",
-      "containerd.services.containers.v1.Containers",
-    );
-    return (await orMissing(call(this.#containers, "Get", { id }))) !== undefined;
+    return (await orMissing(this.#askContainers("Get", { id }))) !== undefined;
+  }
+
+  /** Changes the OCI description of a container that has not been started. */
+  async changeSpec(id: string, change: (spec: never) => void): Promise<void> {
+    const { container } = await this.#askContainers<{ container: { spec: { value: Buffer } } }>("Get", {
+      id,
+    });
+    const spec = JSON.parse(container.spec.value.toString(), keepingLargeNumbers) as never;
+    change(spec);
+    container.spec.value = Buffer.from(JSON.stringify(spec));
+    await this.#askContainers("Update", { container, updateMask: { paths: ["spec"] } });
   }
 
   /** A start that was cut short may leave a task that CRI doesn't know, and for which it refuses the removal for ever. */
@@ -302,6 +309,14 @@ export class RuntimeClient {
       await orMissing(call(this.#tasks, "Delete", { containerId }));
       await orMissing(call(this.#runtime, method, request));
     }
+  }
+
+  #askContainers<T>(method: string, request: object): Promise<T> {
+    this.#containers ??= this.#open(
+      "containerd-containers.proto",
+      "containerd.services.containers.v1.Containers",
+    );
+    return call(this.#containers, method, request);
   }
 
   #askSnapshots(method: string, request: object): Promise<{ mounts: SnapshotMount[] }> {
@@ -366,6 +381,12 @@ export { errorText };
 /** Only what the runtime itself said, as a container's status shows it. */
 export function errorDetails(error: unknown): string {
   return codeOf(error) === undefined ? errorText(error) : (error as { details: string }).details;
+}
+
+/** Limits and the masks of seccomp have 64 bits. */
+function keepingLargeNumbers(_: string, value: unknown, context?: { source: string }): unknown {
+  if (!Number.isInteger(value) || Number.isSafeInteger(value)) return value;
+  return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(context!.source);
 }
 
 function inCriNamespace(): grpc.Metadata {

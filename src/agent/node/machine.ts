@@ -2,6 +2,8 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
+import { readHugePages } from "#hardware/huge-pages.ts";
+import type { HugePages } from "#hardware/huge-pages.ts";
 import type { Supplies, Supply } from "../plan/pressure.ts";
 import { numberOf } from "../stats/cgroup-usage.ts";
 import { diskUsage } from "../stats/disks.ts";
@@ -9,6 +11,7 @@ import { diskUsage } from "../stats/disks.ts";
 export interface Machine {
   cpuCount: number;
   memoryBytes: number;
+  hugePages: HugePages;
   ephemeralBytes: number;
   machineId: string;
   systemUuid: string;
@@ -25,6 +28,7 @@ export async function readMachine(dataDir: string): Promise<Machine> {
   return {
     cpuCount: cpus().length,
     memoryBytes: totalmem(),
+    hugePages: readHugePages(),
     ephemeralBytes: (await diskUsage(dataDir)).capacityBytes,
     machineId,
     systemUuid: (await readText("/sys/class/dmi/id/product_uuid")).trim() || machineId,

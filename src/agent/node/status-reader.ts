@@ -17,8 +17,18 @@ export async function readNodeStatus(
     ? "node is shutting down"
     : await findProblem(context, isNodeReady(old));
   const images = problem?.includes("runtime") ? [] : await largestImages(context);
+  const status = nodeStatus(
+    facts,
+    { problem, pressures },
+    images,
+    old?.conditions ?? [],
+    context.clock.nowMs(),
+  );
+  const devices = context.hardware.loaded?.room.amounts();
   return {
-    ...nodeStatus(facts, { problem, pressures }, images, old?.conditions ?? [], context.clock.nowMs()),
+    ...status,
+    capacity: { ...status.capacity, ...devices?.capacity },
+    allocatable: { ...status.allocatable, ...devices?.allocatable },
     ...toldAbilities(context.runtime.abilities),
   };
 }

@@ -40,6 +40,8 @@ export interface Host {
   hasGroupsPolicy?: boolean;
   /** Those that its settings allow, beside those of the Node's annotation. */
   unsafeSysctls?: readonly string[];
+  /** A device plugin has the resource: its devices are counted where they are given out. */
+  isOfPlugin?: (resource: string) => boolean;
   /** Those that the node evicts pods for. */
   pressures: readonly Pressure[];
   /** Of the pods that were admitted and have not ended. */
@@ -129,10 +131,10 @@ function groupsPolicy({ spec }: Pod, { hasGroupsPolicy }: Host): Failure | undef
   };
 }
 
-function resources(pod: Pod, { node, claims }: Host): Failure | undefined {
+function resources(pod: Pod, { node, claims, isOfPlugin }: Host): Failure | undefined {
   const { amounts } = claimOf(pod);
   for (const name of new Set(["pods", "cpu", "memory", "ephemeral-storage", ...amounts.keys()])) {
-    const requested = amounts.get(name) ?? 0;
+    const requested = isOfPlugin?.(name) ? 0 : (amounts.get(name) ?? 0);
     const allocatable = node.status?.allocatable?.[name];
     // An extended resource that the node has never heard of may be one of the whole cluster.
     if (requested === 0 || (allocatable === undefined && isExtendedResource(name))) continue;

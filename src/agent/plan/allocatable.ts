@@ -7,7 +7,10 @@ import { hardThresholds, warningThresholds } from "./upkeep-settings.ts";
 
 export interface Capacity {
   cpuCount: number;
+  /** With the huge pages. */
   memoryBytes: number;
+  /** Bytes by resource. */
+  hugePages?: Readonly<Record<string, number>>;
   ephemeralBytes: number;
 }
 
@@ -44,9 +47,10 @@ export function allocatableOf(capacity: Capacity, settings: AgentSettings): Allo
   const hard = hardThresholds(settings, warningThresholds);
   const keptMemory = amountOf(hard["memory.available"] ?? { amount: 0 }, memoryBytes);
   const keptDisk = amountOf(hard["nodefs.available"] ?? { amount: 0 }, ephemeralBytes);
+  const hugeBytes = Object.values(capacity.hugePages ?? {}).reduce((sum, each) => sum + each, 0);
   return {
     milliCpu: cpuCount * 1000 - reserved.milliCpu,
-    memoryBytes: memoryBytes - reserved.memoryBytes - keptMemory,
+    memoryBytes: memoryBytes - hugeBytes - reserved.memoryBytes - keptMemory,
     ephemeralBytes: ephemeralBytes - reserved.ephemeralBytes - keptDisk,
     pods: Math.min(settings.maxPods, settings.podsPerCore * cpuCount || Infinity),
   };

@@ -23,6 +23,7 @@ export interface ContainerKnowledge {
   waiting: ReadonlyMap<string, WaitingReason>;
   ready: (containerId: string) => boolean;
   started: (containerId: string) => boolean;
+  deviceHealth?: (container: string) => ContainerStatus["allocatedResourcesStatus"];
   /** Whether the pod's runtime can make mounts read-only with all below them. */
   hasRecursiveReadOnly?: boolean;
 }
@@ -34,6 +35,7 @@ export function containerStatus(
   const instances = input.view.containers.filter((each) => each.name === container.name);
   const [newest] = instances;
   const volumeMounts = (container.volumeMounts ?? []).map((mount) => mountStatus(mount, input));
+  const health = (sort === "app" && input.deviceHealth?.(container.name)) || [];
   return {
     name: container.name,
     ...states({ container, sort }, instances, input),
@@ -48,6 +50,7 @@ export function containerStatus(
     ...(sort === "ephemeral" ? {} : { started: isRunning(newest) && input.started(newest.id) }),
     ...(volumeMounts.length > 0 ? { volumeMounts } : {}),
     ...(newest ? size(input.pod, container, newest) : {}),
+    ...(health.length > 0 && { allocatedResourcesStatus: health }),
     ...(newest?.user && { user: { linux: newest.user } }),
   };
 }

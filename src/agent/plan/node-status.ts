@@ -13,6 +13,8 @@ export interface NodeFactsInput {
   agentPort: number;
   cpuCount: number;
   memoryBytes: number;
+  /** Bytes by resource. */
+  hugePages?: Readonly<Record<string, number>>;
   swapBytes: number;
   ephemeralBytes: number;
   allocatable: Allocatable;
@@ -47,8 +49,12 @@ export function nodeStatus(
   const capacity = {
     cpu: String(facts.cpuCount),
     "ephemeral-storage": `${Math.floor(facts.ephemeralBytes / 1024)}Ki`,
-    "hugepages-1Gi": "0",
-    "hugepages-2Mi": "0",
+    ...Object.fromEntries(
+      Object.entries(facts.hugePages ?? {}).map(([name, bytes]) => [
+        name,
+        canonicalizeQuantity(`${bytes / 1024}Ki`),
+      ]),
+    ),
     memory: `${Math.floor(facts.memoryBytes / 1024)}Ki`,
     pods: String(facts.allocatable.pods),
   };

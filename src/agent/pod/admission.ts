@@ -1,6 +1,7 @@
 /** Keeps account of the pods that the node has taken, and judges new ones in the order of their arrival, and resizes. */
 import type { Clock } from "#base/ports.ts";
 import { remember } from "#client/event-recorder.ts";
+import type { NodeHardware } from "../hardware/node-hardware.ts";
 import { claimOf, refusalOf } from "../plan/admission.ts";
 import type { Claim, Failure, Host } from "../plan/admission.ts";
 import { nextToResize, postponementOf } from "../plan/allocation.ts";
@@ -14,6 +15,7 @@ import type { Node, Pod } from "../types.ts";
 
 export interface AdmissionOptions {
   clock: Pick<Clock, "monotonicMs">;
+  hardware?: Pick<NodeHardware, "for" | "loaded" | "resizeObjection">;
   hasAppArmor: boolean;
   offers?(): Pick<Host, "hasGroupsPolicy" | "unsafeSysctls">;
   allocatable: Room["allocatable"];
@@ -50,7 +52,20 @@ export class Admission {
   }
 
   /** With an empty verdict the pod holds its share until `release`. Rejects when the Node can't be read. */
-  admit(pod: Pod): Promise<Verdict> {
+  async admit(pod: Pod): Promise<Verdict> {
+    // Out of turn: a plugin that hangs holds up no pod that does not need it.
+    const allotments = (await this.#options.hardware?.for(pod))?.room.allotments;
+    const { refusal, waitMs } = (await allotments?.admit(pod)) ?? {};
+    if (refusal) return this.#refuse(pod, refusal);
+    if (waitMs !== undefined) return { waitMs };
+    try {
+      return await this.#judge(pod);
+    } finally {
+      if (!this.#claims.has(pod.metadata.uid ?? "")) allotments?.release(pod.metadata.uid ?? "");
+    }
+  }
+
+  #judge(pod: Pod): Promise<Verdict> {
     return this.#turn.use(async () => {
       if (this.#closedTo) {
         const refusal = this.#closedTo(pod);
@@ -88,7 +103,10 @@ export class Admission {
    */
   resize(pod: Pod, onRoom: () => void): Postponement | undefined {
     const uid = pod.metadata.uid ?? "";
-    const postponement = postponementOf(pod, this.#room());
+    const message = this.#options.hardware?.resizeObjection(pod);
+    const postponement = message
+      ? { reason: "Infeasible" as const, message }
+      : postponementOf(pod, this.#room());
     if (postponement?.reason === "Deferred") this.#deferred.set(uid, { pod, onRoom });
     else this.withdrawResize(uid);
     if (!postponement) this.hold(pod);
@@ -101,6 +119,7 @@ export class Admission {
 
   release(uid: string): void {
     this.withdrawResize(uid);
+    this.#options.hardware?.loaded?.room.allotments.release(uid);
     if (this.#claims.delete(uid)) this.#changed();
   }
 
@@ -141,6 +160,7 @@ export class Admission {
       node,
       hasAppArmor,
       ...this.#options.offers?.(),
+      isOfPlugin: (name) => this.#options.hardware?.loaded?.room.resources.isOffered(name) === true,
       pressures: this.#options.pressures(),
       claims: [...this.#claims.values()],
     };

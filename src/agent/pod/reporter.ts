@@ -114,7 +114,7 @@ export class PodReporter {
 
   #tell(ended: boolean): void {
     if (this.#isFinal) return;
-    const { clock, node, probes, runtime } = this.#context;
+    const { clock, hardware, node, probes, runtime } = this.#context;
     const { view } = this;
     this.watchProbes(view);
     this.#status = computePodStatus({
@@ -128,6 +128,7 @@ export class PodReporter {
       waiting: this.waiting,
       ready: (id) => !this.#isWithdrawn && probes.ready(id),
       started: (id) => probes.started(id),
+      deviceHealth: (name) => hardware.loaded?.room.healthOf(this.pod, name),
       hasRecursiveReadOnly: handlerCan(
         runtime.abilities,
         view.sandboxes[0]?.handler ?? "",

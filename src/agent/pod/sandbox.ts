@@ -6,6 +6,7 @@ import type { AgentContext } from "../context.ts";
 import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
+import { hugePagesFor } from "../hardware/huge-pages.ts";
 import { hostsFile, podDns } from "../plan/dns-config.ts";
 import { userNamespaceObjection } from "../plan/runtime-abilities.ts";
 import type { SyncPlan } from "../plan/sync-plan.ts";
@@ -13,6 +14,7 @@ import { runtimeClasses } from "../types.ts";
 import type { Pod, RuntimeClass } from "../types.ts";
 import { writeHosts } from "../volumes/container-mounts.ts";
 import { VolumeError } from "../volumes/volume-manager.ts";
+import { prepareClaims } from "./claims.ts";
 
 export type PreparedSandbox = Pick<
   StartInput,
@@ -31,6 +33,7 @@ export async function prepareSandbox(
     failSandbox(context, pod, error),
   );
   let volumes = await prepareVolumes(context, pod);
+  await prepareClaims(context, pod, plan.sandbox !== undefined);
   const config = sandboxConfig({
     pod,
     attempt: plan.createSandbox ?? plan.sandbox?.attempt ?? 0,
@@ -99,9 +102,15 @@ async function createSandbox(
   config: SandboxConfig,
   handler: string,
 ): Promise<string> {
-  const { cgroups, runtime, startLimit } = context;
+  const { cgroups, hardware, runtime, startLimit } = context;
+  const hasOwnCpus = hardware.loaded?.room.allotments
+    .of(pod.metadata.uid ?? "")
+    .some(({ cpus }) => cpus.length > 0);
   try {
-    await context.meter.cgroup("create", () => cgroups.create(pod, context.settings.current.podPidsLimit));
+    await context.meter.cgroup("create", () =>
+      cgroups.create(pod, context.settings.current.podPidsLimit, hasOwnCpus),
+    );
+    await cgroups.limitHugePages(pod, await hugePagesFor(context, pod));
     return await startLimit.use(() => runtime.runSandbox(config, handler));
   } catch (error) {
     if (/no runtime for .* is configured/.test(errorText(error))) await context.lookForRuntimes?.();

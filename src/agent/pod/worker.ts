@@ -17,6 +17,7 @@ import { isRunning } from "../plan/runtime-view.ts";
 import { isStatic } from "../plan/static-pod.ts";
 import { deadlineExceeded, deadlineLeftMs, gracePeriodSeconds } from "../plan/termination.ts";
 import type { Pod, PodStatus } from "../types.ts";
+import { unprepareClaims } from "./claims.ts";
 import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
 import { PodReporter } from "./reporter.ts";
 import { PodResizer } from "./resizer.ts";
@@ -167,6 +168,11 @@ export class PodWorker {
   /** Resolves when the API has the newest status, or the pod is gone. */
   flush(): Promise<void> {
     return this.#reporter.flush();
+  }
+
+  /** Something that only the status shows may have changed. */
+  report(): void {
+    if (this.#stage === "running") this.#reporter.report();
   }
 
   /** A probe has a new verdict. It is told at once: a sync may be waiting for a pull, a hook or a grace period. */
@@ -334,6 +340,8 @@ export class PodWorker {
     this.#stopGraceSeconds = this.#graceSeconds(ownGrace);
     await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);
     await Promise.all([cache.refresh(this.uid), this.#disruption]);
+    // Once the pod is over, its claims' devices go to others.
+    await unprepareClaims(this.#context, this.pod);
     this.#stage = "ended";
     admission.release(this.uid);
     this.#reporter.end();

@@ -116,12 +116,14 @@ export class PodWorkers {
     return worker;
   }
 
-  /** Pods that run here but are not in the API any more. */
+  /** Pods that run here, or have devices, but are not in the API any more. */
   #removeOrphans(): void {
     if (this.#closed) return;
     for (const { uid, name, namespace } of this.#context.cache.all())
       if (!this.#workers.has(uid))
         this.#add({ metadata: { uid, name, namespace }, spec: { containers: [] } }).remove();
+    for (const uid of this.#context.hardware.loaded?.room.holders ?? [])
+      if (!this.#workers.has(uid)) this.#add({ metadata: { uid }, spec: { containers: [] } }).remove();
   }
 
   /** Files and cgroups of pods that neither the API nor the runtime knows: an agent died while cleaning up. */

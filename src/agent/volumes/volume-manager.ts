@@ -12,6 +12,7 @@ import { needsPlugin } from "#volumes/pod-volumes.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { Pinned, ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
+import { pageBytesOf } from "../hardware/huge-pages.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { NodeFacts } from "../plan/field-ref.ts";
 import { quantityBytes } from "../plan/quantity.ts";
@@ -24,7 +25,7 @@ import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
 import { ensureHostPath } from "#volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
-import { isMountPoint, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
+import { isMountPoint, mount, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
 import { giveToGroup } from "#volumes/ownership.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
@@ -169,8 +170,11 @@ export class VolumeManager {
     const directory = this.#options.paths.volume(pod.metadata.uid ?? "", "empty-dir", volume.name);
     const isMade = (await mkdir(directory, { recursive: true })) !== undefined;
     // After a reboot the directory is there, but its tmpfs is not.
-    const needsMount = volume.emptyDir?.medium === "Memory" && !(await isMountPoint(directory));
-    if (needsMount) await mountTmpfs(directory, quantityBytes(volume.emptyDir?.sizeLimit), "0777");
+    const { medium = "", sizeLimit } = volume.emptyDir ?? {};
+    const needsMount = /^(Memory$|HugePages)/.test(medium) && !(await isMountPoint(directory));
+    if (needsMount && medium === "Memory") await mountTmpfs(directory, quantityBytes(sizeLimit), "0777");
+    else if (needsMount)
+      await mount(["-t", "hugetlbfs", "-o", `pagesize=${pageBytesOf(pod, medium)}`, "nodev", directory]);
     if (!isMade && !needsMount) return directory;
     await chmod(directory, 0o777);
     const group = pod.spec.securityContext?.fsGroup;

@@ -9,8 +9,8 @@ import { gzipSync } from "node:zlib";
 import * as grpc from "@grpc/grpc-js";
 import { until } from "#base/until.test-suite.ts";
 import { issueTls } from "../tls.test-suite.ts";
-import type { Method } from "./call.ts";
-import { framed } from "./message-reader.ts";
+import type { Method } from "#http2/grpc/call.ts";
+import { framed } from "#http2/grpc/message-reader.ts";
 import type { GrpcServer } from "./server.ts";
 import { startGrpcServer } from "./server.ts";
 

@@ -1,17 +1,15 @@
-/** A gRPC server on mutual TLS: the listener, its connections, and which method a call asks for. */
+/** A gRPC server on mutual TLS: the listener and its connections. */
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:tls";
 import { strongTls } from "#base/tls.ts";
-import type { CallSettings, Method } from "./call.ts";
-import { refuseCall, serveCall } from "./call.ts";
-import { encodeHeader } from "#http2/header-encoder.ts";
+import type { CallSettings, Method } from "#http2/grpc/call.ts";
+import { routeCall } from "#http2/grpc/route.ts";
 import type { Headers } from "#http2/header-decoder.ts";
 import type { Http2Connection } from "#http2/connection.ts";
 import { serveSocket } from "#http2/serve-socket.ts";
 import type { Http2Stream, StreamReader } from "#http2/stream.ts";
 import type { Pages } from "./plain-http.ts";
 import { answerPage, oldHttpServer } from "./plain-http.ts";
-import { codes } from "./status.ts";
 
 export interface GrpcServerOptions extends CallSettings {
   host: string;
@@ -95,15 +93,5 @@ function route(stream: Http2Stream, headers: Headers, options: GrpcServerOptions
     void answerPage(stream, verb, path, options.pages);
     return undefined;
   }
-  if (headers.get("content-type")?.startsWith("application/grpc") !== true) {
-    stream.respond(encodeHeader(":status", "415"), true);
-    return undefined;
-  }
-  const method = options.methods.get(path);
-  if (method !== undefined) return serveCall(stream, headers, method, options);
-  const [, service = "", name = ""] = path.split("/");
-  const isKnown = [...options.methods.keys()].some((each) => each.startsWith(`/${service}/`));
-  const details = isKnown ? `unknown method ${name} for service ${service}` : `unknown service ${service}`;
-  refuseCall(stream, { code: codes.unimplemented, details });
-  return undefined;
+  return routeCall(stream, headers, options.methods, options);
 }

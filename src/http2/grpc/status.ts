@@ -1,8 +1,9 @@
 /** How calls of gRPC end (grpc.io/docs, "Status codes"), and how that is written into trailers. */
-import { encodeHeader } from "#http2/header-encoder.ts";
+import { encodeHeader } from "../header-encoder.ts";
 
 export const codes = {
   ok: 0,
+  unknown: 2,
   invalidArgument: 3,
   deadlineExceeded: 4,
   notFound: 5,

@@ -2,9 +2,9 @@
  * A gRPC call as its server has it, over one HTTP/2 stream (grpc.io, "gRPC over HTTP2"): from the headers of the request to
  * the trailers of the answer, and not beyond the client's deadline.
  */
-import { encodeHeader } from "#http2/header-encoder.ts";
-import type { Headers } from "#http2/header-decoder.ts";
-import type { Http2Stream, StreamReader } from "#http2/stream.ts";
+import { encodeHeader } from "../header-encoder.ts";
+import type { Headers } from "../header-decoder.ts";
+import type { Http2Stream, StreamReader } from "../stream.ts";
 import type { Framed } from "./message-reader.ts";
 import { MessageReader } from "./message-reader.ts";
 import type { Status } from "./status.ts";

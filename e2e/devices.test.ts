@@ -1,0 +1,127 @@
+/** Devices of plugins and of claims, and processors of their own, reach real containers. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { pods } from "#agent/types.ts";
+import type { Pod } from "#agent/types.ts";
+import { callKubelet } from "#hardware/plugins.test-suite.ts";
+import { missingContainers } from "./containers.ts";
+import { waitFor } from "./harness.ts";
+import { claiming, gpu, gpus, kubeletDir, nodeHas, startClaimedDevice, startPlugin } from "./pods/devices.ts";
+import { eventOf, podWhen, removePod, runPod, shellIn } from "./pods/observing.ts";
+import { createPod } from "./pods/play.ts";
+import { startScratchNode } from "./pods/scratch-node.ts";
+import type { ScratchNode } from "./pods/scratch-node.ts";
+import { has, idle, isOver, isReady, main, sized } from "./pods/story.ts";
+
+const healthIs = (wanted: string) =>
+  has("main", (each) => each.allocatedResourcesStatus?.[0]?.resources?.[0]?.health === wanted);
+
+describe("a node's hardware", { skip: missingContainers }, () => {
+  const stack = new AsyncDisposableStack();
+  let node: ScratchNode;
+
+  before(async () => {
+    const settings = {
+      cpuManagerPolicy: "static",
+      reservedSystemCPUs: "0",
+      memoryManagerPolicy: "Static",
+      reservedMemory: [{ numaNode: 0, limits: { memory: "100Mi" } }],
+      topologyManagerPolicy: "best-effort",
+    };
+    node = await startScratchNode("trivet", { kubeletDir, settings });
+    stack.defer(() => node.close());
+  });
+  after(() => stack.disposeAsync());
+
+  test("a plugin's devices go to one container each, across restarts of plugin and agent", async () => {
+    const plugin = await startPlugin(node, stack);
+    plugin.access = (ids) => ({
+      envs: { VISIBLE_DEVICES: ids.join() },
+      devices: [{ hostPath: "/dev/zero", containerPath: "/dev/gpu", permissions: "rw" }],
+      mounts: [{ hostPath: "/etc/passwd", containerPath: "/vendor/file", readOnly: true }],
+    });
+    const first = await runPod(node, "first", main(idle, gpus(1)));
+    assert.equal(
+      await shellIn(node, first, "echo $VISIBLE_DEVICES; head -c3 /dev/gpu | wc -c; ls /vendor"),
+      "b\n3\nfile",
+    );
+    assert.deepEqual(plugin.calls, ["Allocate b", "PreStart b"]);
+
+    plugin.setHealth("b", "Unhealthy");
+    await Promise.all([nodeHas(node, "2/1"), podWhen(node, "first", healthIs("Unhealthy"))]);
+    await plugin.close();
+    await nodeHas(node, "2/0");
+    plugin.setHealth("b", "Healthy");
+    await plugin.start();
+    await node.withoutAgent(() => createPod(node, "second", { spec: main(idle, gpus(1)) }));
+    assert.equal(await shellIn(node, await podWhen(node, "second", isReady), "echo $VISIBLE_DEVICES"), "a");
+    const { status } = await runPod(node, "third", main(idle, gpus(1)), isOver);
+    assert.match(
+      `${status?.reason} ${status?.message}`,
+      /^UnexpectedAdmissionError .*Requested: 1, Available: 0/,
+    );
+
+    const { podResources } = await callKubelet<{ podResources: { containers: { devices: unknown }[] } }>(
+      join(kubeletDir, "pod-resources"),
+      "podResources",
+      "Get",
+      { podName: "first", podNamespace: "default" },
+    );
+    assert.deepEqual(podResources.containers[0]?.devices, [
+      { resourceName: gpu, deviceIds: ["b"], topology: { nodes: [{ id: "0" }] } },
+    ]);
+  });
+
+  test("a claim is prepared for its first pod and unprepared after its last, and its device comes by CDI", async () => {
+    const { driver, hooked } = await startClaimedDevice(node, stack);
+    driver.answer.error = "too cold";
+    await createPod(node, "one", { spec: claiming("shared") });
+    await waitFor("the driver's answer", () => driver.calls.length > 0);
+    delete driver.answer.error;
+    assert.match(
+      await eventOf(node, "one", "FailedPrepareDynamicResources"),
+      /^Failed to prepare dynamic resources/,
+    );
+    const [pod] = await Promise.all([podWhen(node, "one", isReady), runPod(node, "two", claiming("shared"))]);
+    assert.equal(
+      await shellIn(node, pod, "echo $VENDOR; head -c3 /dev/accelerator | wc -c; ls /vendor"),
+      "example\n3\nlibrary",
+    );
+    assert.match(readFileSync(hooked, "utf8"), /"bundle"/);
+    driver.setHealth("Unhealthy");
+    await podWhen(node, "one", healthIs("Unhealthy"));
+
+    await removePod(node, "one");
+    assert.ok(!driver.calls.includes("-shared"));
+    await node.withoutAgent(() => node.client.delete(pods, "default", "two", { gracePeriodSeconds: 0 }));
+    await waitFor("the claim's end", () => driver.calls.includes("-shared"));
+  });
+
+  test("a Guaranteed container gets processors of its own, which others leave and get back", async (t) => {
+    if (availableParallelism() < 2) return t.skip("needs two processors");
+    const cpusOf = (pod: Pod) => shellIn(node, pod, "grep Cpus_allowed_list /proc/1/status | cut -f2");
+    const sharing = await runPod(node, "sharing", {});
+    const all = await cpusOf(sharing);
+    const pinned = await runPod(node, "pinned", main(idle, sized("1", "32Mi")));
+    assert.match(await cpusOf(pinned), /^[1-9]\d*$/);
+    assert.notEqual(await cpusOf(sharing), all);
+    assert.match(
+      await shellIn(
+        node,
+        pinned,
+        "cat /sys/fs/cgroup/cpu*/cpu.cfs_quota_us /sys/fs/cgroup/cpu.max 2>/dev/null",
+      ),
+      /^(-1|max)/,
+    );
+    assert.equal(pinned.status?.containerStatuses?.[0]?.resources?.limits?.["cpu"], "1");
+
+    const larger = { spec: { containers: [{ name: "main", ...sized("1", "64Mi") }] } };
+    await node.client.patch(pods, "default", "pinned", "strategic", larger, { subresource: "resize" });
+    assert.match(await eventOf(node, "pinned", "ResizeInfeasible"), /alongside CPU Manager policy/);
+    await removePod(node, "pinned");
+    await waitFor("its processor is shared again", async () => (await cpusOf(sharing)) === all);
+  });
+});

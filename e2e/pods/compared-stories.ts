@@ -1,0 +1,62 @@
+/** Stories that need containerd 2 or devices, and are therefore played to the kubelet at each run instead of being recorded. */
+import type { ComparedStory } from "./comparison.ts";
+import { claiming, gpus } from "./devices.ts";
+import { nodeName } from "./scratch-node.ts";
+import { container, has, idle, isOver, isReady, main } from "./story.ts";
+import type { State } from "./story.ts";
+
+const isHealthy: State = (status) =>
+  isReady(status) &&
+  has("main", (each) => each.allocatedResourcesStatus?.[0]?.resources?.[0]?.health === "Healthy")(status);
+
+const readOnly = (recursiveReadOnly: string) => ({
+  name: "v",
+  mountPath: `/${recursiveReadOnly}`,
+  readOnly: true,
+  recursiveReadOnly,
+});
+
+/** They need the RuntimeClasses `crun` and `absent`, two GPUs, and the claim `shared`. */
+export const comparedStories: Record<string, ComparedStory> = {
+  "strict-groups": {
+    spec: {
+      securityContext: {
+        runAsUser: 7,
+        runAsGroup: 8,
+        fsGroup: 9,
+        supplementalGroups: [10],
+        supplementalGroupsPolicy: "Strict",
+      },
+      ...main("exec sleep 9999"),
+    },
+    end: isReady,
+    events: /Created|Started|Pulled/,
+    eventCount: 3,
+  },
+  "read-only-mounts": {
+    spec: {
+      volumes: [{ name: "v", emptyDir: {} }],
+      ...main(idle, { volumeMounts: ["Enabled", "IfPossible", "Disabled"].map(readOnly) }),
+    },
+    end: isReady,
+  },
+  "other-runtime": { spec: { runtimeClassName: "crun" }, end: isReady },
+  "absent-runtime": {
+    spec: { runtimeClassName: "absent" },
+    end: ({ containerStatuses }) => containerStatuses !== undefined,
+    events: /FailedCreatePodSandBox/,
+    eventCount: 1,
+  },
+  "too-many-gpus": { spec: main(idle, gpus(3)), end: isOver, events: /Admission/, eventCount: 1 },
+  "gpu-of-an-init-container": {
+    spec: { initContainers: [container("first", "true", gpus(1))], ...main(idle, gpus(2)) },
+    end: isHealthy,
+  },
+  "claim-of-another": {
+    spec: { ...claiming("shared"), nodeName },
+    end: ({ containerStatuses }) => containerStatuses !== undefined,
+    events: /FailedPrepareDynamicResources/,
+    eventCount: 1,
+  },
+  "claimed-device": { spec: claiming("shared"), end: isHealthy },
+};

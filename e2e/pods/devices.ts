@@ -1,0 +1,88 @@
+/** Devices for the pods of a scratch node: two of a plugin's, and one of a driver's that comes by CDI. */
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { nodes } from "#agent/types.ts";
+import type { Container, Node, PodSpec } from "#agent/types.ts";
+import { resourceSlices } from "#hardware/claim-drivers.ts";
+import { resourceClaims } from "#hardware/claims.ts";
+import { FakePlugin, startDriver } from "#hardware/plugins.test-suite.ts";
+import { waitFor } from "../harness.ts";
+import { nodeName } from "./scratch-node.ts";
+import type { ScratchNode } from "./scratch-node.ts";
+import { idle, main } from "./story.ts";
+
+/** The kubelet takes no other for device plugins. */
+export const kubeletDir = "/var/lib/kubelet";
+export const gpu = "example.com/gpu";
+export const driverName = "dra.example.com";
+
+export function gpus(count: number): Pick<Container, "resources"> {
+  return { resources: { limits: { [gpu]: String(count) } } };
+}
+
+/** The scheduler has to place such a pod. */
+export function claiming(resourceClaimName: string): Partial<PodSpec> {
+  return {
+    nodeName: "",
+    resourceClaims: [{ name: "own", resourceClaimName }],
+    ...main(idle, { resources: { claims: [{ name: "own" }] } }),
+  };
+}
+
+/** Resolves when the Node says so: "CAPACITY/ALLOCATABLE". */
+export function nodeHas({ client }: ScratchNode, amounts: string): Promise<true> {
+  return waitFor(`${amounts} GPUs`, async () => {
+    const { status } = await client.get<Node>(nodes, undefined, nodeName);
+    return `${status?.capacity?.[gpu]}/${status?.allocatable?.[gpu]}` === amounts;
+  });
+}
+
+export async function startPlugin(node: ScratchNode, stack: AsyncDisposableStack): Promise<FakePlugin> {
+  const plugin = stack.adopt(new FakePlugin(kubeletDir, gpu, ["a", "b"]), (each) => each.close());
+  await waitFor("the kubelet's socket", () => plugin.start().then(() => true));
+  await nodeHas(node, "2/2");
+  return plugin;
+}
+
+/** With a class, a slice and the claim `shared`. Its device is /dev/accelerator, and a hook writes the container's state to `hooked`. */
+export async function startClaimedDevice(
+  { client, directory }: ScratchNode,
+  stack: AsyncDisposableStack,
+  root = kubeletDir,
+) {
+  const hooked = join(directory, "hooked");
+  const spec = {
+    cdiVersion: "0.6.0",
+    kind: "example.com/accelerator",
+    containerEdits: {
+      env: ["VENDOR=example"],
+      hooks: [{ hookName: "createRuntime", path: "/bin/sh", args: ["sh", "-c", `/bin/cat > ${hooked}`] }],
+      mounts: [{ hostPath: "/etc/passwd", containerPath: "/vendor/library", options: ["ro", "bind"] }],
+    },
+    devices: [
+      { name: "one", containerEdits: { deviceNodes: [{ path: "/dev/accelerator", hostPath: "/dev/zero" }] } },
+    ],
+  };
+  mkdirSync("/var/run/cdi", { recursive: true });
+  writeFileSync(stack.adopt("/var/run/cdi/trivet-test.json", rmSync), JSON.stringify(spec));
+  const driver = await startDriver(root, driverName, "example.com/accelerator=one");
+  stack.defer(() => driver.close());
+  await client.create(
+    { ...resourceSlices, plural: "deviceclasses" },
+    { metadata: { name: "any" }, spec: {} },
+  );
+  await client.create(resourceSlices, {
+    metadata: { name: "pool" },
+    spec: {
+      driver: driverName,
+      nodeName,
+      pool: { name: "pool", generation: 1, resourceSliceCount: 1 },
+      devices: [{ name: "one" }],
+    },
+  });
+  await client.create(resourceClaims, {
+    metadata: { name: "shared", namespace: "default" },
+    spec: { devices: { requests: [{ name: "r", exactly: { deviceClassName: "any" } }] } },
+  });
+  return { driver, hooked };
+}

@@ -1,0 +1,46 @@
+/** The huge pages of a pod: the limits of its cgroups, and its volumes of them. */
+import { hugePageLimitsKey, isSwitchedOn } from "#client/cluster-settings.ts";
+import type { Client } from "#client/types.ts";
+import { hugePageLimits } from "#hardware/huge-pages.ts";
+import type { HugePageLimit, HugePages } from "#hardware/huge-pages.ts";
+import { formatQuantities, podLimits } from "#kinds/core/pod-requests.ts";
+import type { Sized } from "#kinds/core/pod-requests.ts";
+import { isHugePages } from "#kinds/core/resource-list.ts";
+import { compareQuantities, quantityValue } from "#kinds/quantity.ts";
+import { isStatic } from "../plan/static-pod.ts";
+import type { Pod } from "../types.ts";
+
+/**
+ * Of a container, which without its own has the pod's, or of the whole pod. In clusters older than these limits, who asks for
+ * none is not limited: programs may have taken pages without asking ever since.
+ */
+export async function hugePagesFor(
+  { client, hugePages }: { client: Client; hugePages: HugePages },
+  pod: Pod,
+  container?: Sized,
+): Promise<HugePageLimit[]> {
+  if (!Object.values(hugePages).some(Boolean)) return [];
+  const limits = formatQuantities(podLimits(pod.spec));
+  const asks = Object.keys(limits).some(isHugePages);
+  if (!asks && !isStatic(pod) && !(await isSwitchedOn(client, hugePageLimitsKey).catch(() => false)))
+    return [];
+  return hugePageLimits(hugePages, ...(container ? [container, pod.spec] : [{ resources: { limits } }]));
+}
+
+/** For an emptyDir of the medium HugePages or HugePages-SIZE. Throws in the kubelet's words. */
+export function pageBytesOf({ spec }: Pod, medium: string): number {
+  const sizes = [...podLimits(spec).keys()]
+    .filter(isHugePages)
+    .map((name) => name.slice("hugepages-".length));
+  const named = medium.slice("HugePages-".length);
+  const [size, other] = sizes.filter((each) => named === "" || compareQuantities(each, named) === 0);
+  if (size === undefined)
+    throw new Error(
+      named === ""
+        ? `medium ${medium}: hugePages storage requested, but there is no resource request for huge pages`
+        : `medium ${medium}: hugePages storage requested, but there is no resource request for huge pages of that size`,
+    );
+  if (other !== undefined)
+    throw new Error(`medium: ${medium} can't be used if container requests multiple huge page sizes`);
+  return quantityValue(size);
+}

@@ -1,0 +1,17 @@
+/** Whether the settings for processors and memory fit the machine. */
+import type { AgentSettings } from "#agentconfig/settings.ts";
+import { readTopology } from "#hardware/machine.ts";
+import { policiesOf } from "#hardware/plan/policies.ts";
+import type { Withheld } from "#hardware/plan/policies.ts";
+import { allocatableOf, reservedBy } from "../plan/allocatable.ts";
+import type { Capacity } from "../plan/allocatable.ts";
+
+/** Throws RangeError. */
+export function requirePolicies(capacity: Capacity, settings: AgentSettings): void {
+  policiesOf(settings, readTopology(), withheldBy(capacity, settings));
+}
+
+export function withheldBy(capacity: Capacity, settings: AgentSettings): Withheld {
+  const { memoryBytes } = allocatableOf({ ...capacity, hugePages: {} }, settings);
+  return { milliCpu: reservedBy(settings).milliCpu, memoryBytes: capacity.memoryBytes - memoryBytes };
+}

@@ -1,0 +1,27 @@
+/** The devices of a pod's ResourceClaims. What goes wrong is told in an event and thrown. */
+import { recordPodEvent } from "../container-starter.ts";
+import type { AgentContext } from "../context.ts";
+import { errorText } from "../cri/runtime-client.ts";
+import type { Pod } from "../types.ts";
+
+export async function prepareClaims(context: AgentContext, pod: Pod, hasSandbox: boolean): Promise<void> {
+  try {
+    await (await context.hardware.for(pod))?.room.claims.prepare(pod, hasSandbox);
+  } catch (error) {
+    const message = `Failed to prepare dynamic resources: prepare dynamic resources: ${errorText(error)}`;
+    recordPodEvent(context, pod, "Warning", "FailedPrepareDynamicResources", message);
+    throw error;
+  }
+}
+
+/** The kubelet has no such event, and lets a pod stay Terminating without a word. */
+export async function unprepareClaims(context: AgentContext, pod: Pod): Promise<void> {
+  try {
+    await context.hardware.loaded?.room.claims.unprepare(pod.metadata.uid ?? "");
+  } catch (error) {
+    const message = `Failed to unprepare dynamic resources: ${errorText(error)}`;
+    if (pod.metadata.name)
+      recordPodEvent(context, pod, "Warning", "FailedUnprepareDynamicResources", message);
+    throw error;
+  }
+}

@@ -1,0 +1,167 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { defaultSettings } from "#agentconfig/settings.ts";
+import type { GivenSettings } from "#agentconfig/settings.ts";
+import { until } from "#base/until.test-suite.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { MemoryClient } from "../memory-client.test-suite.ts";
+import { podOf } from "../plan/pod-fixture.test-suite.ts";
+import type { Tokens } from "../tokens.ts";
+import { serviceAccounts } from "../types.ts";
+import { CredentialProviders } from "./credential-providers.ts";
+import { secretLogins } from "./logins.ts";
+import { PullLimits } from "./pull-limits.ts";
+import { PullRecords } from "./pull-records.ts";
+
+function scratch(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "pulls-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+test("logins come from the secret that names the registry best", () => {
+  const auths = {
+    "https://r.example/v1/": { username: "a", password: "1" },
+    "r.example/team": { username: "b", password: "2" },
+    "other.example": { username: "c", password: "3" },
+  };
+  const secret = { metadata: {}, data: { ".dockerconfigjson": btoa(JSON.stringify({ auths })) } };
+  const users = (image: string) => secretLogins(image, [secret]).map(({ auth }) => auth?.username);
+  assert.deepEqual(["r.example/team/app:1", "r.example/app:1", "busybox"].map(users), [
+    ["b", "a"],
+    ["a"],
+    [],
+  ]);
+});
+
+test("pulls are bounded by registry, or as the settings say", async () => {
+  const begun = async (given: GivenSettings) => {
+    const limits = new PullLimits(() => ({ ...defaultSettings, ...given }), { monotonicMs: () => 0 });
+    let order = "";
+    for (const registry of "aaaaaab")
+      limits
+        .use(registry, () => new Promise(() => void (order += registry)))
+        .catch((error: Error) => (order += `(${error.message})`));
+    await new Promise(setImmediate);
+    return order;
+  };
+  assert.equal(await begun({}), "aaaaab");
+  assert.equal(await begun({ serializeImagePulls: true }), "a");
+  assert.equal(await begun({ maxParallelImagePulls: 7 }), "aaaaaab");
+  assert.equal(
+    await begun({ registryPullQPS: 1, registryBurst: 6, maxParallelImagePulls: 7 }),
+    "aaaaaa(pull QPS exceeded)",
+  );
+});
+
+test("an image whose pull was cut short does not pass for a preloaded one", async (t) => {
+  const directory = scratch(t);
+  const name = "r.test/app:1";
+  const image = { id: "sha256:1", repoTags: [name], repoDigests: [], size: "1", uid: null, username: "" };
+  const open = (given: GivenSettings = {}) =>
+    new PullRecords({
+      directory,
+      settings: () => given,
+      isDefault: async () => true,
+      imageIds: async () => [image.id],
+    });
+  const admits = (records: PullRecords, ...proofs: string[]) =>
+    records.admits(name, image, async () => proofs);
+  const policy = (word: string, list: string[] = []) =>
+    open({ imagePullCredentialsVerificationPolicy: word, preloadedImagesVerificationAllowlist: list });
+  const allowing = (each: string) => policy("NeverVerifyAllowlistedImages", [each]);
+  const before = [open(), policy("AlwaysVerify"), allowing("r.test/*"), allowing("r.test/other")];
+  assert.deepEqual(await Promise.all(before.map((each) => admits(each))), [true, false, true, false]);
+
+  let hasBegun = false;
+  void open().during(name, () => new Promise(() => void (hasBegun = true)));
+  await until(() => hasBegun, "the pull");
+  const next = open();
+  await assert.rejects(next.during(name, () => Promise.reject(new Error("401"))));
+  assert.equal(await admits(next), false);
+  await next.during(name, async () => ({ id: image.id, proofs: ["mine"] }));
+  assert.deepEqual(
+    [await admits(next, "mine"), await admits(next, "yours"), await admits(policy("NeverVerify"))],
+    [true, false, true],
+  );
+});
+
+test("a provider is asked once for as long as its answer holds, with the pod's token; one that fails is named", async (t) => {
+  const directory = scratch(t);
+  const [clock, client] = [new SimulatedClock(), new MemoryClient()];
+  await client.create(serviceAccounts, {
+    metadata: { name: "app", namespace: "shop", annotations: { role: "r", other: "o" } },
+  });
+  const apiVersion = "credentialprovider.kubelet.k8s.io/v1";
+  const auth = { "*.r.test": { username: "me", password: "secret" } };
+  const answer = {
+    apiVersion,
+    kind: "CredentialProviderResponse",
+    cacheKeyType: "Registry",
+    cacheDuration: "1m",
+    auth,
+  };
+  const scripts = {
+    good: `(cat; echo) >> ${directory}/asked; echo '${JSON.stringify(answer)}'`,
+    bad: "echo secret; echo why >&2; exit 3",
+  };
+  mkdirSync(join(directory, "bin"));
+  for (const [name, script] of Object.entries(scripts))
+    writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${script}`, { mode: 0o755 });
+  const tokenAttributes = {
+    serviceAccountTokenAudience: "r",
+    cacheType: "ServiceAccount",
+    requireServiceAccount: true,
+    requiredServiceAccountAnnotationKeys: ["role"],
+  };
+  const usual = { apiVersion, defaultCacheDuration: "0s" };
+  const list = [
+    { ...usual, name: "good", matchImages: ["*.r.test"], tokenAttributes },
+    { ...usual, name: "bad", matchImages: ["bad.test"] },
+  ];
+  const configure = (providers: object[]) =>
+    writeFileSync(
+      join(directory, "a.json"),
+      JSON.stringify({ apiVersion: "kubelet.config.k8s.io/v1", kind: "CredentialProviderConfig", providers }),
+    );
+  configure(list);
+  const providers = new CredentialProviders(
+    { client, clock, tokens: { get: async () => "TOKEN" } as unknown as Tokens },
+    directory,
+  );
+  const problems: string[] = [];
+  const ask = (image: string, spec = { serviceAccountName: "app" }) =>
+    providers.loginsFor(image, podOf(spec), (each) => problems.push(each));
+  const asked = () => readFileSync(join(directory, "asked"), "utf8").trim().split("\n");
+
+  assert.deepEqual((await ask("a.r.test/x:1"))[0]?.auth, auth["*.r.test"]);
+  await ask("a.r.test/y:1");
+  assert.deepEqual(await ask("a.r.test/x:1", { serviceAccountName: "" }), []);
+  assert.deepEqual(
+    asked().map((each) => JSON.parse(each) as unknown),
+    [
+      {
+        kind: "CredentialProviderRequest",
+        apiVersion,
+        image: "a.r.test/x:1",
+        serviceAccountToken: "TOKEN",
+        serviceAccountAnnotations: { role: "r" },
+      },
+    ],
+  );
+  await clock.runUntil(clock.monotonicMs() + 60_000, () => 0);
+  await ask("a.r.test/y:1");
+  assert.equal(asked().length, 2);
+
+  await ask("bad.test/x:1");
+  configure([{ ...list[1], name: "../sh" }]);
+  await ask("bad.test/x:1");
+  assert.match(
+    problems.join("\n"),
+    /^credential provider bad: error execing .*: 3 why\ncredential providers: .*a.json:1: providers\[0\].name/,
+  );
+});

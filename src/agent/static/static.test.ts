@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { isCritical } from "../plan/admission.ts";
+import { readManifests } from "./directory.ts";
+import { staticPodOf } from "./manifest.ts";
+
+const manifest = (spec = "", name = "web") =>
+  `apiVersion: v1\nkind: Pod\nmetadata: {name: ${name}}\nspec: {containers: [{name: c, image: i}], ${spec}}`;
+const podOf = (text: string) => staticPodOf({ path: "/m/web.yaml", text }, "n1");
+
+test("a static pod has the node's name and defaults, and another uid only when it says something else", () => {
+  const pod = podOf(manifest());
+  assert.deepEqual(
+    [pod.metadata.name, pod.metadata.namespace, pod.spec.restartPolicy],
+    ["web-n1", "default", "Always"],
+  );
+  // Running pods are found by it: it must be the same in every release.
+  assert.equal(pod.metadata.uid, "e80af4aec1354ee5269f5241a40a431e");
+  assert.equal(podOf(`# a comment\n${manifest()}`).metadata.uid, pod.metadata.uid);
+  assert.notEqual(podOf(manifest("hostPID: true")).metadata.uid, pod.metadata.uid);
+  assert.ok(isCritical(pod));
+  assert.ok(
+    !isCritical({ ...pod, metadata: { ...pod.metadata, creationTimestamp: "2026-01-01T00:00:00Z" } }),
+  );
+});
+
+test("what is wrong with a manifest is said", () => {
+  for (const [text, problem] of [
+    ["", /apiVersion v1 and kind Pod/],
+    ["apiVersion: v1\nkind: Pod", /metadata.name: Required value/],
+    ["apiVersion: v1\nkind: Pod\nmetadata: {name: a}", /spec.containers: Required value/],
+    [manifest("", "Web"), /metadata.name: a lowercase/],
+    [manifest("hostPID: 3"), /cannot unmarshal/],
+    [manifest("serviceAccountName: a"), /static pods may not reference serviceaccounts/],
+    [manifest("volumes: [{name: v, secret: {secretName: s}}]"), /static pods may not reference secrets/],
+  ] as const)
+    assert.throws(() => podOf(text), problem);
+});
+
+test("of two files with one name the first counts, and hidden ones don't", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "static-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  for (const name of [".a.swp", "b.yaml", "c.yaml"]) writeFileSync(join(directory, name), manifest());
+  const { pods, problems } = readManifests(directory, "n1", { pods: new Map(), problems: [] });
+  assert.deepEqual([...pods.keys()], [join(directory, "b.yaml")]);
+  assert.match(problems.join(), /c.yaml": .*b.yaml has the pod default\/web-n1 already$/);
+});

@@ -1,0 +1,93 @@
+/** What the next agent must know of the hardware: in one file, which is there only while there is something to know. */
+import { readFile, rename, rm } from "node:fs/promises";
+import type { Logger } from "#base/ports.ts";
+import { ignoring } from "#files/pinned.ts";
+import { replaceFile } from "#files/replace-file.ts";
+import type { Allotment } from "./plan/ledger.ts";
+import { Turns } from "./turns.ts";
+
+export interface ClaimedDevice {
+  requestNames: string[];
+  poolName: string;
+  deviceName: string;
+  cdiDeviceIds: string[];
+  shareId?: string;
+}
+
+/** A ResourceClaim that drivers were asked to prepare. */
+export interface HeldClaim {
+  namespace: string;
+  name: string;
+  /** The uids of those that use it. */
+  pods: string[];
+  /** By driver. Null until it has answered. */
+  devices: Record<string, ClaimedDevice[] | null>;
+}
+
+export interface Facts {
+  /** By the pod's uid. */
+  allotments: Map<string, Allotment[]>;
+  /** By their uids. */
+  claims: Map<string, HeldClaim>;
+  /** How many devices each resource of a plugin had. */
+  resources: Map<string, number>;
+  /** Those that may have ResourceSlices. */
+  drivers: Set<string>;
+  /** Containers may be held to a part of the processors. */
+  isPinning: boolean;
+}
+
+type Stored = { [Key in keyof Facts]?: Facts[Key] extends Iterable<infer Entry> ? Entry[] : Facts[Key] };
+
+export class Checkpoint {
+  readonly facts: Facts;
+  readonly #path: string;
+  readonly #turns = new Turns();
+  #written: string | undefined;
+
+  private constructor(path: string, facts: Facts) {
+    this.#path = path;
+    this.facts = facts;
+  }
+
+  /** A damaged file is set aside: the node goes on, and running containers keep what they have. */
+  static async open(path: string, logger: Logger): Promise<Checkpoint> {
+    const text = await readFile(path, "utf8").catch(ignoring("ENOENT"));
+    try {
+      return new Checkpoint(path, factsOf(JSON.parse(text ?? "{}") as Stored));
+    } catch (error) {
+      logger.error("the record of devices is damaged: delete the pods that have devices", {
+        path,
+        error: String(error),
+      });
+      await rename(path, `${path}.damaged`);
+      return new Checkpoint(path, factsOf({}));
+    }
+  }
+
+  /** Resolves when the facts as they are now are on the disk. */
+  save(): Promise<void> {
+    return this.#turns.take("", async () => {
+      const text = textOf(this.facts);
+      if (text === this.#written) return;
+      await (text === textOf(factsOf({})) ? rm(this.#path, { force: true }) : replaceFile(this.#path, text));
+      this.#written = text;
+    });
+  }
+}
+
+function factsOf({ allotments, claims, resources, drivers, isPinning = false }: Stored): Facts {
+  return {
+    allotments: new Map(allotments),
+    claims: new Map(claims),
+    resources: new Map(resources),
+    drivers: new Set(drivers),
+    isPinning,
+  };
+}
+
+function textOf(facts: Facts): string {
+  return JSON.stringify(facts, (_, value: unknown) =>
+    value instanceof Map || value instanceof Set ? [...value] : value,
+  );
+}

@@ -1,0 +1,84 @@
+/** The connection to one device plugin, for one life of it. */
+import { Metadata } from "@grpc/grpc-js";
+import { callService, openService } from "#client/grpc.ts";
+import type { Service } from "#client/grpc.ts";
+import { follow, ownConnection, services } from "./calls.ts";
+import type { Device, DeviceChoice } from "./plan/devices.ts";
+import type { DeviceAccess } from "./plan/ledger.ts";
+
+interface DeviceList {
+  devices: { id: string; health: string; topology: { nodes: { id: string }[] } | null }[];
+}
+
+const connectMs = 10_000;
+const callMs = 30_000;
+
+export class DevicePlugin {
+  readonly #service: Service;
+  readonly #signal: AbortSignal;
+  #options = { preStartRequired: false, getPreferredAllocationAvailable: false };
+  #stop: (() => void) | undefined;
+
+  constructor(socketPath: string, signal: AbortSignal) {
+    this.#service = openService(services.devicePlugin, socketPath, ownConnection);
+    this.#signal = signal;
+  }
+
+  /** Some register a moment before they listen. */
+  async connect(): Promise<void> {
+    const options = {
+      limitMs: connectMs,
+      signal: this.#signal,
+      metadata: new Metadata({ waitForReady: true }),
+    };
+    this.#options = await callService(this.#service, "GetDevicePluginOptions", {}, options);
+  }
+
+  /** Each list has all its devices. */
+  watch(onList: (devices: Device[]) => void, onEnd: (error: unknown) => void): void {
+    const onMessage = ({ devices }: DeviceList) => {
+      const byId = new Map(devices.map((each) => [each.id, each]));
+      onList(
+        Array.from(byId.values(), ({ id, health, topology }) => ({
+          id,
+          isHealthy: health === "Healthy",
+          nodes: (topology?.nodes ?? []).map((node) => Number(node.id)),
+        })),
+      );
+    };
+    this.#stop = follow(this.#service, "ListAndWatch", onMessage, onEnd);
+  }
+
+  /** Empty where it has no opinion. */
+  async prefer({ certain, candidates }: DeviceChoice, size: number): Promise<string[]> {
+    if (!this.#options.getPreferredAllocationAvailable || certain.length >= size) return [];
+    const offer = { available: [...certain, ...candidates], mustInclude: certain, size };
+    const { containers } = await this.#call<{ containers: { ids: string[] }[] }>("GetPreferredAllocation", {
+      containers: [offer],
+    });
+    return containers[0]?.ids ?? [];
+  }
+
+  async allocate(ids: readonly string[]): Promise<DeviceAccess> {
+    const { containers } = await this.#call<{ containers: DeviceAccess[] }>("Allocate", {
+      containers: [{ ids }],
+    });
+    if (!containers[0]) throw new Error("no containers return in allocation response");
+    return containers[0];
+  }
+
+  /** Before each start of a container, where it has asked for that. */
+  async preStart(ids: readonly string[]): Promise<void> {
+    if (this.#options.preStartRequired) await this.#call("PreStartContainer", { ids });
+  }
+
+  close(): void {
+    this.#stop?.();
+    this.#service.close();
+  }
+
+  #call<T>(method: string, request: object): Promise<T> {
+    this.#signal.throwIfAborted();
+    return callService(this.#service, method, request, { limitMs: callMs, signal: this.#signal });
+  }
+}

@@ -1,0 +1,234 @@
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { MemoryClient } from "#agent/memory-client.test-suite.ts";
+import { container, podOf } from "#agent/plan/pod-fixture.test-suite.ts";
+import { defaultSettings } from "#agentconfig/settings.ts";
+import { until } from "#base/until.test-suite.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { cdiInjection } from "./cdi-files.ts";
+import { Checkpoint } from "./checkpoint.ts";
+import { resourceSlices } from "./claim-drivers.ts";
+import { resourceClaims } from "./claims.ts";
+import { Hardware } from "./hardware.ts";
+import { hugePageLimits, readHugePages } from "./huge-pages.ts";
+import { readTopology } from "./machine.ts";
+import { FakePlugin, callKubelet, startDriver } from "./plugins.test-suite.ts";
+import { listenAsKubelet } from "./sockets.ts";
+
+const gpu = "x.test/gpu";
+const wanting = (uid: string) =>
+  podOf({ containers: [container("main", { resources: { limits: { [gpu]: "1" } } })] }, { uid });
+
+function scratch(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "hardware-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+async function setUp(t: TestContext) {
+  const stack = new AsyncDisposableStack();
+  t.after(() => stack.disposeAsync());
+  const kubeletDir = scratch(t);
+  const [clock, client] = [new SimulatedClock(), new MemoryClient()];
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const path = join(kubeletDir, "hardware.json");
+  const open = async (bootId: string) =>
+    new Hardware(
+      {
+        client,
+        clock,
+        logger,
+        nodeName: "n",
+        kubeletDir,
+        bootId,
+        topology: readTopology(),
+        settings: () => ({ settings: defaultSettings, withheld: { milliCpu: 0, memoryBytes: 0 } }),
+        pods: () => [],
+        onDevices() {},
+        onDriver() {},
+        onCpus: () => Promise.resolve(),
+      },
+      await Checkpoint.open(path, logger),
+    );
+  const node = {
+    stack,
+    client,
+    kubeletDir,
+    path,
+    hardware: await open("first"),
+    pass: (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0),
+    async reboot(meanwhile?: () => void) {
+      await node.hardware.close();
+      meanwhile?.();
+      node.hardware = await open("second");
+    },
+    async plug() {
+      const plugin = stack.adopt(new FakePlugin(kubeletDir, gpu, ["a", "b"]), (each) => each.close());
+      await plugin.start();
+      await until(() => node.hardware.amounts().allocatable[gpu] === "2", "the devices");
+      return plugin;
+    },
+  };
+  stack.defer(() => node.hardware.close());
+  stack.defer(
+    await listenAsKubelet(join(kubeletDir, "device-plugins"), (socket) =>
+      node.hardware.serve("device-plugins", socket),
+    ),
+  );
+  return node;
+}
+
+test("a wrong registration is refused, and a second kubelet leaves the first its socket", async (t) => {
+  const directory = join((await setUp(t)).kubeletDir, "device-plugins");
+  await assert.rejects(
+    listenAsKubelet(directory, () => undefined),
+    /another program listens/,
+  );
+  const register = (more: object) =>
+    callKubelet(directory, "registration", "Register", {
+      version: "v1beta1",
+      endpoint: "x.sock",
+      resourceName: gpu,
+      ...more,
+    });
+  await assert.rejects(register({ version: "v1" }), /requested API version "v1" is not supported by kubelet/);
+  await assert.rejects(register({ resourceName: "cpu" }), /the ResourceName "cpu" is invalid/);
+  await assert.rejects(register({ endpoint: "../x.sock" }), /is no file in/);
+});
+
+test("a plugin that fails costs one pod, and one that hangs holds up only those that need devices", async (t) => {
+  const { hardware, plug } = await setUp(t);
+  const plugin = await plug();
+  plugin.access = () => Promise.reject(new Error("on fire"));
+  assert.deepEqual(await hardware.allotments.admit(wanting("1")), {
+    refusal: {
+      reason: "UnexpectedAdmissionError",
+      message: "Allocate failed due to rpc error: code = Unknown desc = on fire, which is unexpected",
+    },
+  });
+  plugin.access = () => new Promise(() => undefined);
+  const hanging = assert.rejects(hardware.allotments.admit(wanting("2")), { name: "AbortError" });
+  assert.deepEqual(await hardware.allotments.admit(podOf({})), {});
+  await hardware.close();
+  await hanging;
+  assert.equal(hardware.holders.size, 0);
+});
+
+test("after a reboot containers wait for the plugin and get the same devices; one that stays away is given up", async (t) => {
+  const node = await setUp(t);
+  const plugin = await node.plug();
+  await node.hardware.allotments.admit(wanting("1"));
+  await plugin.close();
+  await node.reboot();
+  assert.deepEqual(node.hardware.amounts(), { capacity: { [gpu]: "2" }, allocatable: { [gpu]: "0" } });
+  assert.deepEqual(await node.hardware.allotments.admit(wanting("2")), { waitMs: 1000 });
+  await assert.rejects(
+    node.hardware.provide(wanting("1"), "main"),
+    /the device plugin of x.test\/gpu is not registered/,
+  );
+  const next = await node.plug();
+  await node.hardware.provide(wanting("1"), "main");
+  assert.deepEqual(next.calls, ["Allocate b", "PreStart b"]);
+
+  await next.close();
+  await until(() => node.hardware.amounts().allocatable[gpu] === "0", "its going");
+  await node.pass(30_000);
+  assert.match(
+    (await node.hardware.allotments.admit(wanting("2"))).refusal?.message ?? "",
+    /no healthy devices present/,
+  );
+  await node.pass(270_000);
+  assert.equal(node.hardware.amounts().capacity[gpu], "0");
+  node.hardware.allotments.release("1");
+  await node.reboot(() => assert.ok(!existsSync(node.path)));
+  await node.reboot(() => writeFileSync(node.path, "{"));
+  assert.ok(existsSync(`${node.path}.damaged`));
+});
+
+test("a driver of the older protocol: a failed preparation is undone, health grows old, slices go with it", async (t) => {
+  const { client, hardware, kubeletDir, pass, stack } = await setUp(t);
+  const name = "dra.test";
+  const pod = podOf({
+    resourceClaims: [{ name: "own", resourceClaimName: "c" }],
+    containers: [container("main", { resources: { claims: [{ name: "own" }] } })],
+  });
+  const status = {
+    reservedFor: [{ uid: pod.metadata.uid }],
+    allocation: { devices: { results: [{ driver: name }] } },
+  };
+  await client.create(resourceClaims, { metadata: { name: "c", namespace: "shop" }, status });
+  for (const driver of [name, "other.test"])
+    await client.create(resourceSlices, { metadata: { name: driver }, spec: { nodeName: "n", driver } });
+  await assert.rejects(hardware.claims.prepare(pod, false), /DRA driver dra.test is not registered/);
+  assert.equal(hardware.holders.size, 0);
+
+  const driver = stack.adopt(await startDriver(kubeletDir, name, "x.test/d=1", "v1beta1.DRAPlugin"), (each) =>
+    each.close(),
+  );
+  const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
+  await hardware.drivers.register({ type: "", name, endpoint, supportedVersions: ["v1beta1.DRAPlugin"] });
+  driver.answer.error = "cold";
+  await assert.rejects(
+    hardware.claims.prepare(pod, false),
+    /NodePrepareResources failed for ResourceClaim c: cold/,
+  );
+  delete driver.answer.error;
+  await hardware.claims.unprepare("u-1");
+  await hardware.claims.prepare(pod, false);
+  assert.deepEqual(driver.calls, ["+c", "-c", "+c"]);
+
+  const health = () => hardware.healthOf(pod, "main")[0]?.resources?.[0]?.health;
+  driver.setHealth("Unhealthy", 0);
+  await until(() => health() === "Unhealthy", "the report");
+  await pass(30_000);
+  assert.equal(health(), "Unknown");
+  const slices = async () =>
+    (await client.list(resourceSlices)).items.map(({ metadata }) => metadata.name).join();
+  assert.equal(await slices(), "dra.test,other.test");
+  await driver.close();
+  await until(() => hardware.drivers.find(name)?.isConnected === false, "its going");
+  await pass(31_000);
+  assert.equal(await slices(), "other.test");
+});
+
+test("CDI: the later directory counts, a broken file harms no other, an unknown device is named", async (t) => {
+  const [etc, run] = [scratch(t), scratch(t)];
+  const spec = (value: string) =>
+    `kind: x.test/d\ndevices: [{name: "0", containerEdits: {env: [A=${value}], deviceNodes: [{path: /dev/null}]}}]`;
+  writeFileSync(join(etc, "a.yaml"), spec("etc"));
+  writeFileSync(join(run, "a.yaml"), spec("run"));
+  writeFileSync(join(run, "b.json"), "{");
+  const oci = { process: { env: ["A=pod", "B=pod"], user: { uid: 7, gid: 8 } }, linux: {} };
+  (await cdiInjection({ annotations: { "cdi.k8s.io/x": "x.test/d=0" } }, [etc, run]))!(oci);
+  assert.deepEqual(oci.process.env, ["B=pod", "A=run"]);
+  assert.deepEqual(oci.linux, {
+    devices: [{ path: "/dev/null", type: "c", major: 1, minor: 3, fileMode: 0o666, uid: 7, gid: 8 }],
+    resources: { devices: [{ allow: true, type: "c", major: 1, minor: 3, access: "rwm" }] },
+  });
+  await assert.rejects(
+    cdiInjection({ cdiDevices: [{ name: "x.test/d=1" }], annotations: {} }, [etc, run]),
+    /^Error: CDI device injection failed: unresolvable CDI devices x.test\/d=1 \(no CDI file: .*b.json\)$/,
+  );
+});
+
+test("huge pages are read by size, and who names none of a size gets none", (t) => {
+  const place = scratch(t);
+  for (const [kibibytes, count] of [
+    [64, 0],
+    [2048, 3],
+    [1048576, 1],
+  ]) {
+    mkdirSync(join(place, `hugepages/hugepages-${kibibytes}kB`), { recursive: true });
+    writeFileSync(join(place, `hugepages/hugepages-${kibibytes}kB/nr_hugepages`), `${count}\n`);
+  }
+  const pages = readHugePages(place);
+  assert.deepEqual(pages, { "hugepages-64Ki": 0, "hugepages-2Mi": 6 * 2 ** 20, "hugepages-1Gi": 2 ** 30 });
+  assert.deepEqual(hugePageLimits(pages, {}, { resources: { limits: { "hugepages-2Mi": "4Mi" } } }), [
+    { pageSize: "1GB", limit: 0 },
+    { pageSize: "2MB", limit: 4 * 2 ** 20 },
+  ]);
+});

@@ -1,0 +1,91 @@
+/**
+ * From which NUMA nodes a container gets its memory and huge pages, by the rules of the kubelet's static policy. Nodes that
+ * serve one container together serve others only in the same group: the kernel may take a page from any of them.
+ */
+import { hintsWhere } from "./hints.ts";
+import type { Hint } from "./hints.ts";
+import { peakOf } from "./ledger.ts";
+import type { Allotment, MemoryGrant, Wish } from "./ledger.ts";
+import { maskOf, nodesIn, sum, widthOf } from "./topology.ts";
+import type { Mask, NumaNode, Topology } from "./topology.ts";
+
+export interface MemoryPolicy {
+  /** Bytes by the node's id and by resource. */
+  reserved: ReadonlyMap<number, Readonly<Record<string, number>>>;
+}
+
+export interface MemoryUse {
+  others: readonly (readonly Allotment[])[];
+  /** Of the pod's earlier containers. */
+  own: readonly Allotment[];
+}
+
+export function allocatableBytes({ reserved }: MemoryPolicy, node: NumaNode, resource: string): number {
+  return Math.max(0, (node.memory[resource] ?? 0) - (reserved.get(node.id)?.[resource] ?? 0));
+}
+
+export function memoryHints(topology: Topology, policy: MemoryPolicy, use: MemoryUse, wish: Wish): Hint[] {
+  const groups = [...use.others.flat(), ...use.own].flatMap(({ memory }) =>
+    memory ? maskOf(topology, memory.nodes) : [],
+  );
+  const has = (mask: Mask, bytesOf: (node: NumaNode, resource: string) => number) =>
+    wish
+      .entries()
+      .every(
+        ([resource, bytes]) => sum(nodesIn(topology, mask).map((node) => bytesOf(node, resource))) >= bytes,
+      );
+  return hintsWhere(
+    topology,
+    (mask) => has(mask, (node, resource) => allocatableBytes(policy, node, resource)),
+    (mask) =>
+      groups.every((group) => group === mask || (group & mask) === 0) &&
+      has(mask, (node, resource) => freeBytes(policy, use, node, resource)),
+  );
+}
+
+/** From the nodes of `mask`, and from more where those are not enough. Throws in the kubelet's words. */
+export function chooseMemory(
+  topology: Topology,
+  policy: MemoryPolicy,
+  use: MemoryUse,
+  wish: Wish,
+  mask: Mask = 0,
+): MemoryGrant {
+  const [best] = memoryHints(topology, policy, use, wish)
+    .filter((each) => (each.mask & mask) === mask)
+    .sort((a, b) => widthOf(a.mask) - widthOf(b.mask));
+  if (!best)
+    throw new Error(
+      mask === 0
+        ? "[memorymanager] failed to get the default NUMA affinity, no NUMA nodes with enough memory is available"
+        : "[memorymanager] failed to find NUMA nodes to extend the current topology hint",
+    );
+  const nodes = nodesIn(topology, best.mask);
+  const shares = (resource: string, left: number) =>
+    nodes.map((node) => {
+      const share = Math.min(left, freeBytes(policy, use, node, resource));
+      left -= share;
+      return share;
+    });
+  const bytes = Object.fromEntries(
+    wish.entries().map(([resource, all]) => [resource, shares(resource, all)]),
+  );
+  return { nodes: nodes.map(({ id }) => id), bytes };
+}
+
+function freeBytes(
+  policy: MemoryPolicy,
+  { others, own }: MemoryUse,
+  node: NumaNode,
+  resource: string,
+): number {
+  const used = (pod: readonly Allotment[]) =>
+    peakOf(
+      pod.map(({ isPassing, memory }) => ({
+        isPassing,
+        amount: memory?.bytes[resource]?.[memory.nodes.indexOf(node.id)] ?? 0,
+      })),
+    );
+  const all = [...others, own.filter(({ isPassing }) => !isPassing)];
+  return Math.max(0, allocatableBytes(policy, node, resource) - sum(all.map(used)));
+}

@@ -1,0 +1,165 @@
+/** A device plugin that talks as NVIDIA's does, and a driver of dynamic resource allocation, for tests. */
+import { mkdirSync, watch } from "node:fs";
+import { join } from "node:path";
+import type { ServerWritableStream } from "@grpc/grpc-js";
+import { callService, openService } from "#client/grpc.ts";
+import { serveOnSocket, serveRegistrar } from "#plugins/plugin-server.test-suite.ts";
+import type { PluginServer } from "#plugins/plugin-server.test-suite.ts";
+import { ownConnection, services } from "./calls.ts";
+import { driverServices } from "./claim-driver.ts";
+import type { DeviceAccess } from "./plan/ledger.ts";
+
+type Stream = ServerWritableStream<object, object>;
+
+export class FakePlugin {
+  /** "Allocate a,b" */
+  readonly calls: string[] = [];
+  access = (ids: string[]): Partial<DeviceAccess> | Promise<never> => ({
+    envs: { VISIBLE_DEVICES: ids.toSorted().join() },
+  });
+  readonly #directory: string;
+  readonly #resource: string;
+  readonly #health: Map<string, string>;
+  readonly #streams = new Set<Stream>();
+  #server: PluginServer | undefined;
+  #turn: Promise<void> = Promise.resolve();
+  #watcher: { close(): void } | undefined;
+
+  constructor(kubeletDir: string, resource: string, ids: readonly string[]) {
+    this.#directory = join(kubeletDir, "device-plugins");
+    this.#resource = resource;
+    this.#health = new Map(ids.map((id) => [id, "Healthy"]));
+  }
+
+  /** Serves and registers, and does so again for each new socket of the kubelet. */
+  async start(): Promise<void> {
+    const endpoint = `${this.#resource.replace("/", "-")}.sock`;
+    await this.close();
+    this.#watcher = watch(this.#directory, (change, name) => {
+      // The socket that is made next brings another try.
+      if (change === "rename" && name === "kubelet.sock")
+        this.#turn = this.#turn.then(() => this.#serve(endpoint)).catch(() => undefined);
+    });
+    await this.#serve(endpoint);
+  }
+
+  setHealth(id: string, health: string): void {
+    this.#health.set(id, health);
+    for (const stream of this.#streams) this.#list(stream);
+  }
+
+  async close(): Promise<void> {
+    this.#watcher?.close();
+    await this.#turn;
+    await this.#server?.close();
+  }
+
+  async #serve(endpoint: string): Promise<void> {
+    await this.#server?.close();
+    const options = { preStartRequired: true, getPreferredAllocationAvailable: true };
+    this.#server = await serveOnSocket(join(this.#directory, endpoint), services.devicePlugin, {
+      GetDevicePluginOptions: () => options,
+      ListAndWatch: (stream: Stream) => {
+        this.#streams.add(stream.on("cancelled", () => this.#streams.delete(stream)));
+        this.#list(stream);
+      },
+      // The last ones, which no kubelet would take by itself.
+      GetPreferredAllocation: ({
+        containers: [offer],
+      }: {
+        containers: [{ available: string[]; mustInclude: string[]; size: number }];
+      }) => ({
+        containers: [
+          {
+            ids: [...new Set([...offer.mustInclude, ...offer.available.toSorted().toReversed()])].slice(
+              0,
+              offer.size,
+            ),
+          },
+        ],
+      }),
+      Allocate: async ({ containers: [{ ids }] }: { containers: [{ ids: string[] }] }) => {
+        this.calls.push(`Allocate ${ids.toSorted().join()}`);
+        return { containers: [await this.access(ids)] };
+      },
+      PreStartContainer: ({ ids }: { ids: string[] }) =>
+        void this.calls.push(`PreStart ${ids.toSorted().join()}`),
+    });
+    await callKubelet(this.#directory, "registration", "Register", {
+      version: "v1beta1",
+      endpoint,
+      resourceName: this.#resource,
+      options,
+    });
+  }
+
+  #list(stream: Stream): void {
+    stream.write({
+      devices: Array.from(this.#health, ([id, health]) => ({ id, health, topology: { nodes: [{ id: 0 }] } })),
+    });
+  }
+}
+
+/** As Go's clients do it, with the socket's path as the authority. */
+export async function callKubelet<T>(
+  directory: string,
+  name: "registration" | "podResources",
+  method: string,
+  request = {},
+): Promise<T> {
+  const path = join(directory, "kubelet.sock");
+  const service = openService(services[name], path, {
+    ...ownConnection,
+    "grpc.default_authority": encodeURIComponent(path),
+  });
+  return callService<T>(service, method, request, { limitMs: 60_000 }).finally(() => service.close());
+}
+
+export interface FakeDriver extends PluginServer {
+  /** "+claim" for each preparation, "-claim" for each undoing. */
+  calls: string[];
+  /** What it answers for every claim. */
+  answer: { error?: string };
+  setHealth(health: string, timeoutSeconds?: number): void;
+}
+
+/** Each claim gets the device `pool/one`, which is `cdiName`. */
+export async function startDriver(
+  kubeletDir: string,
+  name: string,
+  cdiName: string,
+  version: keyof typeof driverServices = "v1.DRAPlugin",
+): Promise<FakeDriver> {
+  type Request = { claims: { uid: string; name: string }[] };
+  const device = { poolName: "pool", deviceName: "one" };
+  const streams = new Set<Stream>();
+  let report = { devices: [{ device, health: "Healthy", timeoutSeconds: 3600 }] };
+  const calls: string[] = [];
+  const answer = {};
+  const answering = (sign: string, more: object) => (request: Request) => {
+    calls.push(...request.claims.map((each) => sign + each.name));
+    return { claims: Object.fromEntries(request.claims.map(({ uid }) => [uid, { ...more, ...answer }])) };
+  };
+  const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
+  for (const each of [`plugins/${name}`, "plugins_registry"])
+    mkdirSync(join(kubeletDir, each), { recursive: true });
+  const server = await serveOnSocket(endpoint, [driverServices[version], services.driverHealth], {
+    NodePrepareResources: answering("+", { devices: [{ ...device, cdiDeviceIds: [cdiName] }] }),
+    NodeUnprepareResources: answering("-", {}),
+    NodeWatchResources(stream: Stream) {
+      streams.add(stream.on("cancelled", () => streams.delete(stream)));
+      stream.write(report);
+    },
+  });
+  const plugin = { type: "DRAPlugin", name, endpoint, supportedVersions: [version] };
+  const registrar = await serveRegistrar(join(kubeletDir, "plugins_registry", `${name}-reg.sock`), plugin);
+  return {
+    calls,
+    answer,
+    setHealth(health, timeoutSeconds = 3600) {
+      report = { devices: [{ device, health, timeoutSeconds }] };
+      for (const stream of streams) stream.write(report);
+    },
+    close: () => registrar.close().then(() => server.close()),
+  };
+}

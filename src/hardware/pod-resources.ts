@@ -1,0 +1,97 @@
+/** The kubelet's pod-resources API, by which exporters such as NVIDIA's learn which container has which device. */
+import type { Socket } from "node:net";
+import type { PodObject } from "#kinds/core/pod-columns.ts";
+import type { Stock } from "./allotter.ts";
+import { services, serving } from "./calls.ts";
+import type { Claims } from "./claims.ts";
+import { containersOf } from "./plan/ledger.ts";
+import type { Allotment } from "./plan/ledger.ts";
+import { allocatableBytes } from "./plan/memory.ts";
+import { sum } from "./plan/topology.ts";
+
+export interface Holdings {
+  stock(): Stock;
+  resourceNames(): string[];
+  /** Those that were admitted and have not ended. */
+  pods(): PodObject[];
+  allotmentOf(pod: PodObject, container: string): Allotment | undefined;
+  claims: Claims;
+}
+
+export function servePodResources(holdings: Holdings): (socket: Socket) => void {
+  return serving(services.podResources, {
+    List: () => ({ podResources: holdings.pods().map((pod) => resourcesOf(pod, holdings)) }),
+    Get({ podName, podNamespace }: { podName: string; podNamespace: string }) {
+      const pod = holdings
+        .pods()
+        .find(({ metadata }) => metadata.name === podName && metadata.namespace === podNamespace);
+      if (!pod) throw new Error(`pod ${podName} in namespace ${podNamespace} not found`);
+      return { podResources: resourcesOf(pod, holdings) };
+    },
+    GetAllocatableResources: () => allocatable(holdings.stock(), holdings.resourceNames()),
+  });
+}
+
+function resourcesOf(pod: PodObject, holdings: Holdings): object {
+  const { name, namespace } = pod.metadata;
+  const { resources } = holdings.stock();
+  const lasting = containersOf(pod.spec).filter(({ isPassing }) => !isPassing);
+  const containers = lasting.map(({ container }) => {
+    const { cpus = [], memory, devices = {} } = holdings.allotmentOf(pod, container.name) ?? {};
+    return {
+      name: container.name,
+      cpuIds: cpus,
+      devices: Object.entries(devices).flatMap(([resource, { ids }]) =>
+        ids.map((id) =>
+          deviceEntry(resource, id, resources.devicesOf(resource).find((each) => each.id === id)?.nodes),
+        ),
+      ),
+      memory: Object.entries(memory?.bytes ?? {}).map(([type, bytes]) =>
+        memoryEntry(type, sum(bytes), memory!.nodes),
+      ),
+      dynamicResources: holdings.claims.usedBy(pod, container.name).map((claim) => ({
+        claimName: claim.name,
+        claimNamespace: namespace,
+        claimResources: claim.devices.map(({ driver, cdiDeviceIds, ...device }) => ({
+          ...device,
+          driverName: driver,
+          cdiDevices: cdiDeviceIds.map((id) => ({ name: id })),
+        })),
+      })),
+    };
+  });
+  return { name, namespace, containers };
+}
+
+function allocatable(
+  { topology, policies: { cpu, memory }, resources }: Stock,
+  names: readonly string[],
+): object {
+  return {
+    devices: names.flatMap((name) =>
+      resources
+        .devicesOf(name)
+        .flatMap(({ id, isHealthy, nodes }) => (isHealthy ? [deviceEntry(name, id, nodes)] : [])),
+    ),
+    cpuIds: topology.cpus.map(({ id }) => id).filter((id) => cpu && !cpu.reserved.includes(id)),
+    memory: topology.nodes
+      .flatMap((node) =>
+        Object.keys(node.memory).map((type) =>
+          memoryEntry(type, memory ? allocatableBytes(memory, node, type) : 0, [node.id]),
+        ),
+      )
+      .filter(({ size }) => size > 0),
+  };
+}
+
+function deviceEntry(resourceName: string, id: string, nodes: readonly number[] = []): object {
+  return { resourceName, deviceIds: [id], ...(nodes.length > 0 && placed(nodes)) };
+}
+
+function memoryEntry(memoryType: string, size: number, nodes: readonly number[]) {
+  return { memoryType, size, ...placed(nodes) };
+}
+
+function placed(nodes: readonly number[]): object {
+  return { topology: { nodes: nodes.map((id) => ({ id })) } };
+}
