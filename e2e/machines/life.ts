@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { skipUnlessRoot, waitFor } from "../harness.ts";
 import { Machine } from "./machine.ts";
+import { nfsVolumes } from "./nfs.ts";
 import { NodeOnMachine, install, trivet } from "./node.ts";
 import { localVolumes } from "./storage.ts";
 
@@ -19,6 +20,7 @@ export function describeLife(version: 12 | 13): void {
       firstMinutes(machine, node);
       confinement(machine, node);
       localVolumes(machine, node);
+      nfsVolumes(machine, node);
       failures(machine, node);
     });
     describe("beside Docker and firewalls", () => besideOthers(machine, node));

@@ -4,7 +4,7 @@ import { readdir, rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
-import { csiPluginName, removeMountPoint, removeTarget } from "./csi/files.ts";
+import { csiPluginName, removeStage, removeTarget } from "./csi/files.ts";
 import type { CsiHandle } from "./csi/files.ts";
 import { inTreePlugins } from "./in-tree/plugins.ts";
 import { takeFromPod } from "./in-tree/pod-mounts.ts";
@@ -76,6 +76,6 @@ async function remove(
   }
   if (!mayBeStaged) return;
   const staged = isCsi ? (handle as CsiHandle).stagingPath : undefined;
-  if (staged) await unmountBelow(staged).then(() => removeMountPoint(layout, staged));
+  if (staged) await unmountBelow(staged).then(() => removeStage(layout, staged));
   else await plugin?.unstage?.(handle);
 }

@@ -18,27 +18,26 @@ export class VolumesInUse {
     this.#names = names;
   }
 
-  /** The newest that was seen. */
   get node(): Node | undefined {
     return this.#node;
   }
 
+  /** Of the watch, which may be late but has the last word. */
   observe(node: Node): void {
-    const version = (each: Node | undefined) => Number(each?.metadata.resourceVersion ?? 0);
-    if (version(node) > version(this.#node) || node.metadata.uid !== this.#node?.metadata.uid)
-      this.#node = node;
+    this.#node = node;
   }
 
-  /** A yes is the API's of this moment: the watch may be late. */
+  /** A yes is the API's of this moment. */
   async isAttached(uniqueName: string): Promise<boolean> {
-    if (!this.#shows(uniqueName)) return false;
-    this.observe(await this.#client.get<Node>(nodes, undefined, this.#node?.metadata.name ?? ""));
-    return this.#shows(uniqueName);
-  }
-
-  #shows(uniqueName: string): boolean {
-    const { volumesInUse = [], volumesAttached = [] } = this.#node?.status ?? {};
-    return volumesInUse.includes(uniqueName) && volumesAttached.some(({ name }) => name === uniqueName);
+    const shows = ({ status }: Node) =>
+      status?.volumesInUse?.includes(uniqueName) === true &&
+      status.volumesAttached?.some(({ name }) => name === uniqueName) === true;
+    const node = this.#node;
+    return (
+      node !== undefined &&
+      shows(node) &&
+      shows(await this.#client.get(nodes, undefined, node.metadata.name ?? ""))
+    );
   }
 
   /** Resolves once the API has the present list. */
@@ -53,8 +52,15 @@ export class VolumesInUse {
     const names = this.#names().sort();
     if (names.join() === (this.#node.status?.volumesInUse ?? []).join()) return;
     const [{ name = "" }, status] = [this.#node.metadata, { volumesInUse: names.length > 0 ? names : null }];
-    this.observe(
-      await this.#client.patch<Node>(nodes, undefined, name, "merge", { status }, { subresource: "status" }),
+    const written = await this.#client.patch<Node>(
+      nodes,
+      undefined,
+      name,
+      "merge",
+      { status },
+      { subresource: "status" },
     );
+    if (Number(written.metadata.resourceVersion) > Number(this.#node.metadata.resourceVersion))
+      this.#node = written;
   }
 }

@@ -2,9 +2,10 @@
 import { mkdir, readdir, rm, rmdir, symlink, unlink, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
+import { removeTree } from "#files/remove-tree.ts";
 import { sha256 } from "../layout.ts";
 import type { VolumeLayout } from "../layout.ts";
-import { isMounted } from "../mounts.ts";
+import { isMounted, mountsBelow } from "../mounts.ts";
 import type { Place, VolumeSpec } from "../plugin.ts";
 
 export const csiPluginName = "kubernetes.io/csi";
@@ -78,8 +79,15 @@ export async function removeTarget(layout: VolumeLayout, place: Place): Promise<
   await layout.prune(dirname(link));
 }
 
+/** That of a block volume holds no data, and drivers may leave their notes in it. */
+export async function removeStage(layout: VolumeLayout, path: string): Promise<void> {
+  const isOfBlock = dirname(path) === layout.ofPlugin(csiPluginName, "volumeDevices", "staging");
+  if (isOfBlock && (await mountsBelow(path)).length === 0) await removeTree(path);
+  await removeMountPoint(layout, path);
+}
+
 /** Rejects while something is mounted there or files are in it, whatever the driver has said: they may be somebody's data. */
-export async function removeMountPoint(layout: VolumeLayout, path: string): Promise<void> {
+async function removeMountPoint(layout: VolumeLayout, path: string): Promise<void> {
   if (await isMounted(path)) throw new Error(`${path} is still mounted`);
   await rmdir(path).catch((error: NodeJS.ErrnoException) =>
     error.code === "ENOTDIR" ? unlink(path) : ignoring("ENOENT")(error),

@@ -1,26 +1,25 @@
 /** Volumes of CSI drivers: each step of a volume's life as the call that the kubelet would make, with its words for errors. */
-import type { SecretReference } from "kubernetes-types/core/v1.js";
 import { codeOf, errorText } from "#client/grpc.ts";
 import { csiVolumeName } from "#kinds/core/attachable-volumes.ts";
 import type { VolumeContext } from "../context.ts";
 import { sha256 } from "../layout.ts";
-import { volumeAttachments } from "../objects.ts";
-import type { Pod, VolumeAttachment } from "../objects.ts";
+import type { Pod } from "../objects.ts";
 import { ExpansionRefusal, FinalError } from "../plugin.ts";
 import type { Description, Place, Published, Use, VolumePlugin, VolumeSpec, VolumeUsage } from "../plugin.ts";
 import type { Driver } from "./driver.ts";
 import type { CsiDrivers } from "./drivers.ts";
 import * as files from "./files.ts";
 import type { CsiHandle } from "./files.ts";
+import { attachmentMetadata, readAttachment, secretOf, tokensOf } from "./lookups.ts";
 import {
   lifecycleMode,
   lifecycleObjection,
+  needsAttachment,
   podInfo,
   sourceOf,
   takesFsGroup,
   volumeCapability,
 } from "./requests.ts";
-import type { Settings } from "./requests.ts";
 
 const resourceExhausted = 8;
 
@@ -56,7 +55,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       },
       path: files.targetPathOf(layout, spec, uid),
       // The CSIDriver may come after the pod.
-      needsAttachment: async () => isAttached(spec, await this.#drivers.settings(driver)),
+      needsAttachment: async () => needsAttachment(spec, await this.#drivers.settings(driver)),
       takesContext: settings?.seLinuxMount === true,
     };
   }
@@ -64,7 +63,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
   async isOverLimit(handle: CsiHandle): Promise<boolean> {
     if (!(await this.#drivers.settings(handle.driver))?.nodeAllocatableUpdatePeriodSeconds) return false;
     // The node may read it only once it exists.
-    const attachment = await this.#attachment(handle).catch(() => undefined);
+    const attachment = await readAttachment(this.#context, handle).catch(() => undefined);
     if (attachment?.status?.attachError?.errorCode !== resourceExhausted) return false;
     await this.#drivers.refreshLimit(handle.driver);
     return true;
@@ -98,7 +97,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     await files.prepareStage(handle, stagingTargetPath, spec.isBlock);
     await driver.call("NodeStageVolume", request).catch(async (error: unknown) => {
       if (error instanceof FinalError)
-        await files.removeMountPoint(this.#context.layout, stagingTargetPath).catch(stays(error));
+        await files.removeStage(this.#context.layout, stagingTargetPath).catch(stays(error));
       throw error;
     });
   }
@@ -119,7 +118,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     const volumeContext = { ...source.volumeAttributes, ...(settings?.podInfoOnMount && podInfo(pod, spec)) };
     Object.assign(
       settings?.serviceAccountTokenInSecrets ? secrets : volumeContext,
-      await this.#tokens(pod, settings),
+      await tokensOf(this.#context, pod, settings),
     );
     const request = {
       volumeId: handle.volumeHandle,
@@ -159,7 +158,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       volumeId: handle.volumeHandle,
       stagingTargetPath: handle.stagingPath,
     });
-    await files.removeMountPoint(this.#context.layout, handle.stagingPath!);
+    await files.removeStage(this.#context.layout, handle.stagingPath!);
   }
 
   async expand(use: Use<CsiHandle>, requiredBytes: number): Promise<void> {
@@ -215,6 +214,11 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     };
   }
 
+  async #publishContext({ handle, spec }: Use<CsiHandle>): Promise<Record<string, string>> {
+    const settings = await this.#drivers.settings(handle.driver);
+    return needsAttachment(spec, settings) ? attachmentMetadata(this.#context, handle) : {};
+  }
+
   #driver({ driver }: CsiHandle, failure: string): Driver {
     try {
       return this.#drivers.driver(driver);
@@ -222,58 +226,6 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
       throw new Error(`${this.name}: ${failure}: ${errorText(cause)}`, { cause });
     }
   }
-
-  #attachment({ attachment }: CsiHandle): Promise<VolumeAttachment> {
-    return this.#context.client.get<VolumeAttachment>(volumeAttachments, undefined, attachment);
-  }
-
-  /** What the driver's controller has said when it attached the volume. */
-  async #publishContext({ handle, spec }: Use<CsiHandle>): Promise<Record<string, string>> {
-    if (!isAttached(spec, await this.#drivers.settings(handle.driver))) return {};
-    const { metadata, status } = await this.#attachment(handle).catch((cause: unknown) => {
-      const which = `volume ${handle.volumeHandle} has GET error for volume attachment ${handle.attachment}`;
-      throw new Error(`${which}: ${errorText(cause)}`, { cause });
-    });
-    if (metadata.deletionTimestamp) throw new Error("volume attachment is being deleted");
-    if (!status?.attached)
-      throw new Error(
-        status?.attachError?.message ??
-          `timed out waiting for external-attacher of ${handle.driver} CSI driver to attach volume ${handle.volumeHandle}`,
-      );
-    return status.attachmentMetadata ?? {};
-  }
-
-  async #tokens(pod: Pod, settings: Settings): Promise<Record<string, string>> {
-    if (!settings?.tokenRequests?.length) return {};
-    const tokens = settings.tokenRequests.map(async (request) => [
-      request.audience,
-      await this.#context.token(pod, request),
-    ]);
-    return {
-      "csi.storage.k8s.io/serviceAccount.tokens": JSON.stringify(
-        Object.fromEntries(await Promise.all(tokens)),
-      ),
-    };
-  }
-}
-
-async function secretOf(
-  use: Use,
-  field: string,
-  reference: SecretReference | undefined,
-): Promise<Record<string, string>> {
-  if (!reference) return {};
-  return use.secret(reference).catch((cause: unknown) => {
-    const { namespace = use.pod.metadata.namespace, name } = reference;
-    const why = `failed to find the secret ${name} in the namespace ${namespace} with error: ${errorText(cause)}`;
-    throw new Error(`fetching ${field} ${namespace}/${name} failed: ${files.csiPluginName}: ${why}`, {
-      cause,
-    });
-  });
-}
-
-function isAttached(spec: VolumeSpec, settings: Settings): boolean {
-  return spec.persistent !== undefined && settings?.attachRequired !== false;
 }
 
 /** For `catch`: a driver that says it has failed, and yet has left something, has to be asked to take it back. */

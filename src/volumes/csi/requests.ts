@@ -9,6 +9,11 @@ export function sourceOf({ inline, persistent }: VolumeSpec) {
   return persistent?.volume.spec.csi ?? inline?.csi;
 }
 
+/** A driver without a CSIDriver is taken to need it. */
+export function needsAttachment(spec: VolumeSpec, settings: Settings): boolean {
+  return spec.persistent !== undefined && settings?.attachRequired !== false;
+}
+
 export function volumeCapability({ spec, pod, mountOptions }: Use, can: ReadonlySet<Capability>): object {
   const [wanted = "ReadWriteOnce"] = spec.persistent?.volume.spec.accessModes ?? [];
   const isExact = can.has("SINGLE_NODE_MULTI_WRITER");

@@ -80,24 +80,28 @@ function interfaceOf({ iscsiInterface, initiatorName, iqn }: Source): string {
 
 /** One portal that lets it in is enough. `settings`: of the interface that the volume names. */
 async function logIn(source: Source, settings: string, secret: Record<string, string>): Promise<void> {
-  const iface = interfaceOf(source);
-  if (source.initiatorName) {
-    await iscsiadm("iface", "-I", iface, "-o", "new").catch(ignoringStatus(sessionExists));
-    const given = Array.from(
-      settings.matchAll(/^(iface\.\S+) = (?!<empty>)(.+)$/gm),
-      ([, key = "", value = ""]) => [key, value],
-    );
-    const { "iface.iscsi_ifacename": _, ...copied } = Object.fromEntries(given) as Record<string, string>;
-    for (const [key, value] of Object.entries({ ...copied, "iface.initiatorname": source.initiatorName }))
-      await iscsiadm("iface", "-I", iface, "-o", "update", "-n", key, "-v", value).catch(
-        ignoringStatus(sessionExists),
-      );
-  }
+  if (source.initiatorName)
+    await cloneInterface(source, settings).catch(explained("iscsi: failed to clone iface"));
   const failures: string[] = [];
   for (const portal of portalsOf(source))
     await logInAt(portal, source, secret).catch((error: unknown) => void failures.push(errorText(error)));
   if (failures.length === portalsOf(source).length)
     throw new Error(`failed to get any path for iscsi disk, last err seen:\n${failures.at(-1)}`);
+}
+
+/** One that has a session is as it should be, and can't be changed. */
+async function cloneInterface(source: Source, settings: string): Promise<void> {
+  const iface = interfaceOf(source);
+  await iscsiadm("iface", "-I", iface, "-o", "new").catch(ignoringStatus(sessionExists));
+  const given = Array.from(
+    settings.matchAll(/^(iface\.\S+) = (?!<empty>)(.+)$/gm),
+    ([, key = "", value = ""]) => [key, value],
+  );
+  const { "iface.iscsi_ifacename": _, ...copied } = Object.fromEntries(given) as Record<string, string>;
+  for (const [key, value] of Object.entries({ ...copied, "iface.initiatorname": source.initiatorName! }))
+    await iscsiadm("iface", "-I", iface, "-o", "update", "-n", key, "-v", value).catch(
+      ignoringStatus(sessionExists),
+    );
 }
 
 async function logInAt(portal: string, source: Source, secret: Record<string, string>): Promise<void> {

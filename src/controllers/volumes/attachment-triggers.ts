@@ -1,0 +1,96 @@
+/** What of a Node matters to attaching, and which changes have which nodes looked at. */
+import { on, self } from "../controller.ts";
+import type { Trigger, View } from "../controller.ts";
+import { equal } from "../equality.ts";
+import {
+  csiDrivers,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  volumeAttachments,
+} from "../kubernetes.ts";
+import type { Node, Pod, VolumeAttachment } from "../kubernetes.ts";
+import { isPodFinished } from "../pod.ts";
+import { mayNeedAttachment } from "./attachment-wishes.ts";
+import { claimsOfPod } from "./pod-claims.ts";
+
+export const managedAnnotation = "volumes.kubernetes.io/controller-managed-attach-detach";
+export const csiPrefix = "kubernetes.io/csi/";
+
+export const attachmentTriggers: readonly Trigger[] = [
+  on(nodes, self, nodeMatters),
+  on(nodes, nodesWaitingForDisks, (node, old) => !equal(disksOf(node), disksOf(old))),
+  on(pods, nodeOfPod, podMatters),
+  on(
+    persistentVolumeClaims,
+    ({ metadata }, view) => nodesUsing(view, metadata),
+    (claim, old) => claim?.spec.volumeName !== old?.spec.volumeName,
+  ),
+  on(
+    persistentVolumes,
+    ({ spec }, view) => nodesUsing(view, spec.claimRef),
+    (volume, old) => volume?.spec.claimRef?.uid !== old?.spec.claimRef?.uid,
+  ),
+  on(
+    csiDrivers,
+    (_, view) => view.list(nodes).flatMap(self),
+    (driver, old) => driver?.spec.attachRequired !== old?.spec.attachRequired,
+  ),
+  on(volumeAttachments, nodesOfAttachment),
+];
+
+export function attachedTo(node: Node | undefined): string[] {
+  return (node?.status.volumesAttached ?? []).map(({ name }) => name);
+}
+
+/** Those that are no CSI driver's. */
+export function disksOf(node: Node | undefined): string[] {
+  return attachedTo(node).filter((name) => !name.startsWith(csiPrefix));
+}
+
+export function isReady({ status }: Node): boolean {
+  return status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
+}
+
+function nodeMatters(node: Node | undefined, old: Node | undefined): boolean {
+  const facts = (each: Node) => [
+    each.status.volumesInUse,
+    each.status.volumesAttached,
+    each.spec.taints,
+    isReady(each),
+    each.metadata.annotations?.[managedAnnotation],
+  ];
+  return node === undefined || old === undefined || !equal(facts(node), facts(old));
+}
+
+function podMatters(pod: Pod | undefined, old: Pod | undefined): boolean {
+  if (pod === undefined || old === undefined) return true;
+  return (
+    pod.spec.nodeName !== old.spec.nodeName ||
+    isPodFinished(pod) !== isPodFinished(old) ||
+    pod.metadata.uid !== old.metadata.uid
+  );
+}
+
+function nodeOfPod(pod: Pod): string[] {
+  return pod.spec.nodeName !== undefined && mayNeedAttachment(pod) ? [pod.spec.nodeName] : [];
+}
+
+function nodesWaitingForDisks(node: Node, view: View): string[] {
+  return disksOf(node).length === 0 ? [] : view.list(nodes).flatMap(self);
+}
+
+/** Its node, and the nodes where pods wait for the volume to leave it. */
+function* nodesOfAttachment({ spec }: VolumeAttachment, view: View): Iterable<string> {
+  yield spec.nodeName;
+  const volume = view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? "");
+  yield* nodesUsing(view, volume?.spec.claimRef);
+}
+
+function* nodesUsing(view: View, claim: { namespace?: string; name?: string } | undefined): Iterable<string> {
+  if (claim?.name === undefined) return;
+  for (const pod of view.list(pods, claim.namespace))
+    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claim.name))
+      yield pod.spec.nodeName;
+}

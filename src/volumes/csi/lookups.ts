@@ -1,0 +1,61 @@
+/** What a driver is told that has to be fetched from the API first. Nothing of it is kept. Errors are upstream's. */
+import type { SecretReference } from "kubernetes-types/core/v1.js";
+import { setMember } from "#base/member.ts";
+import { errorText } from "#client/grpc.ts";
+import type { VolumeContext } from "../context.ts";
+import { volumeAttachments } from "../objects.ts";
+import type { Pod, VolumeAttachment } from "../objects.ts";
+import type { Use } from "../plugin.ts";
+import { csiPluginName } from "./files.ts";
+import type { CsiHandle } from "./files.ts";
+import type { Settings } from "./requests.ts";
+
+export function readAttachment(
+  { client }: VolumeContext,
+  { attachment }: CsiHandle,
+): Promise<VolumeAttachment> {
+  return client.get(volumeAttachments, undefined, attachment);
+}
+
+/** What the driver's controller has said when it attached the volume. Rejects unless it is attached. */
+export async function attachmentMetadata(
+  context: VolumeContext,
+  handle: CsiHandle,
+): Promise<Record<string, string>> {
+  const { driver, volumeHandle, attachment } = handle;
+  const { metadata, status } = await readAttachment(context, handle).catch((cause: unknown) => {
+    const which = `volume ${volumeHandle} has GET error for volume attachment ${attachment}`;
+    throw new Error(`${which}: ${errorText(cause)}`, { cause });
+  });
+  if (metadata.deletionTimestamp) throw new Error("volume attachment is being deleted");
+  if (status?.attached) return status.attachmentMetadata ?? {};
+  const silence = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume ${volumeHandle}`;
+  throw new Error(status?.attachError?.message ?? silence);
+}
+
+export async function secretOf(
+  use: Use,
+  field: string,
+  reference: SecretReference | undefined,
+): Promise<Record<string, string>> {
+  if (!reference) return {};
+  return use.secret(reference).catch((cause: unknown) => {
+    const { namespace = use.pod.metadata.namespace, name } = reference;
+    const why = `failed to find the secret ${name} in the namespace ${namespace} with error: ${errorText(cause)}`;
+    throw new Error(`fetching ${field} ${namespace}/${name} failed: ${csiPluginName}: ${why}`, {
+      cause,
+    });
+  });
+}
+
+export async function tokensOf(
+  context: VolumeContext,
+  pod: Pod,
+  settings: Settings,
+): Promise<Record<string, string>> {
+  if (!settings?.tokenRequests?.length) return {};
+  const tokens: Record<string, object> = {};
+  for (const request of settings.tokenRequests)
+    setMember(tokens, request.audience, await context.token(pod, request));
+  return { "csi.storage.k8s.io/serviceAccount.tokens": JSON.stringify(tokens) };
+}
