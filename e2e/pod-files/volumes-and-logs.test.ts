@@ -344,6 +344,8 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     assert.match(await browse(""), /<a href="containers\/">containers\/<\/a>/);
     assert.match(await browse(link), /stdout F a.b\n$/);
     await remove(created);
-    for (const directory of ["pods", "containers/"]) assert.doesNotMatch(await browse(directory), /talker/);
+    // The API removes a pod that has ended without waiting for its node.
+    for (const directory of ["pods", "containers/"])
+      await waitFor("the logs have gone", async () => !(await browse(directory)).includes("talker"));
   });
 });
