@@ -44,13 +44,13 @@ const usual = [
   "takeover",
   "upgrade",
 ];
-const all = [...usual, "addresses", "agent", "survival", "busy", "install"];
+const all = [...usual, "ingress", "addresses", "agent", "survival", "busy", "install"];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
-const onOwnHost = ["idle", "upgrade", "addresses", "agent", "survival", "busy", "install"];
+const onOwnHost = ["ingress", "idle", "upgrade", "addresses", "agent", "survival", "busy", "install"];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {

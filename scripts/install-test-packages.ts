@@ -10,6 +10,7 @@ import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
 import { bringEarlierCommits } from "../e2e/upgrade/releases.ts";
 import { clients, commandLines, objectStorage } from "./clients.ts";
 import { bringContainerd2, ociRuntimes } from "./newer-runtimes.ts";
+import { bringIngressPrograms, hasIngressPrograms } from "./ingress-programs.ts";
 import { canHavePrograms } from "./programs.ts";
 import type { Programs } from "./programs.ts";
 import { registryCache } from "./registry-program.ts";
@@ -41,6 +42,11 @@ if (process.getuid?.() === 0 && presentProgram(registryCache) === undefined) {
   console.log("downloading docker-registry (5 MB) ...");
   mkdirSync(registryCache, { recursive: true });
   await downloadProgram(registryCache);
+}
+
+if (process.getuid?.() === 0 && !hasIngressPrograms()) {
+  console.log("downloading nginx, pebble and h2load (6 MB) ...");
+  await bringIngressPrograms();
 }
 
 bring(commandLines, "kubectl and Helm (30 MB)");

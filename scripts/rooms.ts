@@ -23,5 +23,7 @@ export const pureFolders: readonly string[] = [
   "agent/plan",
   "storage/plan",
   "hardware/plan",
+  "ingress/config",
+  "ingress/plan",
   "undo/plan",
 ];

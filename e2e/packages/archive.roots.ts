@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { version } from "#base/version.ts";
 import { cniPlugins } from "#client/host-paths.ts";
 import { sha256OfFile } from "#release/download.ts";
-import { must, root as checkout, run } from "../harness.ts";
+import { must, root as checkout, run, waitFor } from "../harness.ts";
 import { builtPackage, nextVersion } from "./built.test-suite.ts";
 import { bootCleanRoots } from "./clean-root.test-suite.ts";
 import type { CleanRoot } from "./clean-root.test-suite.ts";
@@ -38,6 +38,9 @@ test("two machines with nothing but the archive form a cluster, with a registry"
   const places = await first.must("trivet kubectl get pods -o jsonpath='{..nodeName}'");
   assert.deepEqual(new Set(places.split(" ")), new Set([first.name, second.name]));
   await first.must("trivet enable registry && trivet registry list && trivet registry gc");
+  await first.must("trivet enable ingress && trivet kubectl create ingress demo --rule '/*=trivet-demo:80'");
+  const ask = `exec 3<>/dev/tcp/127.0.0.1/80 && printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3 && cat <&3`;
+  await waitFor("the demo behind the other's proxy", async () => (await second.must(ask)).includes("200 OK"));
 });
 
 test("another build of the archive, with another umask, has the same bytes", async () => {

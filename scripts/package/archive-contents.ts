@@ -10,12 +10,17 @@ export const suite = "bookworm";
 export const places = ["bin", "fallback", "cni", "libexec"] as const;
 
 export interface Content extends Partial<Record<(typeof places)[number], string[]>> {
+  /** Files and directories of TREE/runtime/nginx, which has Debian's layout and libraries of its own. TRIPLET is the architecture's. */
+  nginx?: string[];
   license: string;
   /** The package that has its copyright file, if that is another. */
   copyrightIn?: string;
 }
 
 const gccLibrary = { license: "GPL-3.0-or-later WITH GCC-exception-3.1", copyrightIn: "gcc-12-base" };
+
+const nginxModule = { license: "BSD-2-Clause", nginx: ["usr/lib/nginx/modules"] };
+const luaScripts = { license: "BSD-2-Clause", nginx: ["usr/share/lua/5.1"] };
 
 /** By package. Of libraries, those are taken that a program needs. */
 export const contents: Record<string, Content> = {
@@ -40,6 +45,18 @@ export const contents: Record<string, Content> = {
   },
   findutils: { license: "GPL-3.0-or-later", fallback: ["usr/bin/find"] },
   hostname: { license: "GPL-2.0-only", fallback: ["bin/hostname"] },
+
+  nginx: { license: "BSD-2-Clause", nginx: ["usr/sbin/nginx"] },
+  "libnginx-mod-http-lua": nginxModule,
+  "libnginx-mod-http-ndk": { ...nginxModule, license: "BSD-3-Clause" },
+  "libnginx-mod-stream": nginxModule,
+  "libnginx-mod-stream-js": nginxModule,
+  "lua-cjson": { license: "MIT", nginx: ["usr/lib/TRIPLET/lua/5.1/cjson.so"] },
+  "lua-resty-core": luaScripts,
+  "lua-resty-lrucache": luaScripts,
+  "libluajit2-5.1-2": { license: "MIT" },
+  libpcre3: { license: "BSD-3-Clause" },
+  libssl3: { license: "Apache-2.0" },
 
   libatomic1: gccLibrary,
   libblkid1: { license: "LGPL-2.1-or-later" },

@@ -16,9 +16,10 @@ export interface LinkerOptions {
   glibcMin: string;
 }
 
-const ofGlibc = /^(ld-linux|lib(c|m|dl|pthread|rt|resolv)\.so)/;
-/** These need a later glibc than all else, and are loaded only where the host has none. */
-const rarelyLoaded = /^lib(stdc\+\+|gcc_s)\./;
+/** libcrypt has left glibc, but Debian's needs a later one than the archive is for. */
+const ofGlibc = /^(ld-linux|lib(c|crypt|m|dl|pthread|rt|resolv)\.so)/;
+/** These need a later glibc than all else, and are loaded only where the host has none, or has that glibc. */
+const rarelyLoaded = /^(lib(stdc\+\+|gcc_s)|ngx_stream_js_module)\./;
 
 /** `from` may be `to`. `searchPath` is by default the way to the carried libraries alone. */
 export async function layProgram(

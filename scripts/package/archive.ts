@@ -1,12 +1,13 @@
 /** The archive for machines without a package manager or network: the release tree, `runtime/`, and its own installer. */
 import { hash } from "node:crypto";
-import { readdirSync, readFileSync, realpathSync } from "node:fs";
+import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { manifestName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
 import { contents, iptablesNames, places, suite } from "./archive-contents.ts";
 import type { Content } from "./archive-contents.ts";
 import { layLibrary, layProgram } from "./archive-linker.ts";
+import type { LinkerOptions } from "./archive-linker.ts";
 import type { Build, Component, Target } from "./build.ts";
 import { debianPackage } from "./debian-packages.ts";
 import { filesBelow, put, share } from "./files.ts";
@@ -108,4 +109,24 @@ async function layRuntime(
       }
   for (const name of readdirSync(xtables))
     await layLibrary(linker, join(xtables, name), join(libDir, "xtables", name));
+  await layNginx(linker, packages, join(tree, "runtime/nginx"), triplet);
+}
+
+/** A node copies this tree to where the proxy's user can reach it, and names its libraries in the environment. */
+export async function layNginx(
+  linker: LinkerOptions,
+  packages: Downloads["packages"],
+  tree: string,
+  triplet: string,
+): Promise<void> {
+  const own = { ...linker, libDir: join(tree, "usr/lib", triplet) };
+  for (const { content, directory } of packages)
+    for (const named of content.nginx ?? []) {
+      const path = named.replace("TRIPLET", triplet);
+      const isDirectory = statSync(join(directory, path)).isDirectory();
+      for (const file of isDirectory
+        ? filesBelow(join(directory, path)).map((each) => join(path, each))
+        : [path])
+        await layLibrary(own, join(directory, file), join(tree, file));
+    }
 }

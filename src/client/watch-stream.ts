@@ -14,7 +14,10 @@ export async function* decodeWatch(body: Uint8Array | AsyncIterable<Uint8Array>)
   }
 }
 
-async function* lines(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<string> {
+/** Leaves out empty ones. */
+export async function* lines(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = "";
   for await (const chunk of chunks) {

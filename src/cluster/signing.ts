@@ -76,10 +76,13 @@ export async function holdsKeyOf(requestPem: string, certificatePem: string): Pr
   return own.equals(Buffer.from(parsed.publicKey.rawData)) && parsed.verify();
 }
 
-/** A new key and a PKCS#10 request for it. */
-export async function createRequest(commonName: string): Promise<{ key: string; request: string }> {
+/** A new key and a PKCS#10 request for it. With DNS names, the common name may be empty. */
+export async function createRequest(
+  commonName: string,
+  dnsNames: readonly string[] = [],
+): Promise<{ key: string; request: string }> {
   const keys = await newKeys();
-  return { key: await exportKey(keys.privateKey), request: await requestFor(commonName, keys) };
+  return { key: await exportKey(keys.privateKey), request: await requestFor(commonName, keys, dnsNames) };
 }
 
 /** A PKCS#10 request for a key that is in use: its certificate alone is to be replaced. */
@@ -142,9 +145,15 @@ function parseRequest(pem: string): x509.Pkcs10CertificateRequest {
   }
 }
 
-async function requestFor(commonName: string, keys: webcrypto.CryptoKeyPair): Promise<string> {
+async function requestFor(
+  commonName: string,
+  keys: webcrypto.CryptoKeyPair,
+  dnsNames: readonly string[] = [],
+): Promise<string> {
+  const names = dnsNames.map((value) => ({ type: "dns" as const, value }));
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    name: [{ CN: [commonName] }],
+    name: commonName === "" ? [] : [{ CN: [commonName] }],
+    extensions: names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : [],
     keys,
     signingAlgorithm: algorithm,
   });

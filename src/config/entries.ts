@@ -51,6 +51,7 @@ export const builtInAddons = [
   "fencing",
   "image-collection",
   "image-sharing",
+  "ingress",
   "loadbalancer",
   "metrics",
   "rebalance",

@@ -1,4 +1,5 @@
 /** Composes the add-ons: the list of them, and what each control-plane node runs to switch them. */
+import type { Addon } from "#addons/addon.ts";
 import { dashboardAddon } from "#addons/dashboard.ts";
 import { fencingAddon } from "#addons/fencing.ts";
 import { AddonHost } from "#addons/host.ts";
@@ -37,10 +38,12 @@ export function startAddons(options: {
   client: ApiClient;
   apiUrl: string;
   registry?: NodeRegistry;
+  ingress?: Addon;
   logger: Logger;
 }): AddonHost {
-  const { api, client, logger, registry } = options;
-  const catalogue = [...sameOnAllNodes, ...(registry ? [registry.addon] : [])];
+  const { api, client, logger, registry, ingress } = options;
+  const catalogue = [...sameOnAllNodes, ...(ingress ? [ingress] : []), ...(registry ? [registry.addon] : [])];
+  catalogue.sort((a, b) => (a.name < b.name ? -1 : 1));
   if (registry) api.addRoute(registry.route);
   const host = new AddonHost({
     catalogue,

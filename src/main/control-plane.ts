@@ -45,6 +45,7 @@ import { writeKubeconfig } from "./kubeconfig.ts";
 import { clientOver, componentMetrics, pageOf } from "./metrics.ts";
 import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
+import { nodeIngress } from "./ingress.ts";
 import { nodeRegistry } from "./registry.ts";
 import { apiChain, renewNode } from "./renewal.ts";
 import type { NodeRenewalOptions, PresentPki } from "./renewal.ts";
@@ -156,6 +157,12 @@ export async function startControlPlane(
       client: as(masters),
       apiUrl,
       registry,
+      ingress: nodeIngress(
+        identity,
+        nodePortsOf(identity),
+        replica.backend,
+        options.apiOnly ? undefined : paths.ingress,
+      ),
       logger,
     });
     serving.addons = addons;

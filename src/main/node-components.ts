@@ -26,6 +26,7 @@ import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
 import { clientOver, componentMetrics, meterCertificate, pageOf } from "./metrics.ts";
 import type { NodePaths } from "./paths.ts";
+import { followIngress } from "./ingress.ts";
 import { followRegistry } from "./registry.ts";
 import type { Running } from "./serve.ts";
 import { nodeStorage } from "./storage.ts";
@@ -159,6 +160,17 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   });
   if (settings.cni === "none") dns.moveTo(dnsServiceIP);
   const registry = followRegistry(options, agent.services, network);
+  const ingress = followIngress(
+    {
+      nodeName: identity.name,
+      dir: paths.ingress,
+      client: systemClient,
+      transport: options.system.transport,
+      machines: options.machines,
+      logger,
+    },
+    agent.services,
+  );
   const balancer = followBalancer(options, systemClient, agent.services, network.ready);
   const demo = ensureDemoImage(containerd.socket);
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
@@ -174,6 +186,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       await dns.close();
       await agent.close();
       await registry.close();
+      await ingress.close();
       await network.close();
       await containerd.close();
     },

@@ -13,6 +13,7 @@ export interface NodePaths {
   containerdSocket: string;
   sharedImages: string;
   storage: string;
+  ingress: string;
   cniConf: string;
   cniData: string;
   /** Is there where a plugin of somebody else connects the pods. */
@@ -34,6 +35,7 @@ export function nodePaths(dataDir: string): NodePaths {
     containerdSocket: join(dataDir, "containerd", "c.sock"),
     sharedImages: join(dataDir, "shared-images"),
     storage: join(dataDir, "storage"),
+    ingress: join(dataDir, "ingress"),
     cniConf: join(dataDir, "cni", "net.d"),
     cniData: join(dataDir, "cni", "data"),
     lentPlugins: join(dataDir, "cni", "lent-plugins"),

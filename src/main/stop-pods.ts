@@ -18,6 +18,7 @@ import { attempt } from "#cli/progress.ts";
 import { detachMountsBelow } from "#files/host-mounts.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
 import { detachVolumes } from "#volumes/remains.ts";
+import { stopProxy } from "#ingress/node/processes.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import { createLogger } from "./logger.ts";
 import type { NodePaths } from "./paths.ts";
@@ -36,6 +37,7 @@ export async function stopPods(
 ): Promise<void> {
   const paths = nodePaths(dataDir);
   await standDown(dataDir, report);
+  await attempt("ending the ingress proxy", report, () => stopProxy(paths.ingress));
   if (findShims(paths.containerdSocket).length > 0)
     await stopInOrder(paths, manner === "graceful", report).catch((error: unknown) =>
       report(`pods are ended by force: ${errorText(error)}`),

@@ -51,6 +51,8 @@ await Promise.all([
   import("#network/foreign/start.ts"),
   import("#balancer/start.ts"),
   import("#balancer/api-bearer.ts"),
+  import("#ingress/control/controller.ts"),
+  import("#ingress/node/keeper.ts"),
   import("./query.ts"),
   import("./release-facts.ts"),
   import("#store/stored-format.ts"),

@@ -1,0 +1,91 @@
+/** The add-on `ingress` in a lab of a control-plane node and a worker, asked from outside with curl and openssl. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { masterIn } from "#ingress/node/processes.ts";
+import { giveNginxTo } from "../scripts/ingress-programs.ts";
+import { must, run, skipUnlessLong, waitFor } from "./harness.ts";
+import { skipUnlessNginx } from "./ingress/stage.ts";
+import { TestLab } from "./lab.ts";
+
+async function statusAt(address: string, scheme = "http"): Promise<string> {
+  const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
+  return (await run("curl", [...flags, "--connect-to", `::${address}:`, `${scheme}://demo.test/`])).stdout;
+}
+
+test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx }, async (context) => {
+  const lab = await TestLab.up(1, 1);
+  context.after(() => TestLab.down());
+  const { kubectl, nodes } = lab;
+  const [first, worker] = [nodes[0]!, nodes[1]!];
+  const dirs = nodes.map(({ dataDir }) => join(dataDir, "ingress"));
+  const trivet = async (node: string, ...args: string[]): Promise<void> => {
+    const { code, stdout, stderr } = await lab.exec(node, ...args);
+    assert.equal(code, 0, stdout + stderr);
+  };
+  const published = (): Promise<string> =>
+    kubectl.ok(["get", "ingress", "demo", "-ojsonpath={.status.loadBalancer.ingress[*].ip}"]);
+  const served = (address: string): Promise<true> =>
+    waitFor(`the demo at ${address}`, async () => (await statusAt(address)) === "200/1.1");
+
+  await context.test("without nginx or a mirror, enable says so and changes nothing", async () => {
+    if (existsSync("/usr/lib/nginx/modules/ngx_stream_js_module.so")) return;
+    const { code, stderr } = await lab.exec(first.name, "enable", "ingress");
+    assert.notEqual(code, 0);
+    assert.match(stderr, /nginx is missing and can't be downloaded/);
+    assert.doesNotMatch(await kubectl.ok(["get", "crd", "-oname"]), /gateway/);
+  });
+
+  await context.test("a pod answers under its name on each node, with TLS and HTTP/2", async () => {
+    for (const dir of dirs) giveNginxTo(dir);
+    await trivet(first.name, "demo");
+    await trivet(first.name, "enable", "ingress");
+    await kubectl.ok(["create", "ingress", "demo", "--rule=demo.test/*=trivet-demo:80"]);
+    for (const { address } of nodes) await served(address);
+    await waitFor("both addresses", async () => (await published()) === `${first.address} ${worker.address}`);
+    assert.equal(await statusAt(worker.address, "https"), "200/2");
+    const shown = await must("openssl", [
+      "s_client",
+      "-connect",
+      `${worker.address}:443`,
+      "-servername",
+      "demo.test",
+    ]);
+    assert.match(shown, /Trivet ingress placeholder/);
+    assert.match(await kubectl.ok(["get", "gatewayclass"]), /trivet +trivet.dev\/ingress +True/);
+  });
+
+  await context.test("no request fails while a node's process dies and comes back", async () => {
+    const master = masterIn(dirs[1]!);
+    const statuses = new Set<string>();
+    let isBack = false;
+    const restart = lab.do("kill", "--keep-pods", worker.name).then(() => lab.do("start", worker.name));
+    void restart.finally(() => (isBack = true));
+    while (!isBack) statuses.add(await statusAt(worker.address));
+    await restart;
+    assert.deepEqual([...statuses], ["200/1.1"]);
+    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect=true"]);
+    await waitFor("the change", async () => (await statusAt(worker.address)) === "308/1.1");
+    assert.equal(masterIn(dirs[1]!), master);
+    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect-"]);
+  });
+
+  await context.test("as a LoadBalancer, its Service gives it an address of the pool", async () => {
+    const address = first.address.replace(/\d+$/, "200");
+    await trivet(first.name, "enable", "loadbalancer", `${address}-${address}`);
+    const patch = '{"spec":{"type":"LoadBalancer","externalTrafficPolicy":"Local"}}';
+    await kubectl.ok(["-nkube-system", "patch", "service", "trivet-ingress", "-p", patch]);
+    await waitFor("the pool's address", async () => (await published()) === address);
+    await served(address);
+  });
+
+  await context.test("reset and disable end the proxies", async () => {
+    await trivet(worker.name, "reset", "--yes");
+    assert.equal(await statusAt(worker.address), "000/0");
+    await trivet(first.name, "disable", "ingress");
+    await waitFor("the proxy's end", () => !existsSync(dirs[0]!));
+    assert.equal(await statusAt(first.address), "000/0");
+    assert.equal(await published(), "");
+  });
+});

@@ -1,0 +1,42 @@
+/** The add-on `ingress` with the real nginx, on one stage without containers. `ingress-cluster.test.ts` has it on nodes. */
+import { test } from "node:test";
+import { readTail } from "#client/file-tail.ts";
+import { expectAnswers, startPod } from "./ingress/clients.ts";
+import { gatewayScenarios } from "./ingress/gateways.ts";
+import { httpRouteScenarios } from "./ingress/http-routes.ts";
+import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
+import { lifeScenarios } from "./ingress/life.ts";
+import { otherRouteScenarios } from "./ingress/other-routes.ts";
+import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts";
+
+const scenarios = {
+  ...ingressScenarios,
+  ...gatewayScenarios,
+  ...httpRouteScenarios,
+  ...otherRouteScenarios,
+  ...lifeScenarios,
+};
+
+test("the ingress", { skip: skipUnlessNginx }, async (context) => {
+  const stage = await startStage();
+  context.after(() => stage.close());
+  await stage.enable();
+  const pods = { v1: await startPod("v1"), v2: await startPod("v2"), v3: await startPod("v3") };
+  await stage.apply(
+    named("Namespace", "other"),
+    ...Object.entries(pods).flatMap(([name, { port }]) => service(name, [port])),
+  );
+  let count = 0;
+  for (const [name, scenario] of Object.entries(scenarios))
+    await context.test(name, async (own) => {
+      own.after(stage.mark());
+      // Once this is served, the last scenario's routes are not.
+      const host = `scenario-${++count}.test`;
+      await stage.apply(ingress("begin", [`${host}/begin=v3`]));
+      await expectAnswers([`${host}/begin`, "v3"], ["/", 404]);
+      await scenario(stage, pods).catch((error: unknown) => {
+        own.diagnostic(readTail(`${stage.dir}/nginx.log`, 600));
+        throw error;
+      });
+    });
+});

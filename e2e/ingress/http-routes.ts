@@ -1,0 +1,243 @@
+/** What HTTPRoutes do with requests. The names are those of the conformance suite's scenarios. */
+import assert from "node:assert/strict";
+import { ask, eventually, expectAnswers, startPod, tally } from "./clients.ts";
+import type { Case } from "./clients.ts";
+import { backend, filter, gateway, route, rule } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { service } from "./stage.ts";
+
+function when(to: string, ...matches: object[]): object {
+  return { matches, backendRefs: [backend(to)] };
+}
+
+function pairs(values: Record<string, string>): object[] {
+  return Object.entries(values).map(([name, value]) => ({ name, value }));
+}
+
+function newPrefix(replacePrefixMatch: string): object {
+  return { path: { type: "ReplacePrefixMatch", replacePrefixMatch } };
+}
+
+export const httpRouteScenarios: Scenarios = {
+  async "HTTPRouteMatching, PathMatchOrder, HeaderMatching, QueryParamMatching, MethodMatching, MatchingAcrossRoutes"(
+    stage,
+  ) {
+    await stage.apply(
+      gateway("gw"),
+      route("a", [
+        when("v1", { path: { value: "/match" } }),
+        when("v2", { path: { type: "Exact", value: "/match/exact" } }, { path: { value: "/match/prefix/" } }),
+        when(
+          "v3",
+          { path: { value: "/match/exact" } },
+          { path: { type: "RegularExpression", value: "/n/[0-9]+" } },
+        ),
+        when("v1", { headers: pairs({ Version: "two" }) }, { queryParams: pairs({ animal: "whale" }) }),
+        when("v2", { headers: pairs({ version: "two", color: "orange" }) }),
+        when(
+          "v3",
+          { method: "PATCH" },
+          { headers: [{ type: "RegularExpression", name: "x_id", value: "a+" }] },
+        ),
+      ]),
+      route("b", [
+        when("v3", { path: { value: "/match" } }),
+        when("v2", { path: { value: "/match" }, method: "PUT" }),
+      ]),
+    );
+    await expectAnswers(
+      ["/match/", "v1"],
+      ["/match", "v2", { method: "PUT" }],
+      ["/matches", 404],
+      ["/match/exact", "v2"],
+      ["/match/exact/more", "v3"],
+      ["/match/prefix", "v2"],
+      ["/n/12", "v3"],
+      ["/n/12x", 404],
+      ["/", "v1", { headers: { version: "two" } }],
+      ["/", "v2", { headers: { version: "two", color: "orange" } }],
+      ["/", "v3", { method: "PATCH", headers: { version: "two", color: "orange" } }],
+      ["/", "v3", { headers: { x_id: "aa" } }],
+      ["/?animal=whale&animal=dolphin", "v1"],
+      ["/?ANIMAL=whale", 404],
+    );
+  },
+
+  async "HTTPRouteRequestHeaderModifier, ResponseHeaderModifier, and those of a backend"(stage) {
+    const changes = {
+      set: pairs({ "X-Set": "$host;}", "Content-Length": "1" }),
+      add: pairs({ "X-Add": "new" }),
+      remove: ["x-GONE"],
+    };
+    const own = filter("RequestHeaderModifier", { set: pairs({ "X-Forwarded-Proto": "https" }) });
+    const filters = [filter("RequestHeaderModifier", changes), filter("ResponseHeaderModifier", changes)];
+    await stage.apply(
+      gateway("gw"),
+      route("r", [{ filters, backendRefs: [backend("v1", { filters: [own] })] }]),
+    );
+    const changed = { "x-set": "$host;}", "x-add": "old,new", "x-gone": undefined };
+    await expectAnswers([
+      "/?set=x-set:old&set=x-add:old&set=x-gone:old",
+      { headers: { ...changed, "x-forwarded-proto": "https" }, got: changed },
+      { headers: { "x-set": "old", "x-add": "old", "x-gone": "old" } },
+    ]);
+  },
+
+  async "HTTPRouteRedirectHostAndStatus, Path, Port, Scheme, and RewriteHost, RewritePath"(stage) {
+    const redirect = (path: string, to: object) =>
+      rule(path, undefined, { filters: [filter("RequestRedirect", to)] });
+    const rewrite = (path: string, to: object) => rule(path, "v1", { filters: [filter("URLRewrite", to)] });
+    const full = { path: { type: "ReplaceFullPath", replaceFullPath: "/full" } };
+    await stage.apply(
+      gateway("gw", { http: {}, high: { port: 8080 } }),
+      route("r", [
+        redirect("/host", { hostname: "example.org", statusCode: 301 }),
+        redirect("/scheme", { scheme: "https", statusCode: 308 }),
+        redirect("/port", { port: 8083 }),
+        redirect("/from", newPrefix("/to")),
+        redirect("/all", full),
+        rewrite("/strip/", newPrefix("/")),
+        rewrite("/prefix", { hostname: "one.test", ...newPrefix("/new") }),
+        rewrite("/whole", full),
+      ]),
+    );
+    const leads = (url: string, status: number, location: string): Case => [
+      url,
+      { status, got: { location } },
+    ];
+    await expectAnswers(
+      leads("/host?q", 301, "http://example.org/host?q"),
+      leads("a.test:8080/host", 301, "http://example.org:8080/host"),
+      leads("a.test:8080/scheme", 308, "https://a.test/scheme"),
+      leads("/port", 302, "http://any.test:8083/port"),
+      leads("/from/a%20b%0d%0a?q", 302, "http://any.test/to/a%20b%0D%0A?q"),
+      leads("/all/x", 302, "http://any.test/full"),
+      ["/strip", { url: "/" }],
+      ["/strip/three%0d%0a", { url: "/three%0D%0A" }],
+      ["/prefix/two?q", { url: "/new/two?q", headers: { host: "one.test" } }],
+      ["/whole/one", { url: "/full" }],
+    );
+  },
+
+  async "HTTPRouteWeight, and sessions across weighted backends"(stage) {
+    const backendRefs = [
+      backend("v1", { weight: 70 }),
+      backend("v2", { weight: 30 }),
+      backend("v3", { weight: 0 }),
+    ];
+    const sessionPersistence = {
+      sessionName: "s",
+      absoluteTimeout: "1h",
+      cookieConfig: { lifetimeType: "Permanent" },
+    };
+    await stage.apply(
+      gateway("gw"),
+      route("r", [{ backendRefs }, rule("/s", undefined, { backendRefs, sessionPersistence })]),
+    );
+    await expectAnswers(["/", 200]);
+    const { v1 = 0, v2 = 0 } = await tally("/", 300);
+    // Six standard deviations.
+    assert.ok(v1 + v2 === 300 && Math.abs(v1 - 210) < 48, `${v1} and ${v2}`);
+    const { pod = "", got } = await ask("/s");
+    const [cookie = ""] = got["set-cookie"] ?? [];
+    assert.match(cookie, /^s=.*Max-Age=3600/);
+    assert.deepEqual(await tally("/s", 30, { headers: { cookie: cookie.split(";")[0] } }), { [pod]: 30 });
+  },
+
+  async "HTTPRouteRequestMirror, MultipleMirrors, PercentageMirror"(stage, pods) {
+    const mirror = (name: string, more = {}) =>
+      filter("RequestMirror", { backendRef: backend(name), ...more });
+    const marked = filter("RequestHeaderModifier", { set: pairs({ "x-mark": "1" }) });
+    await stage.apply(
+      gateway("gw"),
+      route("r", [
+        rule("/both", "v1", { filters: [marked, mirror("v2"), mirror("v3")] }),
+        rule("/never", "v1", { filters: [mirror("v2", { percent: 0 })] }),
+      ]),
+    );
+    await expectAnswers(
+      ["/never", "v1"],
+      ["/both?q", { pod: "v1", bodyBytes: 100_000 }, { method: "POST", body: Buffer.alloc(100_000) }],
+    );
+    for (const { heard } of [pods.v2, pods.v3])
+      await eventually(["POST", "/both?q", 100_000, "1"], () => {
+        const last = heard.at(-1);
+        return [last?.method, last?.url, last?.bodyBytes, last?.headers["x-mark"]];
+      });
+    assert.ok(!pods.v2.heard.some(({ url }) => url === "/never"));
+  },
+
+  async "HTTPRouteRetry, TimeoutRequest, TimeoutBackendRequest"(stage, pods) {
+    await stage.apply(
+      gateway("gw"),
+      route("r", [
+        rule("/retry", "v1", {
+          retry: { codes: [500, 429], attempts: 3, backoff: "20ms" },
+          timeouts: { request: "0s" },
+        }),
+        rule("/request", "v1", { timeouts: { request: "200ms" } }),
+        rule("/attempt", "v2", { timeouts: { backendRequest: "200ms" }, retry: { attempts: 1 } }),
+      ]),
+    );
+    await expectAnswers(["/retry", 200]);
+    const startedMs = performance.now();
+    const { status, bodyBytes, method } = await ask("/retry?fail=500&times=3", {
+      method: "POST",
+      body: "abc",
+    });
+    assert.deepEqual([status, bodyBytes, method], [200, 3, "POST"]);
+    assert.ok(performance.now() - startedMs >= 55);
+    const failed = await ask("/retry?fail=429&times=4");
+    assert.deepEqual([failed.status, failed.pod], [429, "v1"]);
+    assert.equal((await ask("/retry?fail=503&times=1")).status, 503);
+    for (const url of ["/request?hang", "/attempt?hang"]) assert.equal((await ask(url)).status, 504);
+    await eventually([1, 2], () =>
+      [pods.v1, pods.v2].map(
+        ({ heard }) => heard.filter(({ url }) => /^\/(request|attempt)/.test(url)).length,
+      ),
+    );
+  },
+
+  async "HTTPRouteCORS, HTTPRouteBackendProtocolH2C"(stage) {
+    const cors = {
+      allowOrigins: ["https://*.bar.com"],
+      allowMethods: ["*"],
+      allowHeaders: ["x-a", "x-b"],
+      maxAge: 3600,
+    };
+    await stage.apply(
+      ...service("h2c", [(await startPod("h2c", { isHttp2: true })).port], {
+        appProtocol: "kubernetes.io/h2c",
+      }),
+      gateway("gw"),
+      route("r", [rule("/cors", "v1", { filters: [filter("CORS", cors)] }), rule("/h2c", "h2c")]),
+    );
+    const preflight = (origin: string) => ({
+      method: "OPTIONS",
+      headers: { origin, "access-control-request-method": "POST" },
+    });
+    const allowed = Object.entries({
+      "allow-origin": "https://www.bar.com",
+      "allow-methods": "POST",
+      "allow-headers": "x-a, x-b",
+      "max-age": "3600",
+      "allow-credentials": undefined,
+    });
+    await expectAnswers(
+      [
+        "/cors",
+        {
+          status: 204,
+          got: Object.fromEntries(allowed.map(([name, value]) => [`access-control-${name}`, value])),
+        },
+        preflight("https://www.bar.com"),
+      ],
+      [
+        "/cors",
+        { status: 204, got: { "access-control-allow-origin": undefined } },
+        preflight("https://foobar.com"),
+      ],
+      ["/h2c/a%2Fb?q", { pod: "h2c", version: "2.0", url: "/h2c/a%2Fb?q" }],
+    );
+  },
+};

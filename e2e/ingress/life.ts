@@ -1,0 +1,246 @@
+/** The proxy through changes, deaths and taken ports, who may read its table, certificates by ACME, and the end. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { Agent } from "node:http";
+import { get } from "node:https";
+import { createServer } from "node:net";
+import { dirname, join } from "node:path";
+import dns from "dns-packet";
+import { WebSocket } from "ws";
+import { until } from "#base/until.test-suite.ts";
+import { issue } from "#cluster/certificates.ts";
+import { installDefinitions } from "#ingress/control/install.ts";
+import { definitionsResource } from "#ingress/control/resources.ts";
+import { definitionsRevision, revisionAnnotation } from "#ingress/definitions/definitions.ts";
+import { acmeAnnotation, feedPath, ownKey } from "#ingress/names.ts";
+import { masterIn, proxyUid } from "#ingress/node/processes.ts";
+import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
+import { ingressPrograms } from "../../scripts/ingress-programs.ts";
+import { ask, eventually, expectAnswers } from "./clients.ts";
+import { ingress } from "./ingresses.ts";
+import { expectConditions, gateway, https, route, rule } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { addresses, named, resourceOf } from "./stage.ts";
+import type { Stage } from "./stage.ts";
+
+export const lifeScenarios: Scenarios = {
+  async "no request fails while routes change, and a WebSocket outlives a new configuration"(stage) {
+    await stage.apply(gateway("gw"), route("r", [rule("/", "v1")]));
+    await expectAnswers(["/", "v1"]);
+    const socket = new WebSocket(`ws://${addresses.node}/`);
+    using _ = { [Symbol.dispose]: () => socket.close() };
+    await once(socket, "open");
+    const statuses = new Set<number>();
+    async function asking(agent: Agent | false, changes: Promise<void>): Promise<void> {
+      let isOver = false;
+      void changes.finally(() => (isOver = true));
+      while (!isOver) statuses.add((await ask("/", { agent })).status);
+      await changes;
+    }
+    async function changeRoutes(): Promise<void> {
+      for (const to of ["v2", "v3", "v1", "v2"]) {
+        await stage.apply(route("r", [rule("/", to)]));
+        await expectAnswers(["/", to]);
+      }
+    }
+    await asking(new Agent({ keepAlive: true }), changeRoutes());
+    const newPort = stage.apply(gateway("gw", { http: {}, high: { port: 8080 } }));
+    await asking(
+      false,
+      newPort.then(() => expectAnswers(["a.test:8080/", "v2"])),
+    );
+    assert.deepEqual([...statuses], [200]);
+    socket.send("still");
+    assert.equal(String((await once(socket, "message"))[0]), "v1:still");
+  },
+
+  async "the proxy has one capability, serves without the node's process, is adopted, and comes back"(stage) {
+    await stage.apply(ingress("web", ["/*=v1"]));
+    await expectAnswers(["/", "v1"]);
+    const master = masterIn(stage.dir);
+    assert.match(
+      readFileSync(`/proc/${master}/status`, "utf8"),
+      new RegExp(`Uid:\t${proxyUid}[^]*CapBnd:\t0*400\n`),
+    );
+    const startAgain = await stage.stopKeeper();
+    await stage.apply(ingress("web", ["/*=v2"]));
+    assert.equal((await ask("/")).pod, "v1");
+    startAgain();
+    await expectAnswers(["/", "v2"]);
+    assert.equal(masterIn(stage.dir), master);
+    process.kill(-master!, "SIGKILL");
+    await until(() => ![undefined, master].includes(masterIn(stage.dir)), "a new proxy");
+    await expectAnswers(["/", "v2"]);
+  },
+
+  async "a port that is taken is said, and served once it is free"(stage) {
+    const other = createServer().unref().listen(8088, addresses.pod);
+    await once(other, "listening");
+    await stage.apply(gateway("gw", { http: {}, taken: { port: 8088 } }), route("r", [rule("/", "v1")]));
+    await expectConditions(
+      stage,
+      "Gateway",
+      "default/gw",
+      "taken Accepted=False/PortUnavailable",
+      "Programmed=True/Programmed",
+    );
+    assert.equal(await stage.warning("one", "IngressNotServed"), "port 8088 is taken by another program");
+    await eventually(["ingress is in trouble: node one: port 8088 is taken by another program"], () =>
+      stage.host.notes(),
+    );
+    await expectAnswers(["/", "v1"]);
+    other.close();
+    await expectAnswers(["a.test:8088/", "v1"]);
+  },
+
+  async "a node gets the keys that are in use, and nobody else gets any"(stage) {
+    const tls = [{ hosts: ["a.test"], secretName: "used" }];
+    await stage.apply(
+      await stage.tlsSecret("used", "a.test"),
+      await stage.tlsSecret("unused", "b.test"),
+      ingress("web", ["a.test/*=v1"], {}, { tls }),
+    );
+    await expectAnswers(["https://a.test/", { certificate: "a.test" }]);
+    const request = {
+      method: "GET",
+      path: feedPath,
+      query: "",
+      headers: {},
+      body: new Uint8Array(),
+      signal: new AbortController().signal,
+    };
+    for (const groups of [[], ["system:nodes"]])
+      assert.equal((await stage.as("somebody", ...groups)(request)).status, 403);
+    const { body } = await stage.as("system:node:one", "trivet:nodes")(request);
+    for await (const line of body as AsyncIterable<Uint8Array>) {
+      assert.deepEqual(
+        Buffer.from(line)
+          .toString()
+          .match(/certificate \w+\/\w+/g),
+        ["certificate default/used"],
+      );
+      break;
+    }
+  },
+
+  async "certificates by ACME"(stage) {
+    const stop = await startPebble(stage);
+    try {
+      const data = {
+        "acme-directory": "https://127.0.0.1:14000/dir",
+        "acme-ca": stage.authority.certificate,
+      };
+      const wish = (name: string, ...hosts: string[]) =>
+        ingress(
+          name,
+          hosts.map((host) => `${host}/*=v1`),
+          { [acmeAnnotation]: "true" },
+          { tls: [{ hosts, secretName: name }] },
+        );
+      await stage.apply(named("ConfigMap", ownKey, { data }), await stage.tlsSecret("theirs", "theirs.test"));
+      await stage.apply(
+        wish("shop", "shop.test"),
+        wish("theirs", "theirs.test"),
+        wish("wild", "*.wild.test"),
+        wish("wrong", "nowhere.test"),
+      );
+      await stage.warning("shop", "CertificateIssued");
+      await stage.warning("wild", "AcmeFailed", "none with a wildcard");
+      await stage.warning("wrong", "AcmeFailed", "nowhere.test was not proved");
+      await stage.apply(wish("shop", "shop.test", "www.shop.test"));
+      await stage.warning("shop", "CertificateIssued", "shop.test, www.shop.test");
+      const root = await once(
+        get("https://127.0.0.1:15000/roots/0", {
+          ca: stage.authority.certificate,
+        }),
+        "response",
+      );
+      const ca = Buffer.concat(await Array.fromAsync<Buffer>(root[0]));
+      await expectAnswers(
+        ["https://www.shop.test/", "v1", { ca, rejectUnauthorized: true }],
+        ["https://theirs.test/", { certificate: "theirs.test" }],
+      );
+    } finally {
+      stop();
+    }
+  },
+
+  async "a definition of the user's stays and is followed in its version, and an older one of the add-on is renewed"(
+    stage,
+  ) {
+    const { client } = stage;
+    const [theirs, ours] = [`referencegrants.${gatewayGroup}`, `grpcroutes.${gatewayGroup}`];
+    const older = { metadata: { annotations: { [revisionAnnotation]: "0" } } };
+    for (const name of [theirs, ours])
+      await client.patch(definitionsResource, undefined, name, "merge", older);
+    await client.patch(definitionsResource, undefined, theirs, "json", [
+      { op: "remove", path: "/spec/versions/1" },
+    ]);
+    await installDefinitions(client);
+    const revisionOf = async (name: string) =>
+      (await client.get(definitionsResource, undefined, name)).metadata.annotations?.[revisionAnnotation];
+    assert.deepEqual([await revisionOf(theirs), await revisionOf(ours)], ["0", String(definitionsRevision)]);
+    const spec = {
+      from: [{ group: gatewayGroup, kind: "Gateway", namespace: "default" }],
+      to: [{ group: "", kind: "Secret" }],
+    };
+    await client.create(
+      { ...resourceOf("ReferenceGrant"), version: "v1beta1" },
+      { apiVersion: `${gatewayGroup}/v1beta1`, ...named("ReferenceGrant", "other/old", { spec }) },
+    );
+    await stage.apply(
+      await stage.tlsSecret("other/far", "far.test"),
+      gateway("gw", { far: https(undefined, { name: "far", namespace: "other" }) }),
+    );
+    await expectAnswers(["https://far.test/", { certificate: "far.test" }]);
+  },
+
+  async "disable ends the proxy, and leaves routes and definitions"(stage) {
+    await stage.apply(gateway("gw"), route("r", [rule("/", "v1")]), ingress("web", ["a.test/*=v1"]));
+    await expectConditions(stage, "Gateway", "default/gw", "Programmed=True/Programmed");
+    await stage.host.switch({ enable: [], disable: ["ingress"] });
+    await expectAnswers(["/", 0]);
+    await eventually([false, {}], async () => [existsSync(stage.dir), await stage.portStates()]);
+    await expectConditions(stage, "Gateway", "default/gw", "Programmed=False/Pending");
+    await expectConditions(stage, "HTTPRoute", "default/r", "Accepted=True/Accepted");
+    assert.deepEqual((await stage.get("Ingress", "default/web"))["status"], { loadBalancer: {} });
+  },
+};
+
+/** With a name server for which all names but "nowhere.test" lead to the node. */
+async function startPebble({ dir, authority }: Stage): Promise<() => void> {
+  const names = createSocket("udp4", (message, { port, address }) => {
+    const { id, questions = [] } = dns.decode(message);
+    const known = questions.filter(({ type, name }) => type === "A" && name !== "nowhere.test");
+    const answers = known.map(({ name }) => ({ type: "A" as const, name, data: addresses.node }));
+    names.send(dns.encode({ type: "response", id, questions, answers }), port, address);
+  }).bind(8053, "127.0.0.1");
+  const pair = await issue(authority, {
+    commonName: "pebble",
+    hosts: ["127.0.0.1"],
+    usages: ["server"],
+    validDays: 1,
+  });
+  const [config, pem] = ["pebble.json", "pebble.pem"].map((name) => join(dirname(dir), name)) as [
+    string,
+    string,
+  ];
+  writeFileSync(pem, `${pair.certificate}\n${pair.key}`);
+  const listen = { listenAddress: "127.0.0.1:14000", managementListenAddress: "127.0.0.1:15000" };
+  writeFileSync(
+    config,
+    JSON.stringify({ pebble: { ...listen, certificate: pem, privateKey: pem, httpPort: 80, tlsPort: 443 } }),
+  );
+  const pebble = spawn(ingressPrograms.pebble, ["-config", config, "-dnsserver", "127.0.0.1:8053"], {
+    env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "10" },
+    stdio: "ignore",
+  });
+  await expectAnswers(["https://localhost:14000/dir", 200, { host: "127.0.0.1", localAddress: "127.0.0.1" }]);
+  return () => {
+    pebble.kill();
+    names.close();
+  };
+}

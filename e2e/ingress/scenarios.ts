@@ -1,0 +1,80 @@
+/** What the scenarios of `../ingress.test.ts` are, and how they write and read the Gateway API's objects. */
+import type { Condition } from "#kinds/conditions.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Status } from "#ingress/plan/status.ts";
+import type { Kind } from "#ingress/plan/view.ts";
+import { eventually } from "./clients.ts";
+import type { Pod } from "./clients.ts";
+import { named } from "./stage.ts";
+import type { Stage } from "./stage.ts";
+
+/** Each has a Service of its name. What a scenario applies is removed after it. */
+export type Pods = Record<"v1" | "v2" | "v3", Pod>;
+export type Scenarios = Record<string, (stage: Stage, pods: Pods) => Promise<void>>;
+
+/** Listeners by name: HTTP on port 80 unless they say otherwise. */
+export function gateway(
+  key: string,
+  listeners: Record<string, object> = { http: {} },
+  spec: object = {},
+): KubeObject {
+  const all = Object.entries(listeners).map(([name, each]) => ({
+    name,
+    port: 80,
+    protocol: "HTTP",
+    ...each,
+  }));
+  return named("Gateway", key, { spec: { gatewayClassName: "trivet", listeners: all, ...spec } });
+}
+
+export function https(hostname: string | undefined, ...secrets: (string | object)[]): object {
+  const certificateRefs = secrets.map((each) => (typeof each === "string" ? { name: each } : each));
+  return { port: 443, protocol: "HTTPS", hostname, tls: { certificateRefs } };
+}
+
+/** Its parent is the Gateway `gw`, and `parent` what else the reference has. */
+export function route(
+  key: string,
+  rules: object[],
+  { kind = "HTTPRoute" as Kind, hostnames = [] as string[], parent = {} } = {},
+): KubeObject {
+  return named(kind, key, {
+    spec: { parentRefs: [{ name: "gw", namespace: "default", ...parent }], hostnames, rules },
+  });
+}
+
+export function backend(name: string, more: object = {}): object {
+  return { name, port: 80, ...more };
+}
+
+export function rule(prefix: string, to: string | undefined, more: object = {}): object {
+  return { matches: [{ path: { value: prefix } }], ...(to && { backendRefs: [backend(to)] }), ...more };
+}
+
+export function filter(type: string, value: object): object {
+  return { type, [type.replace(/^(URL|CORS|.)/, (start) => start.toLowerCase())]: value };
+}
+
+/**
+ * Waits until the conditions of the object's present generation have all of these, written as "Type=Status/Reason". Those
+ * of a listener begin with its name and a space.
+ */
+export function expectConditions(stage: Stage, kind: Kind, key: string, ...wanted: string[]): Promise<void> {
+  return eventually(wanted, async () => {
+    const { metadata, status = {} } = await stage.get<KubeObject & { status?: Status }>(kind, key);
+    const spelled = (conditions: Condition[] = [], prefix = ""): string[] =>
+      conditions
+        .filter(({ observedGeneration }) => observedGeneration === metadata.generation)
+        .map((each) => `${prefix}${each.type}=${each.status}/${each.reason}`);
+    const all = [
+      ...[status, ...(status.parents ?? []), ...(status.ancestors ?? [])].flatMap((each) =>
+        spelled(each.conditions),
+      ),
+      ...(status.listeners ?? []).flatMap((each) => [
+        ...spelled(each.conditions, `${each.name} `),
+        `${each.name} routes=${(each as { attachedRoutes?: number }).attachedRoutes}`,
+      ]),
+    ];
+    return wanted.every((each) => all.includes(each)) ? wanted : all;
+  });
+}

@@ -1,0 +1,29 @@
+/** Where tests keep Debian's nginx, and what is set against it: unpacked as a node does it, since installing starts services. */
+import { cpSync, existsSync } from "node:fs";
+import { join } from "node:path";
+import { unpackPackages } from "#addons/unpacked-packages.ts";
+import { isWhole, layout, nginxPackages } from "#ingress/node/program.ts";
+
+const cache = new URL("../node_modules/.cache/trivet-tests/ingress", import.meta.url).pathname;
+const [nginxTree, toolsTree] = [join(cache, "nginx/package"), join(cache, "tools/package")];
+
+export const ingressPrograms = {
+  nginx: join(nginxTree, layout.nginx),
+  pebble: join(toolsTree, "usr/bin/pebble"),
+  h2load: join(toolsTree, "usr/bin/h2load"),
+  env: { LD_LIBRARY_PATH: layout.sharedObjects.map((each) => join(toolsTree, each)).join(":") },
+};
+
+export function hasIngressPrograms(): boolean {
+  return isWhole(nginxTree) && existsSync(ingressPrograms.h2load);
+}
+
+export async function bringIngressPrograms(): Promise<void> {
+  await unpackPackages(join(cache, "nginx"), nginxPackages, { withNeeds: true });
+  await unpackPackages(join(cache, "tools"), ["pebble", "nghttp2-client"], { withNeeds: true });
+}
+
+/** As if the node had downloaded it, which a test's host can't. */
+export function giveNginxTo(proxyDir: string): void {
+  cpSync(nginxTree, join(proxyDir, "package"), { recursive: true, verbatimSymlinks: true });
+}

@@ -1,0 +1,98 @@
+/** Signed requests to one ACME server (RFC 8555, section 6), as one account. */
+import { sign } from "node:crypto";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { request } from "node:https";
+import { version } from "#base/version.ts";
+import { publicJwkOf } from "./account.ts";
+
+export interface AcmeServer {
+  directory: string;
+  /** PEM. Default: the public ones. */
+  authorities?: string | undefined;
+  email?: string | undefined;
+}
+
+export interface Answer {
+  status: number;
+  headers: IncomingHttpHeaders;
+  text: string;
+}
+
+interface Directory {
+  newNonce: string;
+  newAccount: string;
+  newOrder: string;
+}
+
+const answerBytesMax = 1 << 20;
+const nonceTriesMax = 10;
+
+export class AcmeSession {
+  readonly #server: AcmeServer;
+  readonly #key: string;
+  readonly #signal: AbortSignal;
+  #nonce: unknown;
+  #accountUrl: string | undefined;
+
+  constructor(server: AcmeServer, key: string, signal: AbortSignal) {
+    this.#server = server;
+    this.#key = key;
+    this.#signal = signal;
+  }
+
+  /** Finds or makes the account, and agrees to the server's terms. Resolves with the URL for new orders. */
+  async open(): Promise<string> {
+    const { directory: url, email } = this.#server;
+    const directory = JSON.parse(checked(await this.#send("GET", url)).text) as Directory;
+    await this.#send("HEAD", directory.newNonce);
+    const contact = email ? [`mailto:${email}`] : [];
+    const { headers } = await this.post(directory.newAccount, { termsOfServiceAgreed: true, contact });
+    this.#accountUrl = headers.location;
+    return directory.newOrder;
+  }
+
+  /** Without a payload it only reads. Rejects with the server's words. */
+  async post(url: string, payload?: object): Promise<Answer> {
+    for (let tries = 1; ; tries++) {
+      const answer = await this.#send("POST", url, this.#signed(url, payload));
+      const isStale = answer.status === 400 && answer.text.includes("urn:ietf:params:acme:error:badNonce");
+      if (!isStale || tries === nonceTriesMax) return checked(answer);
+    }
+  }
+
+  #signed(url: string, payload: object | undefined): string {
+    const encoded = (value: object): string => Buffer.from(JSON.stringify(value)).toString("base64url");
+    const signer = this.#accountUrl ? { kid: this.#accountUrl } : { jwk: publicJwkOf(this.#key) };
+    const parts = {
+      protected: encoded({ alg: "ES256", nonce: this.#nonce, url, ...signer }),
+      payload: payload ? encoded(payload) : "",
+    };
+    const input = Buffer.from(`${parts.protected}.${parts.payload}`);
+    const signature = sign("sha256", input, { key: this.#key, dsaEncoding: "ieee-p1363" });
+    return JSON.stringify({ ...parts, signature: signature.toString("base64url") });
+  }
+
+  async #send(method: string, url: string, body?: string): Promise<Answer> {
+    const headers = {
+      "user-agent": `trivet/${version}`,
+      ...(body && { "content-type": "application/jose+json" }),
+    };
+    const options = { method, headers, ca: this.#server.authorities, signal: this.#signal, agent: false };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, options, resolve).on("error", reject).end(body);
+    });
+    let text = "";
+    for await (const chunk of response.setEncoding("utf8")) {
+      text += String(chunk);
+      if (text.length > answerBytesMax) throw new Error(`the answer of ${url} is too long`);
+    }
+    this.#nonce = response.headers["replay-nonce"] ?? this.#nonce;
+    return { status: response.statusCode ?? 0, headers: response.headers, text };
+  }
+}
+
+function checked(answer: Answer): Answer {
+  if (answer.status < 300) return answer;
+  const detail = /"detail":\s*"((?:[^"\\]|\\.)*)"/.exec(answer.text)?.[1] ?? answer.text.slice(0, 200);
+  throw new Error(`the ACME server answers ${answer.status}: ${detail}`);
+}

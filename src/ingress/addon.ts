@@ -1,0 +1,44 @@
+/** The add-on `ingress` as every control-plane node knows it. The rest is loaded when it is enabled: DESIGN.md. */
+import { defineAddon } from "#addons/addon.ts";
+import type { Addon } from "#addons/addon.ts";
+import { StatusError } from "#base/errors.ts";
+import type { ControllerOptions } from "./control/controller.ts";
+import { addonName, className, controllerName, httpPort, httpsPort } from "./names.ts";
+import { serviceWith } from "./plan/service-object.ts";
+
+export interface IngressAddonOptions extends Pick<ControllerOptions, "onLeadership" | "isReserved"> {
+  /** Of this node's proxy; none if it runs no pods. */
+  dir: string | undefined;
+}
+
+export function ingressAddon({ dir, ...options }: IngressAddonOptions): Addon {
+  return defineAddon({
+    name: addonName,
+    description: "Serves Ingresses and the Gateway API on ports 80 and 443 of every node",
+    requires: [],
+    objects: [
+      {
+        apiVersion: "networking.k8s.io/v1",
+        kind: "IngressClass",
+        metadata: { name: className },
+        spec: { controller: controllerName },
+      },
+      serviceWith([httpPort, httpsPort]),
+    ],
+    nextSteps: () => [
+      `kubectl create ingress web --class ${className} --rule 'web.example.org/*=web:80'`,
+      "kubectl get ingress     # shows the addresses that the name has to lead to",
+      `a Gateway takes gatewayClassName: ${className}`,
+    ],
+    whenDisabled: "Ingresses, Gateways, routes and the Gateway API's definitions are kept",
+    async prepare() {
+      if (dir === undefined) return;
+      const { provideProgram } = await import("./node/program.ts");
+      await provideProgram(dir).catch((cause: Error) => {
+        throw new StatusError("Forbidden", cause.message, { cause });
+      });
+    },
+    start: async (context) =>
+      (await import("./control/controller.ts")).startController({ ...context, ...options }),
+  });
+}

@@ -1,0 +1,26 @@
+/** The notation of nginx's configuration. Of users' words only hostnames stand in it, and none gets there unchecked. */
+
+export type Lines = (string | false | undefined | Lines)[];
+
+export function block(head: string, ...body: Lines): string {
+  return `${head} {\n${directives(body).replaceAll(/^(?=.)/gm, "  ")}}`;
+}
+
+export function directives(lines: Lines): string {
+  return flat(lines)
+    .map((line) => `${line}${line.endsWith("}") ? "" : ";"}\n`)
+    .join("");
+}
+
+export function lua(phase: string, call: string): string {
+  return `${phase}_by_lua_block { ${call} }`;
+}
+
+/** A definition that a user has installed may let more through than the add-on's own. */
+export function isHostname(text: string): boolean {
+  return /^(\*|(\*\.)?[a-z\d-]{1,63}(\.[a-z\d-]{1,63})*)$/.test(text) && text.length <= 253;
+}
+
+function flat(lines: Lines): string[] {
+  return lines.flatMap((each) => (Array.isArray(each) ? flat(each) : each || []));
+}

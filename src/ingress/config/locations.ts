@@ -1,0 +1,127 @@
+/** The locations and upstreams of profiles: what the scripts can't decide for each request. */
+import type { Profile, Transport } from "../plan/model.ts";
+import { block, lua } from "./directives.ts";
+import type { Lines } from "./directives.ts";
+
+/** A body that is sent more than once is kept on the node's disk meanwhile. */
+const keptBodyBytesMax = 256 << 20;
+
+/** For HTTP/1.1. Any `proxy_set_header` in a location hides all of the server's, so each location has them all. */
+export const hopHeaders = [
+  "proxy_set_header Upgrade $trivet_upgrade",
+  "proxy_set_header Connection $trivet_connection",
+  'proxy_set_header Forwarded ""',
+  'proxy_set_header Proxy ""',
+];
+
+export class Locations {
+  /** Their names by transport. Each has its own pool, so that no connection serves one that has checked less. */
+  readonly #upstreams = new Map<string, string>();
+  readonly lines: Lines;
+
+  constructor(profiles: Record<string, Profile>) {
+    this.lines = Object.entries(profiles).map(([name, profile]) => this.#ofProfile(name, profile));
+  }
+
+  get upstreams(): Lines {
+    return [...this.#upstreams.values()].map((name) => upstream(name, "Exchanges.balance()"));
+  }
+
+  #ofProfile(name: string, profile: Profile): Lines {
+    const { transport, retryCodes, mirrors = [], externalAuth, basicAuth } = profile;
+    const keepsBody = retryCodes !== undefined || mirrors.length > 0;
+    const bodyBytesMax = profile.bodyBytesMax ?? (keepsBody ? keptBodyBytesMax : 0);
+    const common = [
+      'set $trivet_host ""',
+      `client_max_body_size ${bodyBytesMax}`,
+      keepsBody && "proxy_request_buffering on",
+      mirrors.map((_, index) => `mirror mirror-${name}-${index}`),
+      basicAuth && ['set $trivet_realm ""', 'set $trivet_users ""'],
+      basicAuth && ["auth_basic $trivet_realm", "auth_basic_user_file files/$trivet_users"],
+      externalAuth && [`auth_request auth-${name}`, lua("access", "Exchanges.admit()")],
+      lua("header_filter", "Exchanges.respond()"),
+      this.#pass(transport),
+    ];
+    const retrying = retryCodes && [
+      `${moduleOf(transport)}_intercept_errors on`,
+      "recursive_error_pages on",
+      `error_page ${retryCodes.filter((code) => code !== 499).join(" ") || 599} = @${name}`,
+    ];
+    return [
+      block(
+        `location @${name}`,
+        lua("rewrite", `Exchanges.arrive(${retryCodes !== undefined})`),
+        retrying,
+        common,
+      ),
+      retryCodes && block(`location @${name}-last`, lua("rewrite", "Exchanges.arrive(false)"), common),
+      mirrors.map((each, index) =>
+        // A client's next request on the same connection waits for these.
+        aside(`mirror-${name}-${index}`, `Exchanges.mirror(${index + 1})`, 2, each, this.#pass(each)),
+      ),
+      externalAuth && this.#auth(name, { ...externalAuth, isHttp2: false }),
+    ];
+  }
+
+  #auth(name: string, transport: Transport): string {
+    const headers = {
+      Host: "$trivet_auth_host",
+      Connection: '""',
+      "Content-Length": '""',
+      "X-Original-URL": "$scheme://$http_host$request_uri",
+      "X-Original-Method": "$request_method",
+      "X-Forwarded-Uri": "$request_uri",
+      "X-Auth-Request-Redirect": "$request_uri",
+    };
+    return aside(`auth-${name}`, "Exchanges.ask()", 60, transport, [
+      ['set $trivet_auth_uri ""', 'set $trivet_auth_host ""', "proxy_pass_request_body off"],
+      Object.entries(headers).map(([header, value]) => `proxy_set_header ${header} ${value}`),
+      lua("header_filter", "Exchanges.hear()"),
+      tlsOf(transport),
+      `proxy_pass ${this.#urlOf(transport)}$trivet_auth_uri`,
+    ]);
+  }
+
+  #pass(transport: Transport): Lines {
+    const grpcHeaders = ["Host $trivet_host", 'Forwarded ""', 'Proxy ""'].map(
+      (each) => `grpc_set_header ${each}`,
+    );
+    return [
+      transport.isHttp2
+        ? [grpcHeaders, "client_body_timeout 1h"]
+        : ["proxy_set_header Host $trivet_host", hopHeaders],
+      tlsOf(transport),
+      `${moduleOf(transport)}_pass ${this.#urlOf(transport)}`,
+    ];
+  }
+
+  #urlOf(transport: Transport): string {
+    const name = this.#upstreams.getOrInsert(JSON.stringify(transport), `transport-${this.#upstreams.size}`);
+    return `${transport.isHttp2 ? "grpc" : "http"}${transport.tls ? "s" : ""}://${name}`;
+  }
+}
+
+/** It closes an idle connection sooner than Node's server does, whose five seconds are among the shortest. */
+export function upstream(name: string, call: string): string {
+  const pool = ["keepalive 512", "keepalive_requests 100000", "keepalive_timeout 4s"];
+  return block(`upstream ${name}`, "server 0.0.0.1", lua("balancer", call), pool);
+}
+
+/** For subrequests. No client can ask for a path that begins without "/". */
+function aside(name: string, call: string, seconds: number, transport: Transport, body: Lines): string {
+  const timeouts = ["read", "send"].map((each) => `${moduleOf(transport)}_${each}_timeout ${seconds}s`);
+  return block(`location = ${name}`, "internal", lua("rewrite", call), timeouts, body);
+}
+
+function moduleOf({ isHttp2 }: Transport): string {
+  return isHttp2 ? "grpc" : "proxy";
+}
+
+function tlsOf(transport: Transport): Lines {
+  const { verify, certificate } = transport.tls ?? {};
+  return [
+    ...(verify ? ["verify on", "verify_depth 10", "server_name on", `name ${verify.hostname}`] : []),
+    ...(verify ? [`trusted_certificate files/${verify.authorities}`] : []),
+    ...(certificate ? [`certificate files/${certificate}`, `certificate_key files/${certificate}`] : []),
+  ].map((each) => `${moduleOf(transport)}_ssl_${each}`);
+}

@@ -1,0 +1,44 @@
+/** Reads users' certificates, so that no proxy is given one that it can't load. */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import type { KeyObject } from "node:crypto";
+import { createSecureContext } from "node:tls";
+import type { KeyPair, Objects } from "../plan/view.ts";
+
+const known = new WeakMap<Objects["Secret"], KeyPair | string>();
+
+/** Or the rest of a sentence that begins with the Secret's name. */
+export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
+  return known.getOrInsertComputed(secret, ({ data = {} }) => {
+    const chain = certificatesIn(data["tls.crt"] ?? "");
+    if (chain === undefined) return "has no certificate in tls.crt";
+    const privateKey = privateKeyIn(data["tls.key"] ?? "");
+    if (privateKey === undefined) return "has no key in tls.key, or one with a passphrase";
+    const leaf = new X509Certificate(chain);
+    if (!leaf.checkPrivateKey(privateKey)) return "has a certificate that does not fit its key";
+    const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+    try {
+      createSecureContext({ cert: chain, key });
+    } catch (error) {
+      return `has a certificate that TLS refuses (${(error as Error).message.split(":").at(-1)})`;
+    }
+    const names = (leaf.subjectAltName ?? "").matchAll(/(?<=^|, )DNS:([\w*.-]+)(?=$|, )/g);
+    return { chain, key, hostnames: [...names].map(([, name = ""]) => name.toLowerCase()) };
+  });
+}
+
+export function certificatesIn(text: string): string | undefined {
+  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g);
+  try {
+    return blocks?.map((each) => new X509Certificate(each).toString()).join("");
+  } catch {
+    return undefined;
+  }
+}
+
+function privateKeyIn(text: string): KeyObject | undefined {
+  try {
+    return createPrivateKey({ key: text, passphrase: "" });
+  } catch {
+    return undefined;
+  }
+}

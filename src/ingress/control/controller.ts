@@ -1,0 +1,136 @@
+/**
+ * The add-on on a control-plane node. Each of them plans, so that a proxy's table does not wait for an election; the one whose
+ * replica leads also reports, and gets certificates.
+ */
+import type { AddonContext, RunningAddon } from "#addons/addon.ts";
+import { enabledIn, stateName, stateNamespace } from "#addons/state.ts";
+import type { Backend } from "#base/backend.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import { Issuer } from "../acme/issuer.ts";
+import { addonName, feedPath, ownKey } from "../names.ts";
+import { plan } from "../plan/plan.ts";
+import type { Plan } from "../plan/plan.ts";
+import { keyOf } from "../plan/view.ts";
+import type { Kind, View } from "../plan/view.ts";
+import { Feed } from "./feed.ts";
+import { decideDefaultClass, installDefinitions, installGatewayClass } from "./install.ts";
+import { Reading } from "./reading.ts";
+import { Reporter } from "./reporter.ts";
+import { Watched } from "./watched.ts";
+import type { OnChange } from "./watched.ts";
+
+export interface ControllerOptions extends Pick<AddonContext, "client" | "clock" | "logger" | "addRoute"> {
+  onLeadership: Backend["onLeadership"];
+  isReserved: View["isReserved"];
+}
+
+const dayMs = 86_400_000;
+const reported: readonly Kind[] = [
+  "Ingress",
+  "GatewayClass",
+  "Gateway",
+  "HTTPRoute",
+  "GRPCRoute",
+  "TLSRoute",
+  "BackendTLSPolicy",
+];
+
+export async function startController(options: ControllerOptions): Promise<RunningAddon> {
+  await installDefinitions(options.client);
+  await decideDefaultClass(options.client);
+  return new Controller(options);
+}
+
+class Controller implements RunningAddon {
+  readonly #options: ControllerOptions;
+  readonly #watched: Watched;
+  readonly #feed: Feed;
+  readonly #planner: Reconciler;
+  readonly #installer: Reconciler;
+  readonly #subscriptions = new DisposableStack();
+  #latest: { reading: Reading; plan: Plan } | undefined;
+  #leading: { reporter: Reporter; issuer: Issuer } | undefined;
+  #resigning: Promise<unknown> = Promise.resolve();
+
+  constructor(options: ControllerOptions) {
+    const { clock, logger } = options;
+    this.#options = options;
+    this.#feed = new Feed(clock);
+    const timing = { clock, logger, gatherMs: 0, resyncMs: dayMs };
+    this.#planner = new Reconciler({ ...timing, name: "planning routes" }, async () => this.#plan());
+    this.#installer = new Reconciler({ ...timing, name: "installing the GatewayClass" }, async () => {
+      const resource = this.#watched.resourceOf("GatewayClass");
+      if (resource) await installGatewayClass(options.client, resource);
+    });
+    this.#watched = new Watched(options, this.#onChange);
+    this.#subscriptions.defer(
+      options.addRoute({ prefix: feedPath, handler: async (each) => this.#feed.answer(each) }),
+    );
+    this.#subscriptions.defer(
+      options.onLeadership(({ leading, term }) => this.#lead(leading ? term : undefined)),
+    );
+  }
+
+  report(): { trouble: string; notes: string[] } {
+    return { trouble: this.#latest?.plan.troubles.join("; ") ?? "", notes: [] };
+  }
+
+  async close(): Promise<void> {
+    this.#subscriptions.dispose();
+    this.#feed.close();
+    await Promise.all([
+      this.#planner.close(),
+      this.#installer.close(),
+      this.#resigning,
+      this.#leading?.issuer.close(),
+    ]);
+    try {
+      await this.#leading?.reporter.close(this.#farewell());
+    } catch (error) {
+      this.#options.logger.warn("statuses may still name the proxies' addresses", { error: String(error) });
+    }
+    this.#watched.stop();
+  }
+
+  readonly #onChange: OnChange = (kind, object, old) => {
+    const changed = object ?? old;
+    if (changed === undefined && kind === "GatewayClass") this.#installer.trigger();
+    if (changed === undefined || this.#latest?.reading.dependsOn(kind, object, old) !== false)
+      this.#planner.trigger();
+    else if (reported.includes(kind) || keyOf(changed).startsWith(ownKey)) this.#tellLeader();
+  };
+
+  #plan(): void {
+    if (!this.#watched.isComplete) return;
+    const reading = new Reading(this.#watched, this.#options.isReserved);
+    this.#latest = { reading, plan: plan(reading) };
+    this.#feed.publish(this.#latest.plan.table);
+    this.#tellLeader();
+  }
+
+  #tellLeader(): void {
+    if (this.#latest === undefined) return;
+    this.#leading?.reporter.follow(this.#latest.plan);
+    this.#leading?.issuer.follow(this.#latest.plan.wishes);
+  }
+
+  #lead(term: number | undefined): void {
+    const [earlier, last] = [this.#resigning, this.#leading];
+    if (last)
+      this.#resigning = Promise.all([earlier, last.reporter.close(), last.issuer.close()]).then(
+        () => undefined,
+      );
+    this.#leading = undefined;
+    if (term === undefined) return;
+    const reporter = new Reporter(this.#options, this.#watched, term);
+    this.#leading = { reporter, issuer: new Issuer(this.#options, this.#watched, reporter.events, term) };
+    this.#tellLeader();
+  }
+
+  /** When the add-on is disabled: the statuses of a cluster without proxies. */
+  #farewell(): Plan["reports"] {
+    const state = this.#watched.informerOf("ConfigMap")?.get(`${stateNamespace}/${stateName}`);
+    if (!this.#watched.isComplete || enabledIn(state).has(addonName)) return [];
+    return plan(new Reading(this.#watched, this.#options.isReserved), { hasProxies: false }).reports;
+  }
+}

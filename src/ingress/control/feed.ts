@@ -1,0 +1,62 @@
+/**
+ * Serves the table to nodes. It holds the keys of the certificates in use, which is all that a node gets to see of Secrets for
+ * its proxy. A slow reader is sent the difference to what it last got, so nothing queues up for it.
+ */
+import { json } from "#addons/route.ts";
+import { StatusError } from "#base/errors.ts";
+import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { trivetNodesGroup } from "#base/node-users.ts";
+import type { Clock } from "#base/ports.ts";
+import type { Table } from "../plan/model.ts";
+import { changesBetween, heartbeatMs } from "../table-changes.ts";
+
+export class Feed {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<() => void>();
+  #table: Table = new Map();
+  #isClosed = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  publish(table: Table): void {
+    this.#table = table;
+    for (const wake of this.#waiting) wake();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.publish(this.#table);
+  }
+
+  answer({ user, signal }: HttpRequest): HttpResponse {
+    if (!user?.groups.some((group) => group === trivetNodesGroup || group === "system:masters"))
+      return json(403, new StatusError("Forbidden", "only nodes may read the proxies' table").toStatus());
+    return { status: 200, headers: { "content-type": "application/jsonl" }, body: this.#lines(signal) };
+  }
+
+  async *#lines(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    let sent: Table = new Map();
+    while (!this.#isClosed && !signal.aborted) {
+      const changes = changesBetween(sent, this.#table);
+      sent = this.#table;
+      yield Buffer.from(`${JSON.stringify(changes)}\n`);
+      if (sent === this.#table && !this.#isClosed && !signal.aborted) await this.#news(signal);
+    }
+  }
+
+  #news(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        signal.removeEventListener("abort", wake);
+        this.#waiting.delete(wake);
+        resolve();
+      };
+      const timer = this.#clock.setTimer(heartbeatMs, wake);
+      signal.addEventListener("abort", wake);
+      this.#waiting.add(wake);
+    });
+  }
+}

@@ -1,0 +1,72 @@
+/** The view for one plan. It remembers what was asked, so that the change of an object which no route names costs nothing. */
+import { hash } from "node:crypto";
+import { rootCertificates } from "node:tls";
+import { equalJson } from "#base/json.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { accountKey, thumbprintOf } from "../acme/account.ts";
+import { keyOf, oldestFirst } from "../plan/view.ts";
+import type { Kind, Objects, View } from "../plan/view.ts";
+import { certificatesIn, keyPairOf } from "./certificates.ts";
+import { serviceOf } from "./watched.ts";
+import type { Watched } from "./watched.ts";
+
+export class Reading implements View {
+  readonly keyPairOf = keyPairOf;
+  readonly certificatesIn = certificatesIn;
+  readonly isReserved: View["isReserved"];
+  readonly #watched: Watched;
+  readonly #lists = new Map<Kind, KubeObject[]>();
+  readonly #asked = new Set<string>();
+
+  constructor(watched: Watched, isReserved: View["isReserved"]) {
+    this.#watched = watched;
+    this.isReserved = isReserved;
+  }
+
+  list<K extends Kind>(kind: K): Objects[K][] {
+    const all = (): KubeObject[] => this.#watched.informerOf(kind)?.list().sort(oldestFirst) ?? [];
+    return this.#lists.getOrInsertComputed(kind, all) as Objects[K][];
+  }
+
+  get<K extends Kind>(kind: K, key: string): Objects[K] | undefined {
+    this.#asked.add(`${kind} ${key}`);
+    return this.#watched.informerOf(kind)?.get(key) as Objects[K] | undefined;
+  }
+
+  slicesOf(serviceKey: string): Objects["EndpointSlice"][] {
+    this.#asked.add(`EndpointSlice ${serviceKey}`);
+    return (this.#watched.informerOf("EndpointSlice")?.byIndex("service", serviceKey) ??
+      []) as Objects["EndpointSlice"][];
+  }
+
+  publicAuthorities(): string {
+    return `${rootCertificates.join("\n")}\n`;
+  }
+
+  digest(text: string): string {
+    return hash("sha256", text).slice(0, 32);
+  }
+
+  acmeThumbprint(): string | undefined {
+    return thumbprintOf(this.get("Secret", accountKey));
+  }
+
+  /** Whether a plan made after this change could be another. */
+  dependsOn(kind: Kind, object: KubeObject | undefined, old: KubeObject | undefined): boolean {
+    const isRead = (each: KubeObject | undefined): boolean =>
+      each !== undefined &&
+      this.#asked.has(`${kind} ${kind === "EndpointSlice" ? serviceOf(each) : keyOf(each)}`);
+    if (!this.#lists.has(kind) && !isRead(object) && !isRead(old)) return false;
+    return object === undefined || old === undefined || !equalJson(essenceOf(object), essenceOf(old));
+  }
+}
+
+/** The statuses of routes and their like are the plan's outcome. */
+function essenceOf({
+  metadata: { labels, annotations, uid, generation },
+  status,
+  ...rest
+}: KubeObject): object {
+  const isRead = rest.kind === "Node" || rest.kind === "Service";
+  return { labels, annotations, uid, generation, ...rest, ...(isRead && { status }) };
+}

@@ -1,0 +1,123 @@
+/** Runs where the replica leads: writes what the latest plan says into statuses, events and the add-on's Service. */
+import { StatusError } from "#base/errors.ts";
+import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
+import type { EventRecorder } from "#client/event-recorder.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import type { WriteOptions } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Plan } from "../plan/plan.ts";
+import { nextStatus, problemsIn } from "../plan/status.ts";
+import type { Report } from "../plan/status.ts";
+import { keyOf } from "../plan/view.ts";
+import { builtIn, fieldManager } from "./resources.ts";
+import type { Ports, Watched } from "./watched.ts";
+
+/** An event is deleted after an hour. What is still wrong is said again before that. */
+const repeatMs = 1_800_000;
+
+export class Reporter {
+  readonly events: EventRecorder;
+  readonly #ports: Ports;
+  readonly #watched: Watched;
+  readonly #options: WriteOptions;
+  readonly #reconciler: Reconciler;
+  #plan: Plan | undefined;
+  /** When each warning that stands was last said. */
+  #saidMs = new Map<string, number>();
+  /** Of each of the add-on's objects: the text that was applied, and the version that this left. */
+  readonly #applied = new Map<string, string>();
+
+  constructor(ports: Ports, watched: Watched, term: number) {
+    this.#ports = ports;
+    this.#watched = watched;
+    this.#options = { fieldManager, fenceTerm: term };
+    this.events = createEventRecorder({ ...ports, component: fieldManager });
+    const name = "reporting on Ingresses and routes";
+    this.#reconciler = new Reconciler({ ...ports, name, gatherMs: 20, resyncMs: repeatMs }, () =>
+      this.#report(),
+    );
+  }
+
+  /** Also for the same plan again, when somebody else may have written a status. */
+  follow(plan: Plan): void {
+    this.#plan = plan;
+    this.#reconciler.trigger();
+  }
+
+  /** `last` is written before it ends. */
+  async close(last?: readonly Report[]): Promise<void> {
+    this.#plan = undefined;
+    await this.#reconciler.close();
+    for (const report of last ?? []) await this.#write(report);
+  }
+
+  async #report(): Promise<void> {
+    const plan = this.#plan;
+    if (plan === undefined) return;
+    this.#warn(plan);
+    const failures: unknown[] = [];
+    const note = (error: unknown): void => void failures.push(error);
+    for (const object of plan.objects) await this.#apply(object).catch(note);
+    for (const report of plan.reports) if (this.#plan !== undefined) await this.#write(report).catch(note);
+    if (failures.length > 0) throw failures[0];
+  }
+
+  async #write(report: Report): Promise<void> {
+    const { kind, object } = report;
+    const [informer, resource] = [this.#watched.informerOf(kind), this.#watched.resourceOf(kind)];
+    const live = informer?.get(keyOf(object));
+    if (!informer || !resource || !live) return;
+    if (live.metadata.uid !== object.metadata.uid || live.metadata.generation !== object.metadata.generation)
+      return;
+    const status = nextStatus(
+      report,
+      live,
+      new Date(this.#ports.clock.nowMs()).toISOString().replace(/\.\d+/, ""),
+    );
+    if (status === undefined) return;
+    const { namespace, name = "", resourceVersion } = live.metadata;
+    const patch = { metadata: { resourceVersion }, status: mergePatchOf(status) };
+    const options = { ...this.#options, subresource: "status" };
+    try {
+      informer.apply(await this.#ports.client.patch(resource, namespace, name, "merge", patch, options));
+    } catch (error) {
+      // The change that came between brings another run.
+      if (!(error instanceof StatusError && ["Conflict", "NotFound"].includes(error.reason))) throw error;
+    }
+  }
+
+  async #apply(object: KubeObject): Promise<void> {
+    const kind = object.kind as "Service" | "EndpointSlice";
+    const informer = this.#watched.informerOf(kind);
+    const key = keyOf(object);
+    const state = (): string => JSON.stringify([object, informer?.get(key)?.metadata.resourceVersion]);
+    if (this.#applied.get(key) === state()) return;
+    const { namespace, name = "" } = object.metadata;
+    const options = { ...this.#options, force: true };
+    informer?.apply(await this.#ports.client.patch(builtIn[kind], namespace, name, "apply", object, options));
+    this.#applied.set(key, state());
+  }
+
+  #warn({ warnings, reports }: Plan): void {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const said = new Map<string, number>();
+    const inStatuses = reports.flatMap(({ object, status }) =>
+      problemsIn(status).map((problem) => ({ object, problem })),
+    );
+    for (const { object, problem } of [...warnings, ...inStatuses]) {
+      const key = `${object.metadata.uid} ${problem.message}`;
+      const lastMs = said.get(key) ?? this.#saidMs.get(key) ?? -Infinity;
+      const isDue = nowMs - lastMs >= repeatMs;
+      if (isDue) this.events.event(targetOf(object), "Warning", problem.reason, problem.message);
+      said.set(key, isDue ? nowMs : lastMs);
+    }
+    this.#saidMs = said;
+  }
+}
+
+/** Lists are replaced whole. The one map among the fields has to be told what it loses. */
+function mergePatchOf(status: Record<string, unknown>): object {
+  return "loadBalancer" in status
+    ? { loadBalancer: { ingress: null, ...(status["loadBalancer"] as object) } }
+    : status;
+}

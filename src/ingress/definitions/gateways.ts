@@ -1,0 +1,223 @@
+/** The schemas of GatewayClass, Gateway, ReferenceGrant and BackendTLSPolicy. The messages are those that clients know. */
+import { gatewayGroup } from "../plan/gateway-api.ts";
+import {
+  about,
+  agreeIn,
+  conditions,
+  controller,
+  domain,
+  domainName,
+  group,
+  hostname,
+  integer,
+} from "./schema.ts";
+import { keyedBy, kind, list, localReference, name, namespace, object, oneOf, port } from "./schema.ts";
+import { reference, rules, statusBy, text, textMap } from "./schema.ts";
+import type { Schema } from "./schema.ts";
+
+/** A status with these fields, whose conditions are pending until a controller has spoken. */
+function pendingStatus(types: string[], fields: Record<string, Schema>): Schema {
+  const waiting = { status: "Unknown", reason: "Pending", message: "Waiting for controller" };
+  const pending = types.map((type) => ({ type, ...waiting, lastTransitionTime: "1970-01-01T00:00:00Z" }));
+  return object(
+    { conditions: { ...conditions, default: pending }, ...fields },
+    { default: { conditions: pending } },
+  );
+}
+
+export const gatewayClass = {
+  "spec!": object({
+    "controllerName!": about("Who serves the Gateways of this class.", {
+      ...controller,
+      ...rules({ "field is immutable": "self == oldSelf" }),
+    }),
+    description: text(0, 64),
+    parametersRef: object({ ...localReference, namespace }),
+  }),
+  status: pendingStatus(["Accepted"], {
+    supportedFeatures: list(object({ "name!": { type: "string" } }), 64, keyedBy("name")),
+  }),
+};
+
+const selector = object(
+  {
+    matchLabels: { type: "object", additionalProperties: { type: "string" } },
+    matchExpressions: {
+      type: "array",
+      items: object({
+        "key!": { type: "string" },
+        "operator!": { type: "string" },
+        values: { type: "array", items: { type: "string" } },
+      }),
+    },
+  },
+  { "x-kubernetes-map-type": "atomic" },
+);
+const routeKinds = list(object({ group: { ...group, default: gatewayGroup }, "kind!": kind }), 8);
+const options = textMap(16, text(0, 4096));
+const secretReference = object(reference("", "Secret"));
+
+const listener = object({
+  "name!": domainName,
+  "port!": port,
+  "protocol!": about(
+    "HTTP, HTTPS or TLS.",
+    text(1, 255, `^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?$|${domain}/[A-Za-z0-9]+$`),
+  ),
+  hostname: about("Without it, all hostnames. A wildcard stands for one label or more.", hostname),
+  tls: object(
+    {
+      mode: oneOf("Terminate Passthrough", "Terminate"),
+      certificateRefs: list(secretReference, 64),
+      options,
+    },
+    rules({
+      "certificateRefs or options must be specified when mode is Terminate":
+        "self.mode != 'Terminate' || has(self.certificateRefs) && size(self.certificateRefs) > 0 || has(self.options) && size(self.options) > 0",
+    }),
+  ),
+  allowedRoutes: object(
+    {
+      namespaces: object(
+        { from: oneOf("All Selector Same", "Same"), selector },
+        { default: { from: "Same" } },
+      ),
+      kinds: routeKinds,
+    },
+    { description: "Which routes may attach themselves.", default: { namespaces: { from: "Same" } } },
+  ),
+});
+
+const listenerRules = rules({
+  "tls must not be specified for protocols ['HTTP', 'TCP', 'UDP']":
+    "!self.exists(a, has(a.tls) && a.protocol in ['HTTP', 'TCP', 'UDP'])",
+  "tls mode must be Terminate for protocol HTTPS":
+    "!self.exists(a, a.protocol == 'HTTPS' && has(a.tls) && a.tls.mode != 'Terminate')",
+  "tls mode must be set for protocol TLS": "!self.exists(a, a.protocol == 'TLS' && !has(a.tls))",
+  "hostname must not be specified for protocols ['TCP', 'UDP']":
+    "!self.exists(a, has(a.hostname) && a.protocol in ['TCP', 'UDP'])",
+  "Listener name must be unique within the Gateway": "self.all(a, self.exists_one(b, a.name == b.name))",
+  "Combination of port, protocol and hostname must be unique for each listener": `self.all(a, self.exists_one(b, a.port == b.port && a.protocol == b.protocol && ${agreeIn("hostname")}))`,
+});
+
+const addressType = { ...text(1, 253), default: "IPAddress" };
+const address = object(
+  { type: addressType, value: text(0, 253) },
+  rules({
+    "IPAddress values must be IP addresses":
+      "self.type != 'IPAddress' || !has(self.value) || isIP(self.value)",
+  }),
+);
+const clientChecks = object({
+  validation: object({
+    "caCertificateRefs!": list(object({ ...localReference, namespace }), 16, { minItems: 1 }),
+    mode: oneOf("AllowValidOnly AllowInsecureFallback", "AllowValidOnly"),
+  }),
+});
+
+export const gateway = {
+  "spec!": object({
+    "gatewayClassName!": name,
+    "listeners!": list(listener, 64, { minItems: 1, ...keyedBy("name"), ...listenerRules }),
+    addresses: list(address, 16, {
+      description: "Where it is to be reached. Without them, the controller chooses.",
+      ...rules(
+        Object.fromEntries(
+          ["IPAddress", "Hostname"].map((type) => [
+            `${type} values must be unique`,
+            `self.all(a, a.type != '${type}' || !has(a.value) || self.exists_one(b, a.type == b.type && ${agreeIn("value")}))`,
+          ]),
+        ),
+      ),
+    }),
+    allowedListeners: object({
+      namespaces: object(
+        { from: oneOf("All Selector Same None", "None"), selector },
+        { default: { from: "None" } },
+      ),
+    }),
+    infrastructure: object({
+      labels: textMap(8, text(0, 63, "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$")),
+      annotations: options,
+      parametersRef: object(localReference),
+    }),
+    tls: object({
+      backend: object({ clientCertificateRef: secretReference }),
+      frontend: object({
+        "default!": clientChecks,
+        perPort: list(object({ "port!": port, "tls!": clientChecks }), 64, keyedBy("port")),
+      }),
+    }),
+  }),
+  status: pendingStatus(["Accepted", "Programmed"], {
+    addresses: list(object({ type: addressType, "value!": name }), 16),
+    attachedListenerSets: integer(),
+    listeners: list(
+      object({
+        "name!": domainName,
+        "attachedRoutes!": integer(),
+        supportedKinds: routeKinds,
+        "conditions!": conditions,
+      }),
+      64,
+      keyedBy("name"),
+    ),
+  }),
+};
+
+export const referenceGrant = {
+  "spec!": object({
+    "from!": list(object({ "group!": group, "kind!": kind, "namespace!": namespace }), 16, { minItems: 1 }),
+    "to!": list(object({ "group!": group, "kind!": kind, name }), 16, { minItems: 1 }),
+  }),
+};
+
+const sameTarget = "a.group == b.group && a.kind == b.kind && a.name == b.name";
+const hasOwnAuthorities = "has(self.caCertificateRefs) && size(self.caCertificateRefs) > 0";
+const subjectAltName = object(
+  { "type!": oneOf("Hostname URI"), hostname, uri: text(1, 253, "^[^:/?#]+://") },
+  rules(
+    Object.fromEntries(
+      ["Hostname", "URI"].flatMap((type) => {
+        const [isType, has] = [`self.type == '${type}'`, `has(self.${type.toLowerCase()})`];
+        return [
+          [
+            `SubjectAltName element must contain ${type}, if Type is set to ${type}`,
+            `!(${isType}) || ${has}`,
+          ],
+          [
+            `SubjectAltName element must not contain ${type}, if Type is not set to ${type}`,
+            `${isType} || !${has}`,
+          ],
+        ];
+      }),
+    ),
+  ),
+);
+
+export const backendTlsPolicy = {
+  "spec!": object({
+    "targetRefs!": list(object({ ...localReference, sectionName: domainName }), 16, {
+      description: "Services, or with sectionName their ports, that are spoken to with TLS.",
+      minItems: 1,
+      ...rules({
+        "sectionName must be specified when targetRefs includes 2 or more references to the same target": `self.all(a, self.all(b, !(${sameTarget}) || has(a.sectionName) == has(b.sectionName)))`,
+        "sectionName must be unique when targetRefs includes 2 or more references to the same target": `self.all(a, self.exists_one(b, ${sameTarget} && ${agreeIn("sectionName")}))`,
+      }),
+    }),
+    "validation!": object(
+      {
+        "hostname!": about("Sent as the server name, and demanded of the certificate.", domainName),
+        caCertificateRefs: list(object(localReference), 8),
+        wellKnownCACertificates: text(1, 253, `^(System|${domain}/[A-Za-z0-9][-A-Za-z0-9_.]*)$`),
+        subjectAltNames: list(subjectAltName, 5),
+      },
+      rules({
+        "must not contain both CACertificateRefs and WellKnownCACertificates": `!(${hasOwnAuthorities} && has(self.wellKnownCACertificates))`,
+        "must specify either CACertificateRefs or WellKnownCACertificates": `${hasOwnAuthorities} || has(self.wellKnownCACertificates)`,
+      }),
+    ),
+    options,
+  }),
+  status: statusBy("ancestor", 16),
+};

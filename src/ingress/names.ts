@@ -1,0 +1,20 @@
+/** The names by which users, control-plane nodes and proxies know the add-on. */
+
+export const addonName = "ingress";
+/** Of the IngressClass and the GatewayClass that come with it. */
+export const className = "trivet";
+export const controllerName = "trivet.dev/ingress";
+
+/** Of its Service, whose existence tells nodes to run a proxy, and of the ConfigMap with its settings. */
+export const ownObject = { namespace: "kube-system", name: "trivet-ingress" };
+export const ownKey = `${ownObject.namespace}/${ownObject.name}`;
+
+/** Where nodes read the table. */
+export const feedPath = "/trivet/v1/ingress";
+/** On a Node, as JSON: each port of the table, with why the node does not serve it, or "". */
+export const portsAnnotation = "trivet.dev/ingress-ports";
+/** On an Ingress or a Gateway: "true" asks for its certificates. On a Secret: it holds one of those. */
+export const acmeAnnotation = "trivet.dev/acme";
+
+export const httpPort = 80;
+export const httpsPort = 443;

@@ -1,0 +1,106 @@
+/**
+ * The proxy's directory. Root owns it, and nginx reads it by its group. It writes only below `run`, where root opens nothing,
+ * and below `control` until it listens there.
+ */
+import * as fs from "node:fs";
+import { join, resolve } from "node:path";
+import { createAuthority, issue } from "#cluster/certificates.ts";
+import { readIfThere } from "#cluster/files.ts";
+import { placeholderFile, tableFileOf } from "../config/nginx.ts";
+import type { Table } from "../plan/model.ts";
+import { prefaceScriptOf, proxyUid } from "./processes.ts";
+
+const logBytesMax = 1 << 20;
+const scriptsDir = join(import.meta.dirname, "scripts");
+
+export class ProxyDirectory {
+  readonly path: string;
+  readonly log: string;
+  /** By name, as this release has them. */
+  readonly scripts = fs
+    .readdirSync(scriptsDir)
+    .map((name) => [name, fs.readFileSync(join(scriptsDir, name), "utf8")] as const);
+
+  constructor(path: string) {
+    this.path = path;
+    this.log = join(path, "nginx.log");
+  }
+
+  async prepare(): Promise<void> {
+    for (const name of ["", "files", "scripts"]) this.#own(name, 0, 0o750);
+    for (const [name, text] of this.scripts) {
+      const path = name.endsWith(".js") ? prefaceScriptOf(this.path) : `scripts/${name}`;
+      if (this.read(path) !== text) this.write(path, text);
+    }
+    if (this.read(placeholderFile)?.includes("END PRIVATE KEY")) return;
+    const request = { commonName: "Trivet ingress placeholder", hosts: ["ingress.invalid"], validDays: 3650 };
+    const authority = await createAuthority("Trivet ingress placeholder authority", request.validDays);
+    const { certificate, key } = await issue(authority, { ...request, usages: ["server"] });
+    this.write(placeholderFile, certificate + key);
+  }
+
+  /** While no proxy runs. */
+  clearForStart(): void {
+    for (const name of ["run", "control"]) {
+      fs.rmSync(join(this.path, name), { recursive: true, force: true });
+      this.#own(name, proxyUid, 0o700);
+    }
+  }
+
+  /** From here on nginx can't put a link to another socket where root connects. */
+  sealControl(): void {
+    this.#own("control", 0, 0o700);
+  }
+
+  read(name: string): string | undefined {
+    return readIfThere(resolve(this.path, name));
+  }
+
+  /** Not flushed: after a crash of the machine all is written anew. */
+  write(name: string, text: string): void {
+    const path = resolve(this.path, name);
+    fs.writeFileSync(`${path}.new`, text, { mode: 0o640 });
+    fs.chownSync(`${path}.new`, 0, proxyUid);
+    fs.chmodSync(`${path}.new`, 0o640);
+    fs.renameSync(`${path}.new`, path);
+  }
+
+  /** `isFresh`: files that are there may be a crash's, and are written too. */
+  writeTable(table: Table, configuration: string, isFresh: boolean): void {
+    const lines: string[] = [];
+    for (const [key, value] of table) {
+      const file = /^file (\w+)$/.exec(key)?.[1];
+      if (file === undefined) lines.push(`${key.replaceAll(/[\t\n]/g, " ")}\t${value}\n`);
+      else if (isFresh || !fs.existsSync(join(this.path, "files", file)))
+        this.write(`files/${file}`, JSON.parse(value) as string);
+    }
+    this.write(tableFileOf(configuration), lines.join(""));
+  }
+
+  /** Once the proxy has taken both on. */
+  removeAllBut(table: Table, configuration: string): void {
+    const stale = [
+      ...fs
+        .readdirSync(this.path)
+        .filter((name) => name.startsWith(tableFileOf("")) && name !== tableFileOf(configuration)),
+      ...fs
+        .readdirSync(join(this.path, "files"))
+        .flatMap((name) => (table.has(`file ${name}`) ? [] : `files/${name}`)),
+    ];
+    for (const name of stale) fs.rmSync(join(this.path, name));
+  }
+
+  /** nginx appends, so the file can be emptied under it. */
+  limitLog(): void {
+    if ((fs.statSync(this.log, { throwIfNoEntry: false })?.size ?? 0) < logBytesMax) return;
+    fs.copyFileSync(this.log, `${this.log}.1`);
+    fs.truncateSync(this.log);
+  }
+
+  #own(name: string, uid: number, mode: number): void {
+    const path = join(this.path, name);
+    fs.mkdirSync(path, { recursive: true, mode });
+    fs.chownSync(path, uid, proxyUid);
+    fs.chmodSync(path, mode);
+  }
+}

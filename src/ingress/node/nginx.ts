@@ -1,0 +1,161 @@
+/**
+ * The process of nginx: started in a session of its own, or adopted, and told of new configurations and tables. It runs as a user
+ * that may bind low ports and nothing else. That user can't enter the data directory, so it starts inside.
+ */
+import { spawn } from "node:child_process";
+import { closeSync, lstatSync, openSync, statSync } from "node:fs";
+import { connect } from "node:net";
+import type { Socket } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { setTimeout as delay } from "node:timers/promises";
+import { readTail } from "#client/file-tail.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { sendSignal } from "#client/host-processes.ts";
+import { controlSocket } from "../config/nginx.ts";
+import type { ProxyDirectory } from "./directory.ts";
+import { isMaster, masterIn, proxyUid, stopProxy } from "./processes.ts";
+import { layout } from "./program.ts";
+
+const { get } = process.getBuiltinModule("node:http");
+
+const inside = "/proc/self/cwd/";
+const answerMs = 30_000;
+const unprivileged = [
+  `--reuid=${proxyUid}`,
+  `--regid=${proxyUid}`,
+  "--clear-groups",
+  "--no-new-privs",
+  ...["--inh-caps", "--ambient-caps", "--bounding-set"].map((set) => `${set}=-all,+net_bind_service`),
+];
+
+/** A path in the program's tree, as nginx reaches it. */
+export function seenByNginx(tree: string, path: string): string {
+  return tree === "/" ? `/${path}` : `${inside}package/${path}`;
+}
+
+export class Nginx {
+  readonly #directory: ProxyDirectory;
+  readonly #onDoubt: () => void;
+  #pid: number | undefined;
+  #held: Socket | undefined;
+  /** The path of a socket has 107 bytes at most, and that of a data directory may have more. */
+  #descriptor: number | undefined;
+
+  /** `onDoubt` is called when it may have ended. */
+  constructor(directory: ProxyDirectory, onDoubt: () => void) {
+    this.#directory = directory;
+    this.#onDoubt = onDoubt;
+    this.#pid = masterIn(directory.path);
+  }
+
+  get runs(): boolean {
+    return this.#pid !== undefined && isMaster(this.#pid, this.#directory.path);
+  }
+
+  /** Resolves when it serves the configuration of that name. */
+  async start(tree: string, configuration: string): Promise<void> {
+    const setpriv = findProgram("setpriv");
+    if (setpriv === undefined) throw new Error("the proxy needs setpriv: install util-linux");
+    const { path: cwd, log: logPath } = this.#directory;
+    this.#directory.clearForStart();
+    const log = openSync(logPath, "a", 0o600);
+    const command = [seenByNginx(tree, layout.nginx), "-p", inside, "-c", "nginx.conf", "-e", "stderr"];
+    const env = { LD_LIBRARY_PATH: layout.sharedObjects.map((each) => seenByNginx(tree, each)).join(":") };
+    const logged = this.#logFromNow();
+    const child = spawn(setpriv, [...unprivileged, ...command], {
+      cwd,
+      env,
+      detached: true,
+      stdio: ["ignore", log, log],
+    });
+    closeSync(log);
+    child.unref();
+    let end: string | undefined;
+    child.once("error", ({ message }) => (end = message));
+    child.once("exit", (code, signal) => {
+      end = logged().trim().split("\n").at(-1) || `it has ended with ${signal ?? code}`;
+      this.#onDoubt();
+    });
+    this.#pid = child.pid;
+    await this.#await(configuration, () => end);
+  }
+
+  /** Connections stay with the old workers until they end. A configuration that nginx refuses leaves the old one in force. */
+  async reload(configuration: string): Promise<void> {
+    const logged = this.#logFromNow();
+    sendSignal(this.#pid, "SIGHUP");
+    await this.#await(
+      configuration,
+      () => /\[emerg\].*/.exec(logged())?.[0] ?? (this.runs ? undefined : "it has ended"),
+    );
+  }
+
+  /** Has the workers read their table again. Resolves with the name of the configuration that one of them serves. */
+  async announce(): Promise<string | undefined> {
+    const socketPath = this.#socket();
+    if (socketPath === undefined) return undefined;
+    return new Promise((resolve) => {
+      const options = { socketPath, agent: false, signal: AbortSignal.timeout(answerMs) };
+      get(options, (response) => resolve(text(response).catch(() => undefined))).on("error", () =>
+        resolve(undefined),
+      );
+    });
+  }
+
+  /** A connection that says nothing ends with its worker, which tells of an adopted proxy's death without polling. */
+  watch(): void {
+    const path = this.#held === undefined ? this.#socket() : undefined;
+    if (path === undefined) return;
+    this.#held = connect(path).unref().resume();
+    this.#held
+      .on("error", () => undefined)
+      .once("close", () => {
+        this.#held = undefined;
+        this.#onDoubt();
+      });
+  }
+
+  /** It goes on serving. */
+  release(): void {
+    this.#held?.removeAllListeners("close").destroy();
+    this.#held = undefined;
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+    this.#descriptor = undefined;
+  }
+
+  async stop(): Promise<void> {
+    this.release();
+    await stopProxy(this.#directory.path);
+  }
+
+  #socket(): string | undefined {
+    const { path } = this.#directory;
+    const isSocket = (): boolean =>
+      lstatSync(join(path, controlSocket), { throwIfNoEntry: false })?.isSocket() === true;
+    if (this.#descriptor === undefined) {
+      if (!isSocket()) return undefined;
+      this.#directory.sealControl();
+      if (!isSocket()) return undefined;
+      this.#descriptor = openSync(path, "r");
+    }
+    return `/proc/self/fd/${this.#descriptor}/${controlSocket}`;
+  }
+
+  async #await(configuration: string, failure: () => string | undefined): Promise<void> {
+    const deadlineMs = performance.now() + answerMs;
+    while ((await this.announce()) !== configuration) {
+      const reason = failure() ?? (performance.now() > deadlineMs ? "it does not answer" : undefined);
+      if (reason !== undefined)
+        throw new Error(`nginx does not serve: ${reason.replace(/^.*?\d+#\d+: /, "")}`);
+      await delay(10);
+    }
+  }
+
+  #logFromNow(): () => string {
+    const { log } = this.#directory;
+    const size = (): number => statSync(log, { throwIfNoEntry: false })?.size ?? 0;
+    const before = size();
+    return () => (size() > before ? readTail(log, Math.min(size() - before, 65_536)) : "");
+  }
+}

@@ -1,0 +1,47 @@
+/** The processes of a node's proxy, whoever has started them. They are known by their user and their working directory. */
+import { hash } from "node:crypto";
+import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
+import { awaitEnd, commandLineOf, sendSignal } from "#client/host-processes.ts";
+
+/** In a range from which neither adduser nor systemd give out ids, beside the registry's. */
+export const proxyUid = 60933;
+
+/** njs finds a script by its real path, which the proxy's user can't follow into the data directory. */
+export function prefaceScriptOf(dir: string): string {
+  return `/run/trivet-ingress-${hash("sha256", realpathSync(dir)).slice(0, 8)}.js`;
+}
+
+export function masterIn(dir: string): number | undefined {
+  return processesIn(dir).find((pid) => isMaster(pid, dir));
+}
+
+export function isMaster(pid: number, dir: string): boolean {
+  return commandLineOf(pid)[0]?.startsWith("nginx: master") === true && runsIn(pid, realpathSync(dir));
+}
+
+/** Workers go on serving, and holding ports, when their master is killed. */
+export async function stopProxy(dir: string): Promise<void> {
+  if (!existsSync(dir)) return;
+  rmSync(prefaceScriptOf(dir), { force: true });
+  for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+    for (const pid of processesIn(dir)) sendSignal(pid, signal);
+    if (await awaitEnd(() => processesIn(dir).length > 0, 5_000)) return;
+  }
+  throw new Error("the ingress proxy does not end");
+}
+
+function processesIn(dir: string): number[] {
+  if (!existsSync(dir)) return [];
+  const real = realpathSync(dir);
+  return readdirSync("/proc")
+    .map(Number)
+    .filter((pid) => pid > 0 && runsIn(pid, real));
+}
+
+function runsIn(pid: number, realDir: string): boolean {
+  try {
+    return statSync(`/proc/${pid}`).uid === proxyUid && readlinkSync(`/proc/${pid}/cwd`) === realDir;
+  } catch {
+    return false;
+  }
+}

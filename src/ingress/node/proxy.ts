@@ -1,0 +1,150 @@
+/** Brings a node's nginx to a table: by a new table alone where that will do, else by a new configuration, else by a start. */
+import { hash } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { equalJson } from "#base/json.ts";
+import { configurationOf, ownName } from "../config/nginx.ts";
+import type { Machine } from "../config/nginx.ts";
+import type { Frame, Table } from "../plan/model.ts";
+import { ProxyDirectory } from "./directory.ts";
+import { Nginx, seenByNginx } from "./nginx.ts";
+import { hasIpv6, troubleWithPort } from "./ports.ts";
+import { prefaceScriptOf, stopProxy } from "./processes.ts";
+import { buildOf, layout, provideProgram } from "./program.ts";
+
+/** By port: why it is not served, or "". */
+export type PortStates = Record<number, string>;
+
+/** What the running nginx was given. It stands in a file for the process that adopts it. */
+interface Given {
+  build: string;
+  ports: number[];
+}
+
+export const workerCount = Math.min(availableParallelism(), 8);
+const givenFile = "given.json";
+
+export class Proxy {
+  readonly #directory: ProxyDirectory;
+  readonly #nginx: Nginx;
+  readonly #stop: AbortSignal;
+  #applied: { table: Table; frame: Frame; configuration: string; states: PortStates } | undefined;
+
+  constructor(dir: string, stop: AbortSignal, onDoubt: () => void) {
+    this.#directory = new ProxyDirectory(dir);
+    this.#nginx = new Nginx(this.#directory, onDoubt);
+    this.#stop = stop;
+  }
+
+  /** Those that are served, whatever went wrong last. */
+  get ports(): number[] {
+    return this.#given()?.ports ?? [];
+  }
+
+  async serve(table: Table): Promise<PortStates> {
+    const frame = JSON.parse(table.get("frame") ?? "") as Frame;
+    const last = this.#applied;
+    this.#applied = undefined;
+    if (
+      last !== undefined &&
+      suffices(last.frame, frame) &&
+      this.#nginx.runs &&
+      !(await isAnyFree(last.states))
+    ) {
+      if (last.table !== table) {
+        this.#directory.writeTable(table, last.configuration, false);
+        if ((await this.#nginx.announce()) === undefined) throw new Error("nginx does not answer");
+      }
+      this.#applied = { ...last, table };
+    } else this.#applied = { table, frame, ...(await this.#configure(table, frame)) };
+    this.#directory.removeAllBut(table, this.#applied.configuration);
+    this.#directory.limitLog();
+    this.#nginx.watch();
+    return this.#applied.states;
+  }
+
+  release(): void {
+    this.#nginx.release();
+  }
+
+  #given(): Given | undefined {
+    return this.#nginx.runs
+      ? (JSON.parse(this.#directory.read(givenFile) || "null") ?? undefined)
+      : undefined;
+  }
+
+  async #configure(table: Table, frame: Frame): Promise<{ configuration: string; states: PortStates }> {
+    const directory = this.#directory;
+    const tree = await provideProgram(directory.path, this.#stop);
+    const build = buildOf(tree);
+    const given = this.#given()?.build === build ? this.#given() : undefined;
+    if (given === undefined) await this.#nginx.stop();
+    await directory.prepare();
+    const states: PortStates = {};
+    for (const { port } of frame.ports)
+      states[port] = given?.ports.includes(port) ? "" : await troubleWithPort(port);
+    const ports = frame.ports
+      .filter(({ port }) => states[port] === "")
+      .map((each) => ({ ...each, takesH2c: each.takesH2c && canSortProtocols(tree) }));
+    const text = configurationOf({ ...frame, ports }, machineWith(tree, directory.path));
+    const configuration = hash("sha256", JSON.stringify([text, directory.scripts])).slice(0, 16);
+    directory.writeTable(table, configuration, given === undefined);
+    directory.write("nginx.conf", text.replaceAll(ownName, configuration));
+    if (given === undefined) await this.#nginx.start(tree, configuration);
+    else if ((await this.#nginx.announce()) !== configuration) await this.#nginx.reload(configuration);
+    directory.write(
+      givenFile,
+      JSON.stringify({ build, ports: ports.map(({ port }) => port) } satisfies Given),
+    );
+    return { configuration, states };
+  }
+}
+
+export function hasRunIn(dir: string): boolean {
+  return existsSync(join(dir, "nginx.conf"));
+}
+
+/** With the keys, and with a program that would grow old. */
+export async function removeProxy(dir: string): Promise<void> {
+  await stopProxy(dir);
+  await rm(dir, { recursive: true, force: true });
+}
+
+/** A profile that is no longer used does no harm, and a new configuration closes clients' idle connections. */
+function suffices(served: Frame, wanted: Frame): boolean {
+  return (
+    equalJson(served.ports, wanted.ports) &&
+    Object.keys(wanted.profiles).every((name) => name in served.profiles)
+  );
+}
+
+async function isAnyFree(states: PortStates): Promise<boolean> {
+  for (const [port, trouble] of Object.entries(states))
+    if (trouble !== "" && (await troubleWithPort(Number(port))) === "") return true;
+  return false;
+}
+
+/** Debian's module for it needs a later glibc than all else in the archive, and than RHEL 9 has. */
+function canSortProtocols(tree: string): boolean {
+  return (
+    tree === "/" || !existsSync("/lib64/libm.so.6") || readFileSync("/lib64/libm.so.6").includes("GLIBC_2.35")
+  );
+}
+
+function machineWith(tree: string, dir: string): Machine {
+  const seen = (path: string): string => seenByNginx(tree, path);
+  const hardLimit = /^Max open files\s+\S+\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];
+  return {
+    program: {
+      modules: seen(layout.modules),
+      scripts: seen(layout.scripts),
+      libraries: seen(layout.libraries),
+    },
+    prefaceScript: prefaceScriptOf(dir),
+    workers: workerCount,
+    openFilesMax: Math.min(Number(hardLimit ?? Infinity), 65_536),
+    hasIpv6: hasIpv6(),
+  };
+}

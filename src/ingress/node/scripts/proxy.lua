@@ -1,0 +1,66 @@
+-- What nginx calls for every request and handshake. The usual request takes two short calls, which start no coroutine and
+-- make no table: `route` names its backend in a variable, and `balance` takes an endpoint of that.
+local balancer = require("ngx.balancer")
+local ssl = require("ngx.ssl")
+local endpoints = require("endpoints")
+local entries = require("entries")
+local exchanges = require("exchange")
+local match = require("match")
+local var = ngx.var
+
+-- From `route` to `detour`, between which nginx serves nobody else.
+local pending
+local proxy = {}
+
+-- From the header that the backend gets, so that it can't be told of another host than the one that was routed.
+local function hostname_of(header)
+  if not header then return var.server_addr end
+  local colon = header:find(":", header:byte(1) == 91 and header:find("]", 1, true) or 1, true)
+  local hostname = (colon and header:sub(1, colon - 1) or header):lower()
+  return hostname:byte(-1) == 46 and hostname:sub(1, -2) or hostname
+end
+
+-- Returns the backend's key, or "detour".
+function proxy.route(port, sites, names)
+  entries.refresh()
+  local header, path = var.http_host, var.uri
+  local hostname = hostname_of(header)
+  local is_misdirected = names and match.is_misdirected(names, hostname)
+  local candidate = not is_misdirected and match.candidate(sites, hostname, path)
+  if not candidate then
+    pending = { status = is_misdirected and 421 or 404 }
+    return "detour"
+  end
+  local rule = candidate.rule
+  local target = endpoints.weighted(rule.targets)
+  local is_plain = header and not (target.filters or rule.timeouts or rule.retry or rule.session)
+  if is_plain and endpoints.of(target.backend) then return target.backend end
+  pending = { port = port, hostname = hostname, path = path, candidate = candidate, target = target }
+  return "detour"
+end
+
+function proxy.detour()
+  return exchanges.begin(pending)
+end
+
+function proxy.balance()
+  local all = endpoints.of(var.trivet_way)
+  if not all then return ngx.exit(ngx.ERROR) end
+  if not balancer.get_last_failure() then balancer.set_more_tries(2) end
+  endpoints.connect(all)
+end
+
+-- A name without a certificate gets the placeholder.
+function proxy.certificate(names)
+  entries.refresh()
+  local name = entries.best(names, (ssl.server_name() or "*"):lower())
+  local pair = name and entries.get("certificate " .. name.certificate)
+  if not pair then return end
+  pair.parsedChain = pair.parsedChain or assert(ssl.parse_pem_cert(pair.chain))
+  pair.parsedKey = pair.parsedKey or assert(ssl.parse_pem_priv_key(pair.key))
+  assert(ssl.clear_certs())
+  assert(ssl.set_cert(pair.parsedChain))
+  assert(ssl.set_priv_key(pair.parsedKey))
+end
+
+return proxy

@@ -1,0 +1,32 @@
+-- Keeps a client with an endpoint. The token is the endpoint's id and the second in which the session began.
+local endpoints = require("endpoints")
+
+local sessions = {}
+
+local function token_of(session)
+  if session.carrier == "cookie" then return ngx.var["cookie_" .. session.name] end
+  return rawget(ngx.req.get_headers(0), session.name:lower())
+end
+
+-- Returns the target and the endpoint of a session that still has them.
+function sessions.resume(rule)
+  local id, began = tostring(token_of(rule.session)):match("^(%x+)%.(%d+)$")
+  local life = rule.session.lifeSeconds
+  if id and not (life and ngx.time() > tonumber(began) + life) then return endpoints.with_id(rule.targets, id) end
+end
+
+function sessions.begin(session, endpoint)
+  local token = endpoints.id_of(endpoint) .. "." .. ngx.time()
+  if session.carrier == "header" then
+    ngx.header[session.name] = token
+    return
+  end
+  local attributes = session.attributes
+  if ngx.var.scheme == "https" and not attributes:find("; Secure$") then attributes = attributes .. "; Secure" end
+  local old = ngx.header["Set-Cookie"]
+  local cookies = type(old) == "table" and old or { old }
+  cookies[#cookies + 1] = session.name .. "=" .. token .. attributes
+  ngx.header["Set-Cookie"] = cookies
+end
+
+return sessions

@@ -1,0 +1,53 @@
+/** Follows the table that a control-plane node serves, across all that may happen to that node. */
+import { setTimeout as delay } from "node:timers/promises";
+import type { HttpHandler } from "#base/http.ts";
+import type { Logger } from "#base/ports.ts";
+import { lines } from "#client/watch-stream.ts";
+import { feedPath } from "../names.ts";
+import type { Table } from "../plan/model.ts";
+import { heartbeatMs, withChanges } from "../table-changes.ts";
+
+const pauseFirstMs = 100;
+const pauseLimitMs = 5_000;
+
+/** Resolves when `stop` has aborted. `onBreak` is called when a connection has ended. */
+export async function followTable(
+  { transport, logger }: { transport: HttpHandler; logger: Logger },
+  stop: AbortSignal,
+  onTable: (table: Table) => void,
+  onBreak: () => void,
+): Promise<void> {
+  for (let failures = 0; !stop.aborted; failures++) {
+    const over = new AbortController();
+    const silence = setTimeout(() => over.abort(), 2.5 * heartbeatMs);
+    try {
+      const signal = AbortSignal.any([stop, over.signal]);
+      const request = {
+        method: "GET",
+        path: feedPath,
+        query: "watch=true",
+        headers: {},
+        body: new Uint8Array(),
+        signal,
+      };
+      const { status, body } = await transport(request);
+      if (status !== 200 || body instanceof Uint8Array) throw new Error(`the API server answers ${status}`);
+      let table: Table = new Map();
+      for await (const line of lines(body)) {
+        failures = 0;
+        silence.refresh();
+        if (line !== "[]") onTable((table = withChanges(table, line)));
+      }
+    } catch (error) {
+      if (!stop.aborted)
+        logger[failures === 8 ? "warn" : "debug"]("the proxy gets no routes", { error: String(error) });
+    } finally {
+      clearTimeout(silence);
+      over.abort();
+    }
+    onBreak();
+    await delay(Math.min(pauseFirstMs * 2 ** failures, pauseLimitMs), undefined, { signal: stop }).catch(
+      () => undefined,
+    );
+  }
+}

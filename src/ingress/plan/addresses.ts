@@ -1,0 +1,72 @@
+/** Where clients reach the proxies: what the nodes say of their ports, and the address of a load balancer before them. */
+import { isObject } from "#base/json.ts";
+import { parseIp } from "#kinds/ip.ts";
+import { ownKey, portsAnnotation } from "../names.ts";
+import { keyOf } from "./view.ts";
+import type { Objects, View } from "./view.ts";
+
+export interface ProxyNode {
+  name: string;
+  /** Those for clients, and those of its own interfaces. */
+  published: string[];
+  internal: string[];
+  /** Why a port is not served; "" if it is. */
+  ports: ReadonlyMap<number, string>;
+}
+
+export class Addresses {
+  /** The ready ones that have spoken, by name. */
+  readonly nodes: ProxyNode[];
+  /** IP addresses or hostnames, while the add-on's Service is a LoadBalancer. */
+  readonly balanced: string[];
+
+  constructor(view: View, nodes: Objects["Node"][]) {
+    this.nodes = nodes
+      .filter(({ status }) =>
+        status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
+      )
+      .map(proxyNode)
+      .filter(({ ports }) => ports.size > 0)
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    const balancers = view.get("Service", ownKey)?.status?.loadBalancer?.ingress ?? [];
+    this.balanced = balancers.flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
+  }
+
+  /** At which all these ports are served. */
+  of(ports: readonly number[]): string[] {
+    const nodes = this.serving(ports);
+    if (nodes.length > 0 && this.balanced.length > 0) return this.balanced;
+    return [...new Set(nodes.flatMap(({ published }) => published))];
+  }
+
+  serving(ports: readonly number[]): ProxyNode[] {
+    return this.nodes.filter((node) => ports.every((port) => node.ports.get(port) === ""));
+  }
+
+  /** Why no node serves the port. Undefined also while none has tried. */
+  troubleWith(port: number): string | undefined {
+    if (this.serving([port]).length > 0) return undefined;
+    const node = this.nodes.find(({ ports }) => ports.has(port));
+    return node && `node ${node.name}: ${node.ports.get(port)}`;
+  }
+}
+
+function proxyNode(node: Objects["Node"]): ProxyNode {
+  const ofType = (wanted: string): string[] =>
+    (node.status?.addresses ?? [])
+      .filter(({ type, address }) => type === wanted && parseIp(address) !== undefined)
+      .map(({ address }) => address);
+  const [external, internal] = [ofType("ExternalIP"), ofType("InternalIP")];
+  const ports = portsIn(node.metadata.annotations?.[portsAnnotation] ?? "{}");
+  return { name: keyOf(node), published: external.length > 0 ? external : internal, internal, ports };
+}
+
+function portsIn(annotation: string): Map<number, string> {
+  try {
+    const said: unknown = JSON.parse(annotation);
+    const entries = isObject(said) ? Object.entries(said) : [];
+    return new Map(entries.map(([port, trouble]) => [Number(port), String(trouble).slice(0, 500)]));
+  } catch {
+    return new Map();
+  }
+}

@@ -1,0 +1,107 @@
+/** From a Service's port to its endpoints, and to the protocol that they speak. */
+import type { ServicePort } from "kubernetes-types/core/v1.js";
+import { parseIp } from "#kinds/ip.ts";
+import type { BackendPolicies } from "./backend-tls.ts";
+import type { Backend, Draft } from "./draft.ts";
+import type { Gateway } from "./gateway-api.ts";
+import type { Endpoint, Transport } from "./model.ts";
+import { isProblem, Problem } from "./view.ts";
+import type { View } from "./view.ts";
+
+export interface BackendWish {
+  serviceKey: string;
+  /** Its number or its name. */
+  port: number | string;
+  /** Before what the Service's `appProtocol` says. */
+  transport?: Transport | undefined;
+  /** By way of which it is asked, and the file with the certificate that this shows. */
+  gateway?: { object: Gateway; certificate: string | Problem | undefined };
+}
+
+const appProtocols: Record<string, Transport> = {
+  "kubernetes.io/h2c": { isHttp2: true },
+  "kubernetes.io/wss": { isHttp2: false, tls: {} },
+  h2c: { isHttp2: true },
+  grpc: { isHttp2: true },
+  https: { isHttp2: false, tls: {} },
+};
+
+export class Backends {
+  readonly #draft: Draft;
+  readonly #policies: BackendPolicies;
+
+  constructor(draft: Draft, policies: BackendPolicies) {
+    this.#draft = draft;
+    this.#policies = policies;
+  }
+
+  /** Puts its endpoints into the table. */
+  resolve({ serviceKey, port, transport: wished, gateway }: BackendWish): Backend | Problem {
+    const { view } = this.#draft;
+    const found = portOf(view, serviceKey, port);
+    if (isProblem(found)) return found;
+    const protocol = found.appProtocol ?? "";
+    const named = Object.hasOwn(appProtocols, protocol) ? appProtocols[protocol] : undefined;
+    let transport = wished ?? named ?? { isHttp2: false };
+    const verify = this.#policies.demandOn(serviceKey, found.name ?? "", gateway?.object);
+    if (isProblem(verify)) return verify;
+    if (verify !== undefined) transport = { ...transport, tls: { verify } };
+    if (transport.tls !== undefined && gateway?.certificate !== undefined) {
+      if (isProblem(gateway.certificate)) return new Problem("InvalidTLS", gateway.certificate.message);
+      transport = { ...transport, tls: { ...transport.tls, certificate: gateway.certificate } };
+    }
+    const key = `backend ${serviceKey}:${found.port}`;
+    this.#draft.put(key, () => endpointsOf(view, serviceKey, found));
+    return { key, transport };
+  }
+
+  /** Streams stand in the configuration, so they go to the Service's address where it has one: that changes less. */
+  forStream(serviceKey: string, port: number | string): Endpoint[] | Problem {
+    const { view } = this.#draft;
+    const found = portOf(view, serviceKey, port);
+    if (isProblem(found)) return found;
+    const ip = view.get("Service", serviceKey)?.spec?.clusterIP ?? "";
+    return parseIp(ip) === undefined ? endpointsOf(view, serviceKey, found) : [{ ip, port: found.port }];
+  }
+}
+
+function portOf(view: View, serviceKey: string, wanted: number | string): ServicePort | Problem {
+  const spec = view.get("Service", serviceKey)?.spec;
+  const missing = (what: string): Problem => new Problem("BackendNotFound", `Service ${serviceKey} ${what}`);
+  if (spec === undefined) return missing("does not exist");
+  // The proxy is in the node's network, where a name could lead to what no pod reaches (CVE-2021-25740).
+  if (spec.type === "ExternalName") return missing("is an ExternalName, which is not followed");
+  const found = spec.ports?.find(
+    ({ name, port, protocol = "TCP" }) => protocol === "TCP" && (port === wanted || name === wanted),
+  );
+  return found ?? missing(`has no TCP port ${wanted}`);
+}
+
+/** The ready ones, or else those that end and still serve; of a pod with two addresses, that of the Service's first family. */
+function endpointsOf(view: View, serviceKey: string, { name = "" }: ServicePort): Endpoint[] {
+  const all = view.slicesOf(serviceKey).flatMap(({ addressType, endpoints, ports }) => {
+    const port = ports?.find((each) => (each.name ?? "") === name)?.port;
+    if (!port || addressType === "FQDN") return [];
+    return (endpoints ?? []).map(({ addresses: [ip = ""], conditions: { ready, serving } = {} }) => ({
+      endpoint: { ip, port },
+      family: addressType,
+      isReady: ready ?? true,
+      isServing: serving ?? ready ?? true,
+    }));
+  });
+  const [first = "IPv4"] = view.get("Service", serviceKey)?.spec?.ipFamilies ?? [];
+  const usable = orElse(
+    all.filter((each) => each.isReady),
+    all.filter((each) => each.isServing),
+  );
+  const chosen = orElse(
+    usable.filter((each) => each.family === first),
+    usable,
+  );
+  const distinct = new Map(chosen.map(({ endpoint }) => [`${endpoint.ip} ${endpoint.port}`, endpoint]));
+  return [...distinct].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);
+}
+
+function orElse<T>(preferred: T[], others: T[]): T[] {
+  return preferred.length > 0 ? preferred : others;
+}

@@ -1,0 +1,33 @@
+/**
+ * Answers ACME's HTTP challenges for the hostnames that want a certificate. The answer is the token and the account's
+ * thumbprint (RFC 8555, 8.1), so every node can give it without being told of an order.
+ */
+import { httpPort } from "../names.ts";
+import type { CertificateWish, Draft } from "./draft.ts";
+import { namespaceOf, Problem } from "./view.ts";
+
+export const challengePath = "/.well-known/acme-challenge";
+
+/** Returns one wish for each Secret, with the hostnames that a challenge can prove. */
+export function serveChallenges(draft: Draft): CertificateWish[] {
+  const bySecret = Map.groupBy(
+    draft.wishes,
+    ({ owner, secretName }) => `${namespaceOf(owner)}/${secretName}`,
+  );
+  const wishes = [...bySecret.values()].flatMap((group) => {
+    const hostnames = [...new Set(group.flatMap((each) => each.hostnames))].sort();
+    if (hostnames.length > 0 && !hostnames.some((each) => each.includes("*")))
+      return [{ ...group[0]!, hostnames }];
+    const { owner, secretName } = group[0]!;
+    draft.warn(owner, new Problem("AcmeFailed", `${secretName} needs hostnames, and none with a wildcard`));
+    return [];
+  });
+  const thumbprint = wishes.length > 0 ? draft.view.acmeThumbprint() : undefined;
+  if (thumbprint !== undefined)
+    for (const hostname of new Set(wishes.flatMap((each) => each.hostnames)))
+      draft.addCandidate(httpPort, hostname, {
+        path: { type: "prefix", value: challengePath },
+        rule: { targets: [{ weight: 1, filters: [{ type: "acmeChallenge", thumbprint }] }] },
+      });
+  return wishes;
+}

@@ -1,0 +1,161 @@
+/** The table and the words to users while they are being written: where Ingresses and routes meet. */
+import type { KubeObject } from "#kinds/object.ts";
+import { httpPort, httpsPort } from "../names.ts";
+import type { Candidate, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
+import type { Stream, Table, Target, Transport } from "./model.ts";
+import { covers } from "./patterns.ts";
+import type { Report } from "./status.ts";
+import { Problem } from "./view.ts";
+import type { KeyPair, View } from "./view.ts";
+
+export interface Warning {
+  object: KubeObject;
+  problem: Problem;
+}
+
+export interface CertificateWish {
+  owner: KubeObject;
+  /** In the owner's namespace. */
+  secretName: string;
+  hostnames: string[];
+}
+
+export interface Backend {
+  key: string;
+  transport: Transport;
+}
+
+/** Always there, so that the first route of a common sort takes no new configuration. */
+const commonTransports: Transport[] = [false, true].flatMap((isHttp2) => [{ isHttp2 }, { isHttp2, tls: {} }]);
+
+export class Draft {
+  readonly view: View;
+  readonly reports: Report[] = [];
+  readonly warnings: Warning[] = [];
+  readonly wishes: CertificateWish[] = [];
+  readonly #entries = new Map<string, unknown>();
+  readonly #sites = new Map<string, Candidate[]>();
+  readonly #ports = new Map<number, Port>();
+  readonly #profiles = new Map<string, Profile>();
+
+  constructor(view: View) {
+    this.view = view;
+    this.open(httpPort, false);
+    this.open(httpsPort, true);
+    for (const transport of commonTransports) this.#profile({ transport });
+  }
+
+  get ports(): ReadonlyMap<number, Port> {
+    return this.#ports;
+  }
+
+  open(port: number, isTls: boolean): Port {
+    return this.#ports.getOrInsert(port, { port, isTls, takesH2c: false, streams: [], httpsHostnames: [] });
+  }
+
+  warn(object: KubeObject, problem: Problem): void {
+    this.warnings.push({ object, problem });
+  }
+
+  /** Of candidates that are equally specific, the one that was added first wins. */
+  addCandidate(port: number, hostname: string, candidate: Candidate): void {
+    this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push(candidate);
+  }
+
+  /** The first for a hostname stays. */
+  addStream(port: number, stream: Stream): void {
+    const { streams } = this.open(port, true);
+    if (!streams.some(({ hostname }) => hostname === stream.hostname))
+      streams.push({ ...stream, id: this.view.digest(stream.hostname) });
+  }
+
+  /** The first for a hostname stays. Returns the Secret that is served for it. */
+  addServerName(port: number, hostname: string, name: ServerName, { chain, key }: KeyPair): string {
+    const stored = this.put(`sni ${port} ${hostname}`, () => name);
+    if (stored === name) this.put(`certificate ${name.certificate}`, () => ({ chain, key }));
+    this.open(port, true).httpsHostnames.push(hostname);
+    return stored.certificate;
+  }
+
+  /** Returns its name. */
+  addFile(text: string): string {
+    const name = this.view.digest(text);
+    this.put(`file ${name}`, () => text);
+    return name;
+  }
+
+  put<T>(key: string, make: () => T): T {
+    return this.#entries.getOrInsertComputed(key, make) as T;
+  }
+
+  keyPair(secretKey: string): KeyPair | Problem {
+    const secret = this.view.get("Secret", secretKey);
+    const pair = secret === undefined ? "does not exist" : this.view.keyPairOf(secret);
+    return typeof pair === "string"
+      ? new Problem("InvalidCertificateRef", `Secret ${secretKey} ${pair}`)
+      : pair;
+  }
+
+  /** A target with the profile that its backend and filters need. */
+  target(weight: number, backend: Backend, filters: Filter[], retryCodes: number[] = []): Target {
+    const profile: Profile = { transport: backend.transport };
+    if (retryCodes.length > 0) profile.retryCodes = retryCodes.toSorted((a, b) => a - b);
+    for (const filter of filters) {
+      if (filter.type === "mirror") (profile.mirrors ??= []).push(filter.transport);
+      if (filter.type === "externalAuth") profile.externalAuth = filter.transport;
+      if (filter.type === "basicAuth") profile.basicAuth = true;
+      if (filter.type === "bodyLimit") profile.bodyBytesMax = filter.bytes;
+    }
+    const isPlain = filters.length + retryCodes.length === 0 && !backend.transport.isHttp2;
+    if (isPlain && backend.transport.tls === undefined) return { weight, backend: backend.key };
+    return { weight, backend: backend.key, filters, profile: this.#profile(profile) };
+  }
+
+  table(): Table {
+    const frame: Frame = {
+      ports: [...this.#ports.values()].map(settled).sort((a, b) => a.port - b.port),
+      profiles: Object.fromEntries([...this.#profiles].sort(([a], [b]) => (a < b ? -1 : 1))),
+    };
+    const table = new Map([["frame", JSON.stringify(frame)]]);
+    for (const [key, value] of this.#entries) table.set(key, JSON.stringify(value));
+    for (const [key, candidates] of this.#sites)
+      table.set(key, JSON.stringify(candidates.sort(byPrecedence)));
+    return table;
+  }
+
+  #profile(profile: Profile): string {
+    const text = JSON.stringify(profile);
+    // The scripts know it by this name.
+    const name = text === '{"transport":{"isHttp2":false}}' ? "http" : this.view.digest(text);
+    this.#profiles.set(name, profile);
+    return name;
+  }
+}
+
+export function answering(weight: number, status: number, before: Filter[] = []): Target {
+  return { weight, filters: [...before, { type: "answer", status }] };
+}
+
+/** Names only those HTTPS hostnames that streams would take, or each new one would change the configuration. */
+function settled(port: Port): Port {
+  const isShadowed = (name: string): boolean =>
+    port.streams.some(({ hostname }) => covers(hostname, name)) &&
+    !port.streams.some(({ hostname }) => hostname === name);
+  return { ...port, httpsHostnames: [...new Set(port.httpsHostnames.filter(isShadowed))] };
+}
+
+/** The Gateway API's order, which an Ingress's fits into. An expression counts by its length, as in ingress-nginx. */
+function byPrecedence(a: Candidate, b: Candidate): number {
+  return (
+    Number(a.isFallback === true) - Number(b.isFallback === true) ||
+    Number(b.path.type === "exact") - Number(a.path.type === "exact") ||
+    lengthOf(b) - lengthOf(a) ||
+    Number(b.method !== undefined) - Number(a.method !== undefined) ||
+    (b.headers?.length ?? 0) - (a.headers?.length ?? 0) ||
+    (b.query?.length ?? 0) - (a.query?.length ?? 0)
+  );
+}
+
+function lengthOf({ path: { type, value } }: Candidate): number {
+  return type === "regex" ? value.replace(/^(\(\?i\))?\^\(\?:(.*)\)\$?$/s, "$2").length : value.length;
+}

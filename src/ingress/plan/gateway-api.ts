@@ -1,0 +1,148 @@
+/** The Gateway API's objects, as far as they are read or written here. A field that has a default is not optional. */
+import type { Condition } from "#kinds/conditions.ts";
+import type { LabelSelector } from "#kinds/label-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { HeaderChanges } from "./model.ts";
+
+export const gatewayGroup = "gateway.networking.k8s.io";
+
+export interface Reference {
+  group: string;
+  kind: string;
+  name: string;
+  namespace?: string;
+  sectionName?: string;
+  port?: number;
+}
+
+export interface GatewayClass extends KubeObject {
+  spec: { controllerName: string; parametersRef?: Reference };
+}
+
+export interface Gateway extends KubeObject {
+  spec: {
+    gatewayClassName: string;
+    listeners: Listener[];
+    addresses?: { type: string; value?: string }[];
+    infrastructure?: { parametersRef?: Reference };
+    tls?: {
+      backend?: { clientCertificateRef?: Reference };
+      frontend?: { default?: ClientChecks; perPort?: { port: number; tls: ClientChecks }[] };
+    };
+  };
+}
+
+interface ClientChecks {
+  validation?: object;
+}
+
+export interface Listener {
+  name: string;
+  port: number;
+  protocol: string;
+  hostname?: string;
+  tls?: { mode: "Terminate" | "Passthrough"; certificateRefs?: Reference[] };
+  allowedRoutes: {
+    namespaces: { from: "All" | "Same" | "Selector"; selector?: LabelSelector };
+    kinds?: { group: string; kind: string }[];
+  };
+}
+
+export type RouteKind = "HTTPRoute" | "GRPCRoute" | "TLSRoute";
+
+export interface Route extends KubeObject {
+  kind: RouteKind;
+  spec: { parentRefs?: Reference[]; hostnames?: string[]; rules?: RouteRule[] };
+  status?: { parents?: ParentStatus[] };
+}
+
+export interface RouteRule {
+  matches?: (HttpMatch | GrpcMatch)[];
+  filters?: RouteFilter[];
+  backendRefs?: (Reference & { weight: number; filters?: RouteFilter[] })[];
+  timeouts?: { request?: string; backendRequest?: string };
+  retry?: { attempts?: number; backoff?: string; codes?: number[] };
+  sessionPersistence?: SessionPersistence;
+}
+
+export interface HttpMatch {
+  path?: { type: "Exact" | "PathPrefix" | "RegularExpression"; value: string };
+  method?: string;
+  headers?: NamedMatch[];
+  queryParams?: NamedMatch[];
+}
+
+export interface GrpcMatch {
+  method?: { type: "Exact" | "RegularExpression"; service?: string; method?: string };
+  headers?: NamedMatch[];
+}
+
+export interface NamedMatch {
+  type: "Exact" | "RegularExpression";
+  name: string;
+  value: string;
+}
+
+export interface RouteFilter {
+  type: string;
+  requestHeaderModifier?: HeaderChanges;
+  responseHeaderModifier?: HeaderChanges;
+  requestRedirect?: { statusCode: number; scheme?: string; hostname?: string; port?: number; path?: NewPath };
+  urlRewrite?: { hostname?: string; path?: NewPath };
+  requestMirror?: {
+    backendRef: Reference;
+    percent?: number;
+    fraction?: { numerator: number; denominator: number };
+  };
+  cors?: {
+    allowOrigins?: string[];
+    allowMethods?: string[];
+    allowHeaders?: string[];
+    exposeHeaders?: string[];
+    allowCredentials?: boolean;
+    maxAge: number;
+  };
+}
+
+export interface NewPath {
+  replaceFullPath?: string;
+  replacePrefixMatch?: string;
+}
+
+/** Experimental, and in two spellings: `sessionName` and `cookieConfig` are the older. */
+export interface SessionPersistence {
+  type: "Cookie" | "Header";
+  absoluteTimeout?: string;
+  sessionName?: string;
+  cookieConfig?: { lifetimeType: string };
+  cookie?: { name?: string; path: string; lifetimeType: string };
+  header?: { name: string };
+}
+
+export interface ReferenceGrant extends KubeObject {
+  spec: {
+    from: { group: string; kind: string; namespace: string }[];
+    to: { group: string; kind: string; name?: string }[];
+  };
+}
+
+export interface BackendTlsPolicy extends KubeObject {
+  spec: {
+    targetRefs: Reference[];
+    validation: {
+      hostname: string;
+      caCertificateRefs?: Reference[];
+      wellKnownCACertificates?: string;
+      subjectAltNames?: { hostname?: string }[];
+    };
+  };
+  status?: { ancestors?: ParentStatus[] };
+}
+
+/** What one controller says of a route at one parent, or of a policy at one ancestor. */
+export interface ParentStatus {
+  controllerName: string;
+  parentRef?: Reference;
+  ancestorRef?: Reference;
+  conditions: Condition[];
+}

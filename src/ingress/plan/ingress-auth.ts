@@ -1,0 +1,62 @@
+/** The annotations of ingress-nginx that ask for a login: by password, or by asking another Service. */
+import type { Annotations } from "./annotations.ts";
+import type { Backend, Draft } from "./draft.ts";
+import { isFraming } from "./filters.ts";
+import type { Filter } from "./model.ts";
+import { isProblem } from "./view.ts";
+import type { Problem } from "./view.ts";
+
+/**
+ * Finds who serves a URL, among Services and Ingresses. No other address is asked: the proxy is in the node's network,
+ * where it reaches what a pod does not.
+ */
+export type FindBackend = (url: {
+  isTls: boolean;
+  hostname: string;
+  port?: number;
+  path: string;
+}) => Backend | Problem;
+
+/** For each host of the Ingress, since a URL may have `$host`. What goes wrong is noted in `annotations`. */
+export function loginsOf(
+  draft: Draft,
+  annotations: Annotations,
+  namespace: string,
+  find: FindBackend,
+): (host: string) => Filter[] {
+  const basic = basicAuthOf(draft, annotations, namespace);
+  const url = annotations.text("auth-url", /^https?:\/\/[\w$.-]+(:\d+)?(\/[!-~]*)?$/, "a URL");
+  const signIn = annotations.text("auth-signin", /^(https?:\/\/|\/)[!-~]*$/, "a URL");
+  const headers = (annotations.list("auth-response-headers") ?? []).filter((name) => !isFraming(name));
+  if (url === undefined) return () => basic;
+  const returnTo = `${signIn?.includes("?") ? "&" : "?"}rd=$scheme://$http_host$escaped_request_uri`;
+  return (host) => {
+    const [, secure, named = "", port, uri = "/"] =
+      /^http(s?):\/\/([^:/]+)(?::(\d+))?(\/.*)?$/.exec(url) ?? [];
+    const hostname = named.replace(/^\$(http_)?host$/, () => host);
+    const backend = find({ isTls: secure === "s", hostname, path: uri, ...(port && { port: Number(port) }) });
+    if (isProblem(backend))
+      return annotations.refuse("auth-url", `can't be asked (${backend.message})`) ?? [];
+    const { key, transport } = backend;
+    const filter: Filter = { type: "externalAuth", backend: key, transport, hostname: named, uri, headers };
+    return [
+      ...basic,
+      signIn ? { ...filter, signIn: /[?&]rd=/.test(signIn) ? signIn : signIn + returnTo } : filter,
+    ];
+  };
+}
+
+function basicAuthOf(draft: Draft, annotations: Annotations, namespace: string): Filter[] {
+  const type = annotations.text("auth-type", /^basic$/, "basic");
+  const name = annotations.text("auth-secret")?.replace(`${namespace}/`, "");
+  annotations.text("auth-secret-type", /^auth-file$/, "auth-file");
+  const realm = annotations.text("auth-realm")?.replaceAll(/["\\]/g, "");
+  if (type === undefined) return [];
+  const users = name && draft.view.get("Secret", `${namespace}/${name}`)?.data?.["auth"];
+  if (!users)
+    return annotations.refuse("auth-secret", `must name a Secret in ${namespace} with the key auth`) ?? [];
+  // For nginx, the realm "off" means that nobody is asked.
+  return [
+    { type: "basicAuth", users: draft.addFile(users), realm: !realm || realm === "off" ? "Login" : realm },
+  ];
+}

@@ -1,0 +1,159 @@
+/** What the everyday annotations of ingress-nginx mean, by its documentation. Those for logins are in `ingress-auth.ts`. */
+import type { Annotations } from "./annotations.ts";
+import type { Filter, Rule, Session, Timeouts, Transport, ValueMatch } from "./model.ts";
+import { escaped, isRegex, originsRegex } from "./patterns.ts";
+
+export interface IngressOptions {
+  /** Before a login is asked for, and after. */
+  guards: Filter[];
+  changes: Filter[];
+  rule: Omit<Rule, "targets">;
+  transport: Transport | undefined;
+  usesRegex: boolean;
+  /** "never", or where the host has a certificate, or "always". */
+  httpsRedirect: "never" | "withTls" | "always";
+  passesTls: boolean;
+  appRoot: string | undefined;
+  aliases: string[];
+  canary: Canary | undefined;
+}
+
+export interface Canary {
+  /** Each takes a request to the canary or keeps it away, whatever the weight says. The first that matches counts. */
+  switches: { header: ValueMatch; isOn: boolean }[];
+  weight: number;
+  total: number;
+}
+
+const token = /^[\w!#$%&'*+.^`|~-]+$/;
+const url = /^(https?:\/\/|\/)[!-~]*$/;
+const path = /^\/[!-:<-~]*$/;
+
+/** `owner` tells its counters from other Ingresses'. */
+export function optionsOf(annotations: Annotations, owner: string): IngressOptions {
+  const template = annotations.text("rewrite-target");
+  const hostname = annotations.text("upstream-vhost", /^[\w.:-]+$/, "a hostname");
+  const forwardedPrefix = annotations.text("x-forwarded-prefix", path, "a path");
+  const changes: Filter[] = [];
+  if (template) changes.push({ type: "rewrite", path: { template } });
+  if (hostname) changes.push({ type: "rewrite", hostname });
+  if (forwardedPrefix)
+    changes.push({ type: "requestHeaders", set: [{ name: "X-Forwarded-Prefix", value: forwardedPrefix }] });
+  const protocol = annotations.text("backend-protocol", /^(HTTP|GRPC)S?$/i, "HTTP, HTTPS, GRPC or GRPCS");
+  const [timeouts, session] = [timeoutsOf(annotations), sessionOf(annotations)];
+  const [redirects, mustRedirect] = [
+    annotations.flag("ssl-redirect"),
+    annotations.flag("force-ssl-redirect"),
+  ];
+  return {
+    guards: [...limitsOf(annotations, owner), ...corsOf(annotations), ...redirectsOf(annotations)],
+    changes,
+    rule: { ...(timeouts && { timeouts }), ...(session && { session }) },
+    transport: protocol
+      ? { isHttp2: /^grpc/i.test(protocol), ...(/s$/i.test(protocol) && { tls: {} }) }
+      : undefined,
+    usesRegex: annotations.flag("use-regex") === true || template !== undefined,
+    httpsRedirect: mustRedirect ? "always" : redirects === false ? "never" : "withTls",
+    passesTls: annotations.flag("ssl-passthrough") === true,
+    appRoot: annotations.text("app-root", path, "a path"),
+    aliases: annotations.text("server-alias", /^[a-z\d*., -]+$/, "hostnames")?.match(/[^ ,]+/g) ?? [],
+    canary: canaryOf(annotations),
+  };
+}
+
+function limitsOf(annotations: Annotations, owner: string): Filter[] {
+  const filters: Filter[] = [];
+  for (const name of ["denylist", "allowlist", "whitelist"]) {
+    const ranges = annotations.ranges(`${name}-source-range`);
+    if (ranges) filters.push({ type: "sources", admits: name !== "denylist", ranges });
+  }
+  // The burst of ingress-nginx becomes a window that is as many times as long.
+  const burst = annotations.number("limit-burst-multiplier") || 5;
+  for (const [name, seconds] of [["limit-rps", 1] as const, ["limit-rpm", 60] as const]) {
+    const limit = annotations.number(name);
+    if (limit)
+      filters.push({ type: "rate", counter: owner + name, limit: limit * burst, seconds: seconds * burst });
+  }
+  const bytes = annotations.bytes("proxy-body-size");
+  return bytes ? [...filters, { type: "bodyLimit", bytes }] : filters;
+}
+
+function corsOf(annotations: Annotations): Filter[] {
+  const joined = (name: string, usual: string): string => annotations.list(name)?.join(", ") ?? usual;
+  const origins = annotations.list("cors-allow-origin") ?? ["*"];
+  const cors: Filter = {
+    type: "cors",
+    origins: originsRegex(origins),
+    methods: joined("cors-allow-methods", "GET, PUT, POST, DELETE, PATCH, OPTIONS"),
+    headers: joined(
+      "cors-allow-headers",
+      "DNT, Keep-Alive, User-Agent, X-Requested-With, If-Modified-Since, Cache-Control, Content-Type, Range, Authorization",
+    ),
+    exposed: joined("cors-expose-headers", ""),
+    // ingress-nginx answers "*" then, with which no browser sends credentials. Here the origin is repeated.
+    credentials: annotations.flag("cors-allow-credentials") !== false && !origins.includes("*"),
+    maxAgeSeconds: annotations.number("cors-max-age") ?? 1_728_000,
+  };
+  return annotations.flag("enable-cors") ? [cors] : [];
+}
+
+function redirectsOf(annotations: Annotations): Filter[] {
+  return Object.entries({ "temporal-redirect": 302, "permanent-redirect": 301 }).flatMap(([name, usual]) => {
+    const location = annotations.text(name, url, "a URL");
+    const status = Number(
+      annotations.text(`${name}-code`, /^30[12378]$/, "301, 302, 303, 307 or 308") ?? usual,
+    );
+    return location ? [{ type: "answer", status, location }] : [];
+  });
+}
+
+function timeoutsOf(annotations: Annotations): Timeouts | undefined {
+  const timeouts: Timeouts = {};
+  for (const step of ["connect", "read", "send"] as const) {
+    const seconds = annotations.text(`proxy-${step}-timeout`, /^[1-9]\d{0,8}s?$/, "a number of seconds");
+    if (seconds) timeouts[`${step}Ms`] = Number.parseInt(seconds, 10) * 1000;
+  }
+  return Object.keys(timeouts).length > 0 ? timeouts : undefined;
+}
+
+function sessionOf(annotations: Annotations): Session | undefined {
+  const [maxAge, expires] = ["max-age", "expires"].map((each) =>
+    annotations.number(`session-cookie-${each}`),
+  );
+  const attributes = Object.entries({
+    Path: annotations.text("session-cookie-path", path, "a path") ?? "/",
+    Domain: annotations.text("session-cookie-domain", /^[\w.-]+$/, "a hostname"),
+    "Max-Age": maxAge ?? expires,
+    SameSite: annotations.text("session-cookie-samesite", /^(None|Lax|Strict)$/i, "None, Lax or Strict"),
+  }).map(([name, value]) => (value === undefined ? "" : `; ${name}=${value}`));
+  const secure = annotations.flag("session-cookie-secure") ? "; Secure" : "";
+  const name = annotations.text("session-cookie-name", token, "the name of a cookie") ?? "INGRESSCOOKIE";
+  if (annotations.text("affinity", /^cookie$/, "cookie") === undefined) return undefined;
+  return { carrier: "cookie", name, attributes: `${attributes.join("")}; HttpOnly${secure}` };
+}
+
+function canaryOf(annotations: Annotations): Canary | undefined {
+  const name = annotations.text("canary-by-header", token, "the name of a header")?.toLowerCase();
+  const value = annotations.text("canary-by-header-value");
+  let pattern = annotations.text("canary-by-header-pattern");
+  if (pattern && !isRegex(pattern))
+    pattern = annotations.refuse("canary-by-header-pattern", "is no expression");
+  const cookie = annotations.text("canary-by-cookie", token, "the name of a cookie");
+  const both = (header: (word: string) => ValueMatch): Canary["switches"] =>
+    ["always", "never"].map((word) => ({ header: header(word), isOn: word === "always" }));
+  const switches: Canary["switches"] = [];
+  if (name && value) switches.push({ header: { name, value }, isOn: true });
+  else if (name && pattern) switches.push({ header: { name, value: pattern, isRegex: true }, isOn: true });
+  else if (name) switches.push(...both((word) => ({ name, value: word })));
+  if (cookie)
+    switches.push(
+      ...both((word) => ({
+        name: "cookie",
+        value: `(^|[;,] *)${escaped(cookie)}=${word}($|[;,])`,
+        isRegex: true,
+      })),
+    );
+  const total = annotations.number("canary-weight-total") || 100;
+  const weight = Math.min(annotations.number("canary-weight") ?? 0, total);
+  return annotations.flag("canary") ? { switches, weight, total } : undefined;
+}

@@ -1,0 +1,166 @@
+/**
+ * Ingresses: which are ours, their certificates, and their paths on ports 80 and 443. Of two that claim the same, the older
+ * is served. An Ingress has no conditions, so all that is wrong is a warning.
+ */
+import type { HTTPIngressPath, IngressBackend } from "kubernetes-types/networking/v1.js";
+import { defaultIngressClass } from "#kinds/default-class.ts";
+import { parseIp } from "#kinds/ip.ts";
+import { acmeAnnotation, controllerName, httpPort, httpsPort } from "../names.ts";
+import type { Addresses } from "./addresses.ts";
+import { Annotations } from "./annotations.ts";
+import type { Backends } from "./backends.ts";
+import type { Draft } from "./draft.ts";
+import { loginsOf } from "./ingress-auth.ts";
+import type { FindBackend } from "./ingress-auth.ts";
+import { optionsOf } from "./ingress-options.ts";
+import { backendOf, serveClaim } from "./ingress-paths.ts";
+import type { Claim, ReadIngress } from "./ingress-paths.ts";
+import type { Match } from "./model.ts";
+import { anyHostname, covers, isRegex, literalPath } from "./patterns.ts";
+import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
+import type { Ingress, View } from "./view.ts";
+
+export function serveIngresses(draft: Draft, backends: Backends, addresses: Addresses): void {
+  const claims = new Map<string, Claim>();
+  const find = backendFinder(backends, claims);
+  const all = ourIngresses(draft.view).map((object): ReadIngress => {
+    const annotations = new Annotations(object);
+    const options = optionsOf(annotations, keyOf(object));
+    const logins = loginsOf(draft, annotations, namespaceOf(object), find);
+    annotations.refuseTheRest();
+    return { object, annotations, options, logins };
+  });
+  const [mains, canaries] = [
+    all.filter((each) => !each.options.canary),
+    all.filter((each) => each.options.canary),
+  ];
+  for (const ingress of [...mains, ...canaries])
+    for (const claim of claimsOf(draft, ingress)) stake(draft, claims, claim);
+  const securedHosts = new Set(mains.flatMap((ingress) => serveCertificates(draft, ingress)));
+  const isSecured = (host: string): boolean =>
+    securedHosts.has(host) || securedHosts.has(host.replace(/^[^.]+/, "*"));
+  for (const claim of claims.values()) serveClaim(draft, backends, claim, isSecured(claim.host));
+  for (const { object, annotations } of all) {
+    for (const problem of annotations.problems) draft.warn(object, problem);
+    report(draft, object, addresses);
+  }
+}
+
+function ourIngresses(view: View): Ingress[] {
+  const classes = view.list("IngressClass");
+  const ours = classes.filter(({ spec }) => spec?.controller === controllerName).map(keyOf);
+  const usual = defaultIngressClass(classes) ?? "";
+  return view
+    .list("Ingress")
+    .filter(({ spec, metadata: { annotations } }) =>
+      ours.includes(spec?.ingressClassName ?? annotations?.["kubernetes.io/ingress.class"] ?? usual),
+    );
+}
+
+/** The default backend takes what is left of the Ingress's hosts; without rules, of all. */
+function claimsOf(draft: Draft, ingress: ReadIngress): Claim[] {
+  const { object, options } = ingress;
+  const { rules = [], defaultBackend } = object.spec ?? {};
+  const claims: Claim[] = [];
+  const add = (
+    host: string | undefined,
+    path: Match["path"],
+    backend: IngressBackend,
+    isFallback: boolean,
+  ): void => {
+    for (const each of host ? [host, ...options.aliases] : [anyHostname])
+      claims.push({ ingress, host: each, path, backend, isFallback });
+  };
+  for (const { host, http } of rules.length > 0 ? rules : [{}]) {
+    for (const each of http?.paths ?? []) {
+      const path = pathOf(each, options.usesRegex);
+      if (path) add(host, path, each.backend, false);
+      else draft.warn(object, new Problem("InvalidPath", `${each.path} is no regular expression`));
+    }
+    if (defaultBackend) add(host, { type: "prefix", value: "" }, defaultBackend, true);
+  }
+  return claims;
+}
+
+function pathOf({ path = "/", pathType }: HTTPIngressPath, usesRegex: boolean): Match["path"] | undefined {
+  if (pathType === "Exact") return literalPath("exact", path);
+  const isPlain = pathType === "Prefix" && !/[\\^$*+?()[\]{}|]/.test(path);
+  if (!usesRegex || isPlain) return literalPath("prefix", path);
+  return isRegex(path) ? { type: "regex", value: `(?i)^(?:${path})` } : undefined;
+}
+
+function stake(draft: Draft, claims: Map<string, Claim>, claim: Claim): void {
+  const { ingress, host, path, isFallback } = claim;
+  const key = `${host} ${isFallback ? "fallback" : path.type} ${path.value}`;
+  const older = claims.get(key);
+  const what = isFallback ? `the default backend of ${host}` : `${host}${path.value || "/"}`;
+  const warn = (reason: string, message: string): void =>
+    draft.warn(ingress.object, new Problem(reason, message));
+  if (ingress.options.canary) {
+    // From another namespace, a canary could take over anybody's requests.
+    if (older && namespaceOf(older.ingress.object) === namespaceOf(ingress.object)) older.canary ??= claim;
+    else warn("CanaryAlone", `no other Ingress of the namespace serves ${what}`);
+  } else if (older === undefined) claims.set(key, claim);
+  else if (older.ingress !== ingress)
+    warn("PathConflict", `${what} is served by the older Ingress ${keyOf(older.ingress.object)}`);
+}
+
+/** Returns the hosts that are meant to have TLS, whether or not their certificate can be used. */
+function serveCertificates(draft: Draft, { object, options }: ReadIngress): string[] {
+  const { tls = [], rules = [] } = object.spec ?? {};
+  const ruleHosts = [...rules.flatMap(({ host }) => host ?? []), ...options.aliases];
+  return tls.flatMap(({ hosts = [], secretName }) => {
+    const named = hosts.length > 0 ? hosts : ruleHosts;
+    if (!secretName) return named;
+    if (object.metadata.annotations?.[acmeAnnotation] === "true")
+      draft.wishes.push({ owner: object, secretName, hostnames: named });
+    const certificate = `${namespaceOf(object)}/${secretName}`;
+    const pair = draft.keyPair(certificate);
+    const warn = (reason: string, message: string): void => draft.warn(object, new Problem(reason, message));
+    if (isProblem(pair)) {
+      warn("InvalidCertificate", `${pair.message}: a placeholder is served`);
+      return named;
+    }
+    const fits = (host: string): boolean => pair.hostnames.some((name) => covers(name, host));
+    const served = hosts.length > 0 ? [...hosts, ...options.aliases.filter(fits)] : ruleHosts.filter(fits);
+    for (const host of named.length > 0 ? served : [anyHostname]) {
+      const winner = draft.addServerName(httpsPort, host, { certificate }, pair);
+      if (winner !== certificate) warn("CertificateConflict", `${host} is served with Secret ${winner}`);
+      else if (host !== anyHostname && !fits(host))
+        warn("CertificateMismatch", `${certificate} is not for ${host}`);
+    }
+    return served;
+  });
+}
+
+function backendFinder(backends: Backends, claims: ReadonlyMap<string, Claim>): FindBackend {
+  return ({ isTls, hostname, port, path }) => {
+    const [, name, namespace] = /^([^.]+)\.([^.]+)(?:\.svc(?:\..*)?)?$/.exec(hostname) ?? [];
+    const [claim] = [...claims.values()]
+      .filter(
+        (each) => each.host === hostname && each.path.type !== "regex" && path.startsWith(each.path.value),
+      )
+      .sort((a, b) => b.path.value.length - a.path.value.length);
+    if (claim) return backendOf(backends, claim);
+    if (!name)
+      return new Problem("BackendNotFound", `${hostname} is neither a Service nor the host of an Ingress`);
+    const transport = { isHttp2: false, ...(isTls && { tls: {} }) };
+    return backends.resolve({
+      serviceKey: `${namespace}/${name}`,
+      port: port ?? (isTls ? 443 : 80),
+      transport,
+    });
+  };
+}
+
+function report(draft: Draft, object: Ingress, addresses: Addresses): void {
+  const ports = object.spec?.tls?.length ? [httpPort, httpsPort] : [httpPort];
+  for (const trouble of ports.flatMap((port) => addresses.troubleWith(port) ?? []))
+    draft.warn(object, new Problem("PortUnavailable", trouble));
+  const ingress = addresses.of(ports).map((each) => (parseIp(each) ? { ip: each } : { hostname: each }));
+  draft.reports.push({
+    kind: "Ingress",
+    object,
+    status: { loadBalancer: ingress.length > 0 ? { ingress } : {} },
+  });
+}

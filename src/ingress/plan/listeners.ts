@@ -1,0 +1,158 @@
+/**
+ * Judges listeners, and opens the ports of those that can be served. All Gateways share the nodes' ports with each other
+ * and with Ingresses: the oldest decides whether a port has TLS.
+ */
+import { acmeAnnotation } from "../names.ts";
+import type { Draft } from "./draft.ts";
+import { gatewayGroup } from "./gateway-api.ts";
+import type { Gateway, Listener, Reference, Route, RouteKind } from "./gateway-api.ts";
+import { anyHostname, covers } from "./patterns.ts";
+import { followReference } from "./references.ts";
+import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
+import type { KeyPair } from "./view.ts";
+
+export interface JudgedListener {
+  spec: Listener;
+  hostname: string;
+  kinds: RouteKind[];
+  /** The hostnames of its Gateway's more specific listeners on the port. */
+  except: string[];
+  refusal: Problem | undefined;
+  conflict: Problem | undefined;
+  unresolved: Problem | undefined;
+  certificates: Certificate[];
+  isServed: boolean;
+  routes: Set<Route>;
+}
+
+interface Certificate {
+  secretKey: string;
+  pair: KeyPair;
+}
+
+const kindsByProtocol = new Map<string, RouteKind[]>([
+  ["HTTP", ["HTTPRoute", "GRPCRoute"]],
+  ["HTTPS", ["HTTPRoute", "GRPCRoute"]],
+  ["TLS", ["TLSRoute"]],
+]);
+
+export class Listeners {
+  readonly #draft: Draft;
+  /** By port and hostname. */
+  readonly #served = new Map<string, { gateway: Gateway; protocol: string }>();
+
+  constructor(draft: Draft) {
+    this.#draft = draft;
+  }
+
+  /** Call it for the oldest Gateway first. Nothing is served for one that is not `isValid`. */
+  judge(gateway: Gateway, spec: Listener, isValid: boolean): JudgedListener {
+    const { hostname = anyHostname, port, protocol } = spec;
+    const possible = kindsByProtocol.get(protocol) ?? [];
+    const named = spec.allowedRoutes.kinds ?? possible.map((kind) => ({ group: gatewayGroup, kind }));
+    const kinds = possible.filter((kind) =>
+      named.some((each) => each.group === gatewayGroup && each.kind === kind),
+    );
+    const wrongKind = named.find(
+      ({ group, kind }) => group !== gatewayGroup || !kinds.includes(kind as RouteKind),
+    );
+    const terminates = protocol === "HTTPS" || (protocol === "TLS" && spec.tls?.mode === "Terminate");
+    const found = terminates ? this.#certificatesOf(gateway, spec) : [];
+    const conflict = this.#conflictOf(gateway, spec);
+    const refusal = this.#refusalOf(gateway, spec) ?? (conflict && new Problem("Invalid", conflict.message));
+    const unusable = found.find(isProblem);
+    const judged: JudgedListener = {
+      spec,
+      hostname,
+      kinds,
+      except: gateway.spec.listeners
+        .filter((other) => other.port === port)
+        .map((other) => other.hostname ?? anyHostname)
+        .filter((other) => other !== hostname && covers(hostname, other)),
+      refusal,
+      conflict,
+      unresolved:
+        unusable ??
+        (wrongKind && new Problem("InvalidRouteKinds", `${protocol} listeners take no ${wrongKind.kind}`)),
+      certificates: found.filter((each): each is Certificate => !isProblem(each)),
+      isServed: isValid && !refusal && !unusable && kinds.length > 0,
+      routes: new Set(),
+    };
+    if (isValid && !refusal && terminates) this.#wish(gateway, spec);
+    if (judged.isServed) this.#serve(gateway, judged);
+    return judged;
+  }
+
+  #refusalOf(gateway: Gateway, { port, protocol }: Listener): Problem | undefined {
+    if (!kindsByProtocol.has(protocol))
+      return new Problem("UnsupportedProtocol", `the protocol ${protocol} is not implemented`);
+    if (this.#draft.view.isReserved(port))
+      return new Problem("PortUnavailable", `the nodes need port ${port} themselves`);
+    const { frontend } = gateway.spec.tls ?? {};
+    const checks = frontend?.perPort?.find((each) => each.port === port)?.tls ?? frontend?.default;
+    if (protocol === "HTTPS" && checks?.validation !== undefined)
+      return new Problem("UnsupportedValue", "the validation of clients' certificates is not implemented");
+    const isTls = this.#draft.ports.get(port)?.isTls;
+    if (isTls === (protocol === "HTTP"))
+      return new Problem("PortUnavailable", `port ${port} is served ${isTls ? "with" : "without"} TLS`);
+    return undefined;
+  }
+
+  #conflictOf(gateway: Gateway, { port, protocol, hostname }: Listener): Problem | undefined {
+    const sibling = gateway.spec.listeners.find(
+      (other) =>
+        other.port === port &&
+        other.protocol !== protocol &&
+        [other.protocol, protocol].every((each) => kindsByProtocol.has(each)) &&
+        ([other.protocol, protocol].includes("HTTP") || other.hostname === hostname),
+    );
+    if (sibling)
+      return new Problem("ProtocolConflict", `listener ${sibling.name} has ${sibling.protocol} there`);
+    const older = this.#served.get(`${port} ${hostname}`);
+    if (older === undefined || older.protocol === protocol) return undefined;
+    return new Problem("ProtocolConflict", `Gateway ${keyOf(older.gateway)} has ${older.protocol} there`);
+  }
+
+  #certificatesOf(gateway: Gateway, { name, tls }: Listener): (Certificate | Problem)[] {
+    const found = (tls?.certificateRefs ?? []).map((each) => certificateAt(this.#draft, gateway, each));
+    return found.length > 0
+      ? found
+      : [new Problem("InvalidCertificateRef", `listener ${name} has no certificate`)];
+  }
+
+  #wish(gateway: Gateway, { hostname, tls }: Listener): void {
+    const { name, kind, namespace = namespaceOf(gateway) } = tls?.certificateRefs?.[0] ?? {};
+    if (gateway.metadata.annotations?.[acmeAnnotation] !== "true" || name === undefined) return;
+    if (kind === "Secret" && namespace === namespaceOf(gateway))
+      this.#draft.wishes.push({ owner: gateway, secretName: name, hostnames: hostname ? [hostname] : [] });
+  }
+
+  #serve(gateway: Gateway, { spec, hostname, certificates }: JudgedListener): void {
+    const { port, protocol } = spec;
+    this.#draft.open(port, protocol !== "HTTP");
+    this.#served.getOrInsert(`${port} ${spec.hostname}`, { gateway, protocol });
+    if (protocol !== "HTTPS") return;
+    const add = (name: string, { secretKey, pair }: Certificate): string =>
+      this.#draft.addServerName(port, name, { certificate: secretKey, listener: hostname }, pair);
+    const fitting = certificates.find(({ pair }) => pair.hostnames.some((name) => covers(name, hostname)));
+    add(hostname, fitting ?? certificates[0]!);
+    if (certificates.length === 1) return;
+    const others = gateway.spec.listeners.filter((other) => other !== spec && other.port === port);
+    const isOwn = (name: string): boolean =>
+      covers(hostname, name) &&
+      !others.some((other) => covers(hostname, other.hostname ?? "") && covers(other.hostname ?? "", name));
+    for (const each of certificates) for (const name of each.pair.hostnames.filter(isOwn)) add(name, each);
+  }
+}
+
+export function certificateAt(draft: Draft, gateway: Gateway, reference: Reference): Certificate | Problem {
+  const secretKey = followReference(draft.view, gateway, reference, "Secret", "InvalidCertificateRef");
+  if (isProblem(secretKey)) return secretKey;
+  const pair = draft.keyPair(secretKey);
+  return isProblem(pair) ? pair : { secretKey, pair };
+}
+
+/** Returns the name of a file that nginx takes for both. */
+export function addKeyPairFile(draft: Draft, { chain, key }: KeyPair): string {
+  return draft.addFile(chain + key);
+}

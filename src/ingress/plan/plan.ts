@@ -1,0 +1,46 @@
+/** The pure core: from the cluster's objects to the proxies' table, and to all that users are told. */
+import type { KubeObject } from "#kinds/object.ts";
+import { Addresses } from "./addresses.ts";
+import { BackendPolicies } from "./backend-tls.ts";
+import { Backends } from "./backends.ts";
+import { serveChallenges } from "./challenges.ts";
+import { Draft } from "./draft.ts";
+import type { CertificateWish, Warning } from "./draft.ts";
+import { judgeGateways, reportGateway } from "./gateways.ts";
+import { serveIngresses } from "./ingresses.ts";
+import type { Table } from "./model.ts";
+import { attachRoutes } from "./routes.ts";
+import { serviceObjects } from "./service.ts";
+import type { Report } from "./status.ts";
+import type { View } from "./view.ts";
+
+export interface Plan {
+  table: Table;
+  reports: Report[];
+  /** Beside those that stand in the reports' conditions. */
+  warnings: Warning[];
+  wishes: CertificateWish[];
+  /** The add-on's Service and its EndpointSlices. */
+  objects: KubeObject[];
+  /** Of nodes, a line each. */
+  troubles: string[];
+}
+
+export function plan(view: View, { hasProxies = true } = {}): Plan {
+  const draft = new Draft(view);
+  const addresses = new Addresses(view, hasProxies ? view.list("Node") : []);
+  const policies = new BackendPolicies(draft);
+  const backends = new Backends(draft, policies);
+  const gateways = judgeGateways(draft, addresses);
+  attachRoutes(draft, backends, gateways);
+  serveIngresses(draft, backends, addresses);
+  for (const gateway of gateways.values()) reportGateway(draft, gateway, addresses);
+  policies.report();
+  const wishes = serveChallenges(draft);
+  const troubles = addresses.nodes.flatMap(({ name, ports }) =>
+    [...new Set(ports.values())].filter((each) => each !== "").map((each) => `node ${name}: ${each}`),
+  );
+  const { reports, warnings } = draft;
+  const objects = serviceObjects(view, [...draft.ports.keys()], addresses);
+  return { table: draft.table(), reports, warnings, wishes, objects, troubles };
+}

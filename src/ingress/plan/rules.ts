@@ -1,0 +1,132 @@
+/** The rules of a route, as one Gateway serves them. What can't be resolved answers with an error, and takes its share. */
+import { parseDuration } from "#kinds/time.ts";
+import type { Backends } from "./backends.ts";
+import { answering } from "./draft.ts";
+import type { Backend, Draft } from "./draft.ts";
+import { filterOf } from "./filters.ts";
+import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
+import type { JudgedGateway } from "./gateways.ts";
+import { matchesOf } from "./matches.ts";
+import type { Candidate, Filter, Rule, Session, Stream, Target } from "./model.ts";
+import { followReference } from "./references.ts";
+import { isProblem, keyOf } from "./view.ts";
+import type { Problem } from "./view.ts";
+
+export interface CompiledRoute {
+  route: Route;
+  candidates: Candidate[];
+  /** Of a TLSRoute. */
+  endpoints: Stream["endpoints"];
+  unresolved?: Problem;
+  /** Why a rule is left out, and whether all are. */
+  dropped?: Problem;
+  isEmpty: boolean;
+}
+
+/** nginx lets a request change its location ten times. */
+const attemptsMax = 8;
+
+export function compileRoute(
+  draft: Draft,
+  backends: Backends,
+  route: Route,
+  gateway: JudgedGateway,
+): CompiledRoute {
+  const compiled: CompiledRoute = { route, candidates: [], endpoints: [], isEmpty: false };
+  const isGrpc = route.kind === "GRPCRoute";
+  /** gRPC's clients take 503 for UNAVAILABLE, which the specification asks for. */
+  const failure = isGrpc ? 503 : 500;
+
+  function noted<T>(outcome: T | Problem): T | undefined {
+    if (!isProblem(outcome)) return outcome;
+    // The policy or the Gateway tells of this one: the route's own reference is right.
+    if (outcome.reason !== "InvalidTLS") compiled.unresolved ??= outcome;
+    return undefined;
+  }
+  function serviceAt(reference: Reference): string | undefined {
+    return noted(followReference(draft.view, route, reference, "Service", "InvalidKind"));
+  }
+  function backendAt(reference: Reference): Backend | undefined {
+    const serviceKey = serviceAt(reference);
+    const transport = isGrpc ? { isHttp2: true } : undefined;
+    if (serviceKey === undefined) return undefined;
+    return noted(backends.resolve({ serviceKey, port: reference.port ?? 0, transport, gateway }));
+  }
+  function filtersOf(filters: RouteFilter[] = []): Filter[] {
+    return filters.flatMap((each) => noted(filterOf(each, backendAt)) ?? { type: "answer", status: failure });
+  }
+  function targetsOf({ filters, backendRefs = [], retry }: RouteRule): Target[] {
+    const common = filtersOf(filters);
+    const targets = backendRefs.map((reference) => {
+      const all = [...common, ...filtersOf(reference.filters)];
+      const backend = backendAt(reference);
+      const { weight } = reference;
+      return backend ? draft.target(weight, backend, all, retry?.codes) : answering(weight, failure, all);
+    });
+    const weighted = targets.filter(({ weight }) => weight > 0);
+    return weighted.length > 0 ? weighted : [answering(1, failure, common)];
+  }
+  function endpointsOf({ backendRefs = [] }: RouteRule): Stream["endpoints"] {
+    return backendRefs.flatMap((reference) => {
+      const serviceKey = serviceAt(reference);
+      const endpoints = (serviceKey && noted(backends.forStream(serviceKey, reference.port ?? 0))) || [];
+      const weight = Math.ceil((100 * reference.weight) / endpoints.length);
+      return weight > 0 ? endpoints.map((each) => ({ ...each, weight })) : [];
+    });
+  }
+
+  for (const [index, spec] of (route.spec.rules ?? []).entries()) {
+    if (route.kind === "TLSRoute") {
+      compiled.endpoints.push(...endpointsOf(spec));
+      continue;
+    }
+    const matches = matchesOf(spec, isGrpc);
+    if (isProblem(matches)) compiled.dropped ??= matches;
+    else {
+      const sessionName = (): string =>
+        `session-${draft.view.digest(`${route.kind} ${keyOf(route)} ${index}`)}`;
+      const rule = ruleOf(spec, targetsOf(spec), sessionName);
+      compiled.candidates.push(...matches.map((match) => ({ ...match, rule })));
+    }
+  }
+  compiled.isEmpty = compiled.candidates.length === 0;
+  return compiled;
+}
+
+function ruleOf(spec: RouteRule, targets: Target[], sessionName: () => string): Rule {
+  const { timeouts, retry, sessionPersistence } = spec;
+  const rule: Rule = { targets };
+  const [requestMs, attemptMs] = [
+    millisecondsOf(timeouts?.request),
+    millisecondsOf(timeouts?.backendRequest),
+  ];
+  // Zero means none.
+  if (requestMs > 0) rule.timeouts = { requestMs };
+  if (attemptMs > 0) rule.timeouts = { ...rule.timeouts, attemptMs };
+  if (retry)
+    rule.retry = {
+      attempts: Math.min(retry.attempts ?? 1, attemptsMax),
+      backoffMs: millisecondsOf(retry.backoff),
+    };
+  if (sessionPersistence) rule.session = sessionOf(sessionPersistence, sessionName);
+  return rule;
+}
+
+function sessionOf(spec: SessionPersistence, defaultName: () => string): Session {
+  const { type, absoluteTimeout, sessionName, cookie, cookieConfig = cookie, header } = spec;
+  const lifeSeconds = Math.ceil(millisecondsOf(absoluteTimeout) / 1000);
+  const maxAge = cookieConfig?.lifetimeType === "Permanent" ? `; Max-Age=${lifeSeconds}` : "";
+  return {
+    carrier: type === "Header" ? "header" : "cookie",
+    name: (header?.name ?? cookie?.name ?? sessionName ?? defaultName()).replaceAll(
+      /[^\w!#$%&'*+.^`|~-]/g,
+      "-",
+    ),
+    attributes: `; Path=${(cookie?.path ?? "/").replaceAll(/[^!-:<-~]/g, "")}${maxAge}; HttpOnly; SameSite=Lax`,
+    ...(lifeSeconds > 0 && { lifeSeconds }),
+  };
+}
+
+function millisecondsOf(duration: string | undefined): number {
+  return duration === undefined ? 0 : parseDuration(duration);
+}

@@ -1,0 +1,83 @@
+/** What the plan reads: the cluster's objects, and the answers that take cryptography. */
+import type { ConfigMap, Node, Secret, Service } from "kubernetes-types/core/v1.js";
+import type { EndpointSlice } from "kubernetes-types/discovery/v1.js";
+import type { Ingress as IngressFields, IngressClass } from "kubernetes-types/networking/v1.js";
+import type { KubeObject } from "#kinds/object.ts";
+import type { BackendTlsPolicy, Gateway, GatewayClass, ReferenceGrant, Route } from "./gateway-api.ts";
+
+type Whole<Fields> = KubeObject & Omit<Fields, "metadata">;
+export type Ingress = Whole<IngressFields>;
+
+export interface Objects {
+  Ingress: Ingress;
+  IngressClass: Whole<IngressClass>;
+  Service: Whole<Service>;
+  EndpointSlice: Whole<EndpointSlice>;
+  /** Its `data` is decoded. */
+  Secret: Whole<Secret>;
+  ConfigMap: Whole<ConfigMap>;
+  Namespace: KubeObject;
+  Node: Whole<Node>;
+  GatewayClass: GatewayClass;
+  Gateway: Gateway;
+  HTTPRoute: Route;
+  GRPCRoute: Route;
+  TLSRoute: Route;
+  ReferenceGrant: ReferenceGrant;
+  BackendTLSPolicy: BackendTlsPolicy;
+}
+
+export type Kind = keyof Objects;
+
+export interface KeyPair {
+  chain: string;
+  key: string;
+  hostnames: string[];
+}
+
+export interface View {
+  /** The oldest first, which is who wins a conflict. */
+  list<K extends Kind>(kind: K): Objects[K][];
+  /** `key` is "namespace/name", or "name". */
+  get<K extends Kind>(kind: K, key: string): Objects[K] | undefined;
+  slicesOf(serviceKey: string): Objects["EndpointSlice"][];
+  /** What a Secret holds, or what is wrong with it. */
+  keyPairOf(secret: Objects["Secret"]): KeyPair | string;
+  /** The certificates in a text, as PEM; undefined if there is none, or a broken one. */
+  certificatesIn(text: string): string | undefined;
+  publicAuthorities(): string;
+  /** Short, and fit for a name in nginx's configuration. */
+  digest(text: string): string;
+  /** Whether the nodes need the port for something else. */
+  isReserved(port: number): boolean;
+  /** Of the ACME account's key, once there is one. */
+  acmeThumbprint(): string | undefined;
+}
+
+export function keyOf({ metadata: { namespace, name = "" } }: KubeObject): string {
+  return namespace === undefined ? name : `${namespace}/${name}`;
+}
+
+export function namespaceOf(object: KubeObject): string {
+  return object.metadata.namespace ?? "";
+}
+
+export function oldestFirst(a: KubeObject, b: KubeObject): number {
+  const [left, right] = [a.metadata.creationTimestamp ?? "", b.metadata.creationTimestamp ?? ""];
+  return (left === right ? keyOf(a) < keyOf(b) : left < right) ? -1 : 1;
+}
+
+/** Why something can't be served, with one of the specification's reasons. */
+export class Problem {
+  readonly reason: string;
+  readonly message: string;
+
+  constructor(reason: string, message: string) {
+    this.reason = reason;
+    this.message = message;
+  }
+}
+
+export function isProblem(value: unknown): value is Problem {
+  return value instanceof Problem;
+}

@@ -1,0 +1,22 @@
+/** How the table travels to nodes: a line of JSON for each change. The first has it all, and one without changes is a sign of life. */
+import type { Table } from "./plan/model.ts";
+
+export const heartbeatMs = 60_000;
+
+/** An entry without a value is removed. */
+type Change = [key: string, value?: string];
+
+export function changesBetween(old: Table, table: Table): Change[] {
+  const changes: Change[] = [];
+  for (const entry of table) if (old.get(entry[0]) !== entry[1]) changes.push(entry);
+  for (const key of old.keys()) if (!table.has(key)) changes.push([key]);
+  return changes;
+}
+
+export function withChanges(old: Table, line: string): Table {
+  const table = new Map(old);
+  for (const [key, value] of JSON.parse(line) as Change[])
+    if (value === undefined) table.delete(key);
+    else table.set(key, value);
+  return table;
+}
