@@ -29,7 +29,10 @@ function outcomeOf(node: ScratchNode, name: string, story: Story, eventCount = 0
   return play(node, name, story, (played) =>
     waitFor(name, () => {
       const { status, events = [] } = played.outcome();
-      return status && events.length >= eventCount && { status, events };
+      // The kubelet may remove an evicted container before it has told of its end.
+      return (
+        status && events.length >= eventCount && { status: { ...status, containerStatuses: [] }, events }
+      );
     }),
   );
 }
@@ -70,9 +73,6 @@ test("evictions, allocatable and the summary are those of upstream's kubelet", {
     const stories = Object.entries(overLimit).map(([name, story]) => outcomeOf(node, name, story, 2));
     return { allocatable, outcomes: await Promise.all(stories), fields: await summaryFields(node) };
   });
-  assert.deepEqual(calm.trivet.allocatable, calm.kubelet.allocatable);
-  assert.deepEqual(calm.trivet.outcomes, calm.kubelet.outcomes);
-  assert.deepEqual([...calm.kubelet.fields.difference(calm.trivet.fields)], []);
 
   const short = await onBoth({ ...hard, ...shortOfMemory }, async (node) => {
     const conditions = await waitFor("the pressure", async () => {
@@ -101,7 +101,11 @@ test("evictions, allocatable and the summary are those of upstream's kubelet", {
     });
     return JSON.parse(text.replaceAll(/(available:|using) \d+\w*/g, "$1 SOME")) as unknown;
   });
-  assert.deepEqual(short.trivet, short.kubelet);
+  const lacking = [...calm.kubelet.fields.difference(calm.trivet.fields)];
+  assert.deepEqual(
+    [{ ...calm.trivet, fields: lacking }, short.trivet],
+    [{ ...calm.kubelet, fields: [] }, short.kubelet],
+  );
 });
 
 async function onBoth<T>(

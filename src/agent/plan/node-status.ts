@@ -58,10 +58,11 @@ export function nodeStatus(
     memory: `${Math.floor(facts.memoryBytes / 1024)}Ki`,
     pods: String(facts.allocatable.pods),
   };
+  const diskBytes = facts.allocatable.ephemeralBytes;
   const allocatable = {
     ...capacity,
     cpu: canonicalizeQuantity(`${facts.allocatable.milliCpu}m`),
-    "ephemeral-storage": String(facts.allocatable.ephemeralBytes),
+    "ephemeral-storage": diskBytes % 1024 === 0 ? `${diskBytes / 1024}Ki` : String(diskBytes),
     memory: `${Math.floor(facts.allocatable.memoryBytes / 1024)}Ki`,
   };
   return {

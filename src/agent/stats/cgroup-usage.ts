@@ -50,6 +50,19 @@ export async function swapBytes(version: 1 | 2, read: CgroupFiles): Promise<numb
   return numberOf(await read("memory", "memory.stat"), "total_swap") || 0;
 }
 
+/** Undefined where there is none. On v1, memory and swap have one limit together. */
+export async function swapLimitBytes(version: 1 | 2, read: CgroupFiles): Promise<number | undefined> {
+  const limit = async (file: string) => parseInt(await read("memory", file));
+  const bytes = await limit(version === 2 ? "memory.swap.max" : "memory.memsw.limit_in_bytes");
+  if (!Number.isSafeInteger(bytes)) return undefined;
+  return version === 2 ? bytes : bytes - (await limit("memory.limit_in_bytes"));
+}
+
+/** v1 keeps none, but may have a tree of v2 beside its own. */
+export async function cgroupStalls(read: CgroupFiles, resource: string): Promise<Stalls | undefined> {
+  return stallsOf(await read("unified", `${resource}.pressure`));
+}
+
 /** From a file of /proc/pressure, or one that ends in ".pressure". Undefined where the kernel keeps none. */
 export function stallsOf(text: string): Stalls | undefined {
   const lines = text.matchAll(/^(some|full) avg10=(\S+) avg60=(\S+) avg300=(\S+) total=(\d+)$/gm);

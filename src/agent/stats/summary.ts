@@ -10,7 +10,7 @@ import { sumOf } from "../plan/storage-limits.ts";
 import type { PodStorage } from "../plan/storage-limits.ts";
 import { timestamp } from "../plan/timestamp.ts";
 import type { Pod } from "../types.ts";
-import { stallsOf } from "./cgroup-usage.ts";
+import { cgroupStalls, stallsOf, swapLimitBytes } from "./cgroup-usage.ts";
 import { diskUsage } from "./disks.ts";
 import type { DiskUsage } from "./disks.ts";
 import { networkUsage } from "./network.ts";
@@ -157,17 +157,11 @@ async function containerSummary(survey: Survey, used: ContainerUsage): Promise<o
 /** `path`: of its cgroup, "/" for the machine. */
 async function useOf({ context, details, time }: Survey, used: Usage, limitBytes?: number, path?: string) {
   const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults } = used;
-  const read = details && path !== undefined && context.cgroups.version === 2 && context.cgroups.files(path);
+  const read = details && path !== undefined ? context.cgroups.files(path) : undefined;
   const stalls = async (resource: string) =>
-    read
-      ? stallsOf(
-          await (path === "/"
-            ? readText(`/proc/pressure/${resource}`)
-            : read(resource, `${resource}.pressure`)),
-        )
-      : undefined;
-  const [cpu, memory, io] = await Promise.all(["cpu", "memory", "io"].map(stalls));
-  const swapLimitBytes = read ? parseInt(await read("memory", "memory.swap.max")) : NaN;
+    path === "/" ? stallsOf(await readText(`/proc/pressure/${resource}`)) : cgroupStalls(read!, resource);
+  const [cpu, memory, io] = read ? await Promise.all(["cpu", "memory", "io"].map(stalls)) : [];
+  const swapLimit = read && (await swapLimitBytes(context.cgroups.version, read));
   return {
     startTime: timestamp(used.startedAtMs),
     cpu: { time, usageNanoCores: used.cpuNanoCores, usageCoreNanoSeconds: used.cpuNanoSeconds, psi: cpu },
@@ -184,9 +178,7 @@ async function useOf({ context, details, time }: Survey, used: Usage, limitBytes
     io: io && { time, psi: io },
     swap: {
       time,
-      swapAvailableBytes: Number.isNaN(swapLimitBytes)
-        ? undefined
-        : Math.max(0, swapLimitBytes - used.swapBytes),
+      swapAvailableBytes: swapLimit && Math.max(0, swapLimit - used.swapBytes),
       swapUsageBytes: used.swapBytes,
     },
   };
