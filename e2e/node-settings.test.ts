@@ -60,6 +60,11 @@ describe("a node with a settings file", { skip }, () => {
       (await trivet("up", "--kubelet-config", file)).stderr,
       /kubelet.yaml:3: maxPods: must be an integer/,
     );
+    configure("systemReserved: {cpu: 1k}");
+    assert.match(
+      (await trivet("up", "--kubelet-config", file)).stderr,
+      /kubelet.yaml: .* "cpu" has a reservation/,
+    );
     configure("maxPods: 20", "podPidsLimit: 50", "volumeStatsAggPeriod: 1s", "healthzPort: 1");
     const up = await trivet("up", "--name", "n1", "--kubelet-config", file);
     assert.equal(up.code, 0, up.stderr);

@@ -20,7 +20,7 @@ export interface FollowOptions extends ReloaderOptions {
   check(settings: AgentSettings): void;
 }
 
-/** Rejects with a ConfigFileError only if the file is broken and has never been good. */
+/** A file that is broken and has never been good leaves the defaults: no mistake in it keeps a node down. */
 export async function followSettings(live: LiveSettings, options: FollowOptions): Promise<ConfigReloader> {
   const { path, keptPath, logger } = options;
   const take = (file: ConfigFile): void => {
@@ -41,11 +41,12 @@ export async function followSettings(live: LiveSettings, options: FollowOptions)
       .then(() => rename(`${keptPath}.new`, keptPath))
       .catch((error: unknown) => logger.warn("the settings could not be kept", { error: String(error) }));
   };
-  let kept: ConfigFile | undefined;
+  const defaults: ConfigFile = { path, text: "\0" };
+  let kept = defaults;
   try {
     if (existsSync(keptPath)) take((kept = { path, text: readConfigFile(keptPath).text }));
   } catch (error) {
-    kept = undefined;
+    kept = defaults;
     logger.warn("the settings that were in force last no longer apply", { error: String(error) });
   }
   const reloader = new ConfigReloader(options);

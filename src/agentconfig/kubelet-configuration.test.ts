@@ -68,7 +68,7 @@ test("a broken change keeps the settings and says so, also after a restart", asy
     reloader.close();
     return { live, reloader };
   };
-  await assert.rejects(start(), /does not exist/);
+  assert.equal((await start()).live.current.maxPods, 110);
   writeFileSync(path, `${head}maxPods: 7\npodPidsLimit: 9`);
   const { live, reloader } = await start();
   const maxPodsAfter = async (text: string) => {
@@ -81,5 +81,10 @@ test("a broken change keeps the settings and says so, also after a restart", asy
   assert.equal(await maxPodsAfter("maxPods: 1000"), 8);
   assert.equal(await maxPodsAfter("maxPods: -1"), 8);
   assert.equal((await start()).live.current.maxPods, 8);
-  assert.deepEqual(events, ["ConfigReloaded", ...Array(3).fill("ConfigReloadFailed")]);
+  assert.deepEqual(events, [
+    "ConfigReloadFailed",
+    "ConfigReloaded",
+    "ConfigReloaded",
+    ...Array(3).fill("ConfigReloadFailed"),
+  ]);
 });

@@ -1,4 +1,5 @@
 /** What every command is given: where it writes, which Trivet it belongs to, and what `main` lends it. */
+import type { GivenSettings } from "#agentconfig/settings.ts";
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
 import type { RangeWishes } from "#cluster/ranges.ts";
@@ -44,6 +45,8 @@ export interface Hooks {
   storedFormat(dataDir: string): Promise<number | undefined>;
   /** Ends the pods that a node which no longer runs has promised to end, and stops its watchdog. */
   standDown(dataDir: string, report: (detail: string) => void): Promise<void>;
+  /** Rejects where the settings reserve more than this machine has. */
+  requireRoom(settings: GivenSettings): Promise<void>;
   /** Ends the pods of a stopped node, and its containerd. */
   stopPods(dataDir: string, report: (detail: string) => void): Promise<void>;
   /** Ends what a node leaves behind: containers, interfaces, rules, cgroups. For `reset` and `leave`. */

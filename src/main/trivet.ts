@@ -27,6 +27,7 @@ const context: CommandContext = {
     storedFormat: async (dataDir) =>
       (await import("#store/stored-format.ts")).readStoredFormat(join(dataDir, "replica/state.db")),
     standDown: async (dataDir, report) => (await import("./stand-down.ts")).standDown(dataDir, report),
+    requireRoom: async (settings) => (await import("./agent-settings.ts")).requireRoomHere(settings),
     stopPods: async (dataDir, report) =>
       (await import("./stop-pods.ts")).stopPods(dataDir, "graceful", report),
     cleanUp: async (dataDir, report) => (await import("./clean-up.ts")).cleanUp(dataDir, report),

@@ -30,6 +30,7 @@ await Promise.all([
   import("./stand-down.ts"),
   import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),
+  import("./agent-settings.ts"),
   import("#agentconfig/follow.ts"),
   import("#agent/shutdown/pods.ts"),
   import("#agent/shutdown/inhibitor.ts"),

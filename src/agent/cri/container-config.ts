@@ -56,6 +56,11 @@ export function linuxLimits(limits: CgroupLimits): LinuxResources {
   };
 }
 
+/** As files of cgroup v2. */
+export function swapLimit(bytes: number | undefined): Record<string, string> {
+  return bytes === undefined ? {} : { "memory.swap.max": String(bytes) };
+}
+
 function linuxResources({
   limits,
   oomScoreAdj,
@@ -63,12 +68,11 @@ function linuxResources({
   hugepageLimits = [],
   cgroupVersion,
 }: ContainerInput): LinuxResources {
-  const swap = swapLimitBytes === undefined ? {} : { "memory.swap.max": String(swapLimitBytes) };
   return {
     ...linuxLimits(limits),
     oomScoreAdj,
     ...(hugepageLimits.length > 0 && { hugepageLimits }),
     // One process killed for memory takes its container with it, as upstream does on cgroup v2.
-    ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1", ...swap } } : {}),
+    ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1", ...swapLimit(swapLimitBytes) } } : {}),
   };
 }

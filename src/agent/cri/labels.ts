@@ -2,6 +2,7 @@
  * The labels and annotations by which sandboxes and containers are found again: kubelet's, so that
  * crictl and other tools of the field feel at home, and so that a restarted agent adopts what runs.
  */
+import { priorityOf } from "../plan/admission.ts";
 import { resizable } from "../plan/allocation.ts";
 import { containerHash } from "../plan/container-hash.ts";
 import { restartsFor } from "../plan/resize.ts";
@@ -52,7 +53,7 @@ export function containerAnnotations(
   if (container.lifecycle?.preStop)
     annotations[preStopAnnotation] = JSON.stringify({ preStop: container.lifecycle.preStop });
   if (container.ports) annotations[portsAnnotation] = JSON.stringify(container.ports);
-  if (pod.spec.priority) annotations[priorityAnnotation] = String(pod.spec.priority);
+  if (priorityOf(pod) !== 0) annotations[priorityAnnotation] = String(priorityOf(pod));
   if (round > 0) annotations[roundAnnotation] = String(round);
   if (resizable.some((name) => restartsFor(container, name)))
     annotations[resourcesAnnotation] = JSON.stringify(container.resources ?? {});

@@ -1,12 +1,13 @@
 /** The resize of one pod: asks the node for the size that the pod wants, and brings cgroups to the size that was granted. */
 import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
-import { linuxLimits } from "../cri/container-config.ts";
+import { linuxLimits, swapLimit } from "../cri/container-config.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { grantedEarlier, withSizes } from "../plan/allocation.ts";
 import type { Postponement } from "../plan/allocation.ts";
 import { backoffLeftMs, nextBackoff } from "../plan/backoff.ts";
 import type { BackoffEntry } from "../plan/backoff.ts";
+import { findContainer } from "../plan/containers.ts";
 import { awaitsRestart, lagsBehind, memoryObjection, resizeSteps } from "../plan/resize.ts";
 import { resizeMessage } from "../plan/resize-status.ts";
 import type { ResizeState } from "../plan/resize-status.ts";
@@ -119,11 +120,13 @@ export class PodResizer {
     const objection = memoryObjection(await Promise.all(risks));
     // A container that is restarted needs the room of the first step in any case.
     for (const { container, limits } of objection ? steps.slice(0, 1) : steps) {
-      if (container)
+      if (container) {
+        const wanted = findContainer(pod.spec, container.name)?.container;
+        const swap = swapLimit(wanted && (await this.#context.swapLimitBytes(pod, wanted)));
         await runtime
-          .updateContainer(container.id, linuxLimits(limits))
+          .updateContainer(container.id, { ...linuxLimits(limits), unified: swap })
           .finally(() => cache.doubt(container.id));
-      else await cgroups.limit(pod, limits);
+      } else await cgroups.limit(pod, limits);
     }
     if (objection) return objection;
     const isDone = !lagsBehind(pod, await cache.refresh(pod.metadata.uid ?? ""));

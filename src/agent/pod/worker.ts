@@ -147,6 +147,7 @@ export class PodWorker {
 
   /** The machine goes down. With a failure the pod ends for good. Resolves when nothing of it runs. */
   async shutDown(graceSeconds: number, failure: Failure | undefined): Promise<void> {
+    if (!["running", "terminating"].includes(this.#stage)) return;
     this.#graceSecondsMax = Math.min(this.#graceSecondsMax, graceSeconds);
     this.#reporter.withdraw();
     if (this.#stage === "running" && failure) {
@@ -159,8 +160,7 @@ export class PodWorker {
       this.#abort.abort();
       // Not in the loop, which may be waiting for a volume.
       this.#halting = this.#halt();
-    } else if (this.#stage === "terminating") void this.#hurry();
-    else return;
+    } else void this.#hurry();
     this.poke();
     await Promise.all([this.#halting, this.#loop]);
   }

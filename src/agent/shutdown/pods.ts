@@ -1,7 +1,9 @@
 /** What the agent does with its pods when the machine goes down. Afterwards it starts none again. */
 import { shutdownPeriods } from "#agentconfig/shutdown-periods.ts";
 import type { AgentContext } from "../context.ts";
+import { priorityOf } from "../plan/admission.ts";
 import { endsForGood, terminated, turnedAway, wavesOf } from "../plan/shutdown.ts";
+import { gracePeriodSeconds } from "../plan/termination.ts";
 import type { PodWorkers } from "../pod/workers.ts";
 import type { Pod } from "../types.ts";
 import { unlessAborted } from "../unless-aborted.ts";
@@ -20,9 +22,11 @@ export async function shutDownPods(context: AgentContext, workers: PodWorkers): 
     });
   admission.close((pod) => (fails(pod) ? turnedAway : undefined));
   const all = workers.pods().flatMap(({ metadata }) => workers.get(metadata.uid ?? "") ?? []);
-  const waves = wavesOf(all, ({ pod }) => pod.spec.priority ?? 0, periods);
-  const left = await endInWaves(waves, (worker, graceSeconds) =>
-    worker.shutDown(graceSeconds, fails(worker.pod) ? terminated : undefined),
+  const waves = wavesOf(all, ({ pod }) => priorityOf(pod), periods);
+  const left = await endInWaves(
+    waves,
+    ({ pod }) => gracePeriodSeconds(pod),
+    (worker, graceSeconds) => worker.shutDown(graceSeconds, fails(worker.pod) ? terminated : undefined),
   );
   const told = Promise.all(all.map((worker) => worker.flush()));
   await unlessAborted(told, AbortSignal.timeout(statusWaitMs)).catch(() =>

@@ -5,9 +5,10 @@ import { unlessAborted } from "../unless-aborted.ts";
 /** For SIGKILL to act, and a pod's network to be taken down. */
 const slackMs = 5_000;
 
-/** Resolves to those that have not ended, or not without an error. */
+/** `ownSeconds`: the grace period that a pod asks for. Resolves to those that have not ended, or not without an error. */
 export async function endInWaves<T>(
   waves: readonly Wave<T>[],
+  ownSeconds: (member: T) => number,
   end: (member: T, graceSeconds: number) => Promise<unknown>,
 ): Promise<T[]> {
   const begunMs = performance.now();
@@ -19,7 +20,7 @@ export async function endInWaves<T>(
     const seconds = graceSeconds((performance.now() - begunMs) / 1000);
     const wave = Promise.allSettled(members.map((each) => end(each, seconds).then(() => left.delete(each))));
     all.push(wave);
-    await wait(wave, seconds * 1000 + slackMs);
+    await wait(wave, Math.min(seconds, Math.max(...members.map(ownSeconds))) * 1000 + slackMs);
   }
   await wait(Promise.all(all), slackMs);
   return [...left];

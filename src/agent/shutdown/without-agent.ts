@@ -16,6 +16,8 @@ import { unlessAborted } from "../unless-aborted.ts";
 import { endInWaves } from "./waves.ts";
 
 const listMs = 20_000;
+/** What is killed at once may still take its time: a hundred networks are taken down. */
+const teardownSeconds = 10;
 
 /** Returns what there is to say of it. Without grace all are killed at once. */
 export async function stopSandboxes(runtime: RuntimeClient, hasGrace: boolean): Promise<string[]> {
@@ -29,11 +31,12 @@ export async function stopSandboxes(runtime: RuntimeClient, hasGrace: boolean): 
   );
   const priorityOf = ({ id }: Sandbox) => Number(running.get(id)?.[0]?.annotations[priorityAnnotation] ?? 0);
   const errors = new Map<Sandbox, string>();
-  // What is killed at once may still take its time: a hundred networks are taken down.
   const waves = hasGrace
     ? wavesOf(sandboxes, priorityOf, [])
-    : [{ members: sandboxes, graceSeconds: () => 10 }];
-  const left = await endInWaves(waves, async (sandbox, graceSeconds) => {
+    : [{ members: sandboxes, graceSeconds: () => teardownSeconds }];
+  const ownSeconds = ({ id }: Sandbox) =>
+    Math.max(teardownSeconds, ...(running.get(id) ?? []).map(graceSecondsOf));
+  const left = await endInWaves(waves, ownSeconds, async (sandbox, graceSeconds) => {
     // Stopping the sandbox kills a container that has failed to stop.
     const own = hasGrace ? (running.get(sandbox.id) ?? []) : [];
     await Promise.allSettled(own.map((each) => stopContainer(runtime, each, graceSeconds)));
@@ -51,13 +54,17 @@ export async function stopSandboxes(runtime: RuntimeClient, hasGrace: boolean): 
   ];
 }
 
+function graceSecondsOf({ annotations }: RuntimeContainer): number {
+  return Number(annotations[gracePeriodAnnotation] ?? Infinity);
+}
+
 async function stopContainer(
   runtime: RuntimeClient,
   instance: RuntimeContainer,
   graceSecondsMax: number,
 ): Promise<void> {
   const { id, annotations, podSandboxId, metadata } = instance;
-  const graceMs = 1000 * Math.min(Number(annotations[gracePeriodAnnotation] ?? Infinity), graceSecondsMax);
+  const graceMs = 1000 * Math.min(graceSecondsOf(instance), graceSecondsMax);
   const endMs = clock.monotonicMs() + graceMs;
   const { preStop: handler } = JSON.parse(annotations[preStopAnnotation] ?? "{}") as NonNullable<
     Container["lifecycle"]

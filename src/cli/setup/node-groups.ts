@@ -120,13 +120,16 @@ const kubeletConfig: Group = {
   name: "kubelet-config",
   keys: ["kubelet-config"],
   roles: runningPods,
-  prepare: ({ "kubelet-config": path }, { dataDir, warn }) => ({
+  prepare: ({ "kubelet-config": path }, { context, dataDir, warn }) => ({
     facts: single(path),
     needsRestart: true,
     async checkFiles() {
       if (path === undefined) return;
       const { parseKubeletConfiguration } = await import("#agentconfig/kubelet-configuration.ts");
-      const { warning } = parseKubeletConfiguration(readConfigFile(path));
+      const { settings, warning } = parseKubeletConfiguration(readConfigFile(path));
+      await context.hooks.requireRoom(settings).catch((cause: Error) => {
+        throw new Error(`${path}: ${cause.message}`, { cause });
+      });
       if (warning !== undefined) warn(warning);
     },
     write: () => changeNodeSettings(dataDir, { kubeletConfig: path }),
