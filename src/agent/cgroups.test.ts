@@ -1,6 +1,6 @@
 /** What is written into cgroup trees of both versions, which plain directories stand in for. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -79,4 +79,13 @@ test("v2: a controller that the kernel has switched off is named", async (contex
     treeOf(context, "cpu pids").cgroups.create(burstable),
     /the memory controller of cgroup v2 is off/,
   );
+});
+
+test("v2: a pod with processors of its own has no quota, and its huge pages are limited", async (context) => {
+  const { root, cgroups, read } = treeOf(context, "cpuset cpu hugetlb memory pids");
+  const pod = podOf({ containers: [limited("1Mi")] });
+  await cgroups.create(pod, -1, true);
+  await cgroups.limitHugePages(pod, [{ pageSize: "2MB", limit: 4_194_304 }]);
+  assert.ok(!existsSync(join(root, "kubepods/podu-1/cpu.max")));
+  assert.deepEqual(["kubepods/cgroup.subtree_control", "kubepods/podu-1/hugetlb.2MB.max"].map(read), ["+hugetlb", "4194304"]);
 });
