@@ -13,7 +13,7 @@ import { needs } from "#base/needs.test-suite.ts";
 import { quantityValue } from "#kinds/quantity.ts";
 import { newerRuntimeDirectories, ociRuntimes } from "../scripts/newer-runtimes.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
-import { must, skipUnlessLong } from "./harness.ts";
+import { must, skipUnlessLong, waitFor } from "./harness.ts";
 import { comparedStories } from "./pods/compared-stories.ts";
 import { compareAgents } from "./pods/comparison.ts";
 import { claiming, kubeletDir, startClaimedDevice, startPlugin } from "./pods/devices.ts";
@@ -71,11 +71,6 @@ test("on containerd 2 the agent tells what the kubelet tells", { skip }, () => {
 });
 
 test("on containerd 2 pods get the isolation that they ask for", { skip }, async (t) => {
-  // Only this test's host sees the pages: those of the machine stay as they are.
-  const count = "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages";
-  writeFileSync(join(scratch, "count"), "8\n");
-  await must("mount", ["--bind", join(scratch, "count"), count]);
-  t.after(() => must("umount", [count]));
   const node = await startScratchNode("trivet");
   t.after(() => node.close());
   assert.match((await node.runtime.version()).runtimeVersion, /^v?2\./);
@@ -134,6 +129,15 @@ test("on containerd 2 pods get the isolation that they ask for", { skip }, async
   });
 
   await t.test("huge pages are counted, and can be a volume", async () => {
+    // Only this agent hears of the pages, at its start: those of the machine stay as they are.
+    const count = "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages";
+    writeFileSync(join(scratch, "count"), "8\n");
+    await node.withoutAgent(() => must("mount", ["--bind", join(scratch, "count"), count]));
+    await must("umount", [count]);
+    const { capacity = {}, allocatable = {} } = await waitFor("the pages", async () => {
+      const { status } = await node.client.get<Node>(nodes, undefined, nodeName);
+      return status?.allocatable?.["hugepages-2Mi"] === "16Mi" && status;
+    });
     const wanting = (size: string) => ({
       volumes: [{ name: "v", emptyDir: { medium: "HugePages" } }],
       ...main(idle, {
@@ -144,9 +148,6 @@ test("on containerd 2 pods get the isolation that they ask for", { skip }, async
     const pod = await runPod(node, "huge", wanting("10Mi"));
     assert.match(await shellIn(node, pod, "grep ' /v ' /proc/mounts"), /hugetlbfs .*pagesize=2M/);
     assert.equal((await runPod(node, "huger", wanting("8Mi"), isOver)).status?.reason, "OutOfhugepages-2Mi");
-    const { capacity = {}, allocatable = {} } =
-      (await node.client.get<Node>(nodes, undefined, nodeName)).status ?? {};
-    assert.equal(allocatable["hugepages-2Mi"], "16Mi");
     assert.equal(
       quantityValue(capacity["memory"]!) - quantityValue(allocatable["memory"]!),
       quantityValue("116Mi"),

@@ -58,5 +58,6 @@ export const comparedStories: Record<string, ComparedStory> = {
     events: /FailedPrepareDynamicResources/,
     eventCount: 1,
   },
-  "claimed-device": { spec: claiming("shared"), end: isHealthy },
+  // The kubelet of 1.34 tells no health for a claim that the pod names itself.
+  "claimed-device": { spec: claiming("shared"), end: isReady, without: "allocatedResourcesStatus" },
 };

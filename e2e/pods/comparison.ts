@@ -8,8 +8,12 @@ import { startScratchNode } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
 import type { Story } from "./story.ts";
 
-/** `eventCount`: how many of its events the kubelet writes in the end. */
-export type ComparedStory = Story & { eventCount?: number };
+export interface ComparedStory extends Story {
+  /** How many of its events the kubelet writes in the end. */
+  eventCount?: number;
+  /** A field that is not compared. */
+  without?: string;
+}
 
 type Program = "kubelet" | "trivet";
 
@@ -24,22 +28,31 @@ export async function compareAgents(
     await using stack = new AsyncDisposableStack();
     const node = stack.adopt(await startScratchNode(program, settings[program]), (each) => each.close());
     const look = await setUp(node, stack, program);
-    for (const [name, story] of Object.entries(stories)) {
-      const isWhole = ({ status, events = [] }: Outcome) =>
-        status && events.length >= (story.eventCount ?? 0);
-      const isDone = (outcome: Outcome) =>
-        program === "kubelet" ? isWhole(outcome) : isDeepStrictEqual(outcome, told.kubelet.get(name));
-      await play(node, name, story, async (played) => {
-        // Where it never comes, the comparison says more than the time-out.
-        await waitFor(name, () => isDone(played.outcome())).catch(() => undefined);
-        assert.ok(
-          isWhole(played.outcome()),
-          `${name} on ${program}: ${JSON.stringify(played.history().at(-1))}`,
-        );
-        told[program].set(name, played.outcome());
-      });
-    }
+    for (const [name, story] of Object.entries(stories))
+      told[program].set(name, await outcomeOf(node, name, story, told.kubelet.get(name)));
     told[program].set("besides", look());
   }
   assert.deepEqual(told.trivet, told.kubelet);
+}
+
+function outcomeOf(
+  node: ScratchNode,
+  name: string,
+  story: ComparedStory,
+  expected: object | undefined,
+): Promise<Outcome> {
+  const { eventCount = 0, without } = story;
+  const isWhole = ({ status, events = [] }: Outcome) => status && events.length >= eventCount;
+  return play(node, name, story, async (played) => {
+    const now = () =>
+      JSON.parse(
+        JSON.stringify(played.outcome(), (key, value: unknown) => (key === without ? undefined : value)),
+      ) as Outcome;
+    // Where it never comes, the comparison says more than the time-out.
+    await waitFor(name, () => (expected ? isDeepStrictEqual(now(), expected) : isWhole(now()))).catch(
+      () => undefined,
+    );
+    assert.ok(expected ?? isWhole(now()), `${name} got as far as ${JSON.stringify(played.history().at(-1))}`);
+    return now();
+  });
 }

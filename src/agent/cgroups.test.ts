@@ -87,5 +87,8 @@ test("v2: a pod with processors of its own has no quota, and its huge pages are 
   await cgroups.create(pod, -1, true);
   await cgroups.limitHugePages(pod, [{ pageSize: "2MB", limit: 4_194_304 }]);
   assert.ok(!existsSync(join(root, "kubepods/podu-1/cpu.max")));
-  assert.deepEqual(["kubepods/cgroup.subtree_control", "kubepods/podu-1/hugetlb.2MB.max"].map(read), ["+hugetlb", "4194304"]);
+  assert.deepEqual(["kubepods/cgroup.subtree_control", "kubepods/podu-1/hugetlb.2MB.max"].map(read), [
+    "+hugetlb",
+    "4194304",
+  ]);
 });
