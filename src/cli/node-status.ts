@@ -1,5 +1,6 @@
 /** What `trivet status` knows of a node: its JSON and YAML forms. */
 import type { BackupStatus } from "#backup/state.ts";
+import type { Problem } from "#problems/problem.ts";
 import type { Resilience } from "./resilience-status.ts";
 import type { RestartsSeen } from "./restarts.ts";
 import type { ReleaseStatus } from "./upgrade/release-status.ts";
@@ -52,4 +53,6 @@ export interface NodeStatus extends ReleaseStatus {
   restarts?: RestartsSeen;
   /** Added by the command: the status route tells nothing of workloads. */
   resilience?: Resilience;
+  /** Of nodes, workloads and claims; added by the command as well. */
+  problems?: Problem[];
 }

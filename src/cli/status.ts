@@ -7,6 +7,7 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement, NotRunningError } from "./management-client.ts";
+import { problemLines, readProblems } from "./problems.ts";
 import { findNode, managerOf, runningVersion } from "./process-control.ts";
 import { resilienceLines } from "./resilience-status.ts";
 import type { Resilience } from "./resilience-status.ts";
@@ -81,7 +82,13 @@ export async function statusCommand(
   let status: NodeStatus;
   try {
     status = await readStatus(options.dataDir);
-    if (options.format !== "short") status.resilience = await resilienceOf(context, options.dataDir, status);
+    if (options.format !== "short") {
+      const [resilience, problems] = await Promise.all([
+        resilienceOf(context, options.dataDir, status),
+        status.highAvailability.failuresToQuorumLoss < 0 ? [] : readProblems(context, options.dataDir),
+      ]);
+      Object.assign(status, { resilience }, problems.length === 0 ? {} : { problems });
+    }
   } catch (error) {
     if (!(error instanceof NotRunningError)) throw error;
     status = stoppedStatus(identity.name, context.version, options.dataDir);
@@ -221,6 +228,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
         ...ha.decisions.slice(-5).map((each) => `  ${each.time}  ${each.text}`),
       );
   }
+  if (status.problems !== undefined) lines.push("", ...problemLines(status.problems));
   if (status.resilience !== undefined) lines.push("", ...resilienceLines(status.resilience));
   return lines.join("\n");
 }

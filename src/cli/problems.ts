@@ -1,0 +1,51 @@
+/** The problems of nodes, workloads and claims in `trivet status`: few lines, however large the cluster. */
+import { StatusError } from "#base/errors.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { objectProblems } from "#problems/objects.ts";
+import type { Problem } from "#problems/problem.ts";
+import { printable } from "#undo/report.ts";
+import type { CommandContext } from "./context.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
+
+const shownMax = 8;
+const deadlineMs = 2_000;
+
+/** From the node's own copy. Where that does not answer in time, the rest of the status is shown without them. */
+export async function readProblems(context: CommandContext, dataDir: string): Promise<Problem[]> {
+  const transport = httpsTransport({
+    ...readKubeconfig(ownKubeconfigPath(dataDir)).transport,
+    connectTimeoutMs: deadlineMs,
+  });
+  const userAgent = `trivet-status/${context.version}`;
+  const client = createClient({ transport: transport.handler, userAgent, deadlineMs });
+  const list = async (group: string, plural: string): Promise<never[]> =>
+    (await client.list<never>({ group, version: "v1", plural }, { resourceVersion: "0" })).items;
+  try {
+    const [nodes, pods, deployments, claims, storageClasses] = await Promise.all([
+      list("", "nodes"),
+      list("", "pods"),
+      list("apps", "deployments"),
+      list("", "persistentvolumeclaims"),
+      list("storage.k8s.io", "storageclasses"),
+    ]);
+    return objectProblems({ nodes, pods, deployments, claims, storageClasses }, Date.now());
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    return [{ severity: "warning", title: "not checked", cause: error.message, nextStep: "Ask again." }];
+  } finally {
+    await transport.close();
+  }
+}
+
+export function problemLines(problems: readonly Problem[]): string[] {
+  const lines = problems.slice(0, shownMax).flatMap(({ subject, alike, title, cause, nextStep }) => {
+    const name = subject && `${subject.kind} ${[subject.namespace, subject.name].filter(Boolean).join("/")} `;
+    const others = alike === undefined ? "" : `(and ${alike} more) `;
+    return [`  ${name ?? ""}${others}${title}: ${cause}`, `    -> ${nextStep}`];
+  });
+  if (problems.length > shownMax)
+    lines.push(`  and ${problems.length - shownMax} more: see "trivet status --format json"`);
+  return ["problems:", ...lines.map((line) => printable([line]))];
+}
