@@ -2,10 +2,11 @@
  * The Kubernetes API server over a `Backend`: puts the parts together and owns their lifetimes. One
  * handler serves in-process callers and the network alike.
  */
+import type { Socket } from "node:net";
 import { assert } from "#base/assert.ts";
 import { exposition } from "#base/exposition.ts";
 import { joinHostPort } from "#base/host-port.ts";
-import type { HttpHandler, HttpRoute } from "#base/http.ts";
+import type { HttpFilter, HttpHandler, HttpRequest, HttpRoute } from "#base/http.ts";
 import { kubernetesLevel } from "#base/version.ts";
 import type { ExtensionResource } from "#kinds/extension.ts";
 import type { AnyKind } from "#kinds/kind.ts";
@@ -48,6 +49,7 @@ import { DiscoveryPages } from "./discovery/pages.ts";
 import { flagsOf } from "./discovery/status-pages.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { Gate } from "./flow/gate.ts";
+import { filtered } from "./listener/filtered.ts";
 import { listen } from "./listener/listener.ts";
 import type { Http1Handlers } from "./listener/http1-requests.ts";
 import type { Listener } from "./listener/listener.ts";
@@ -84,6 +86,11 @@ export interface ApiServer {
   addRoute(route: HttpRoute): () => void;
   /** Serves resources that another room computes, likewise. */
   addResources(resources: readonly ExtensionResource[]): () => void;
+  /** What comes over the network passes this filter from now on. */
+  setFilter(filter: HttpFilter | undefined): void;
+  /** As `handler`, for a request that wants to leave HTTP: the answer is written to the socket. */
+  upgrade(request: HttpRequest, socket: Socket): void;
+  readonly requestTotals: Readonly<RequestMeter["totals"]>;
   close(): Promise<void>;
 }
 
@@ -245,6 +252,13 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       async () => addressRepair.start(),
     ],
   });
+  const handlers: Http1Handlers = {
+    handle: (request, peer) => dispatcher.handle(request, peer),
+    upgrade: (request, peer, socket, head) => {
+      void serveUpgrade({ core, dispatcher, agents, aggregator }, request, peer, { socket, head });
+    },
+  };
+  let filter: HttpFilter | undefined;
   return {
     handler: async (request) => {
       await startUp.done();
@@ -253,13 +267,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     registry,
     ready: () => startUp.done(),
     async listen(listenOptions) {
-      const handlers: Http1Handlers = {
-        handle: (request, peer) => dispatcher.handle(request, peer),
-        upgrade: (request, peer, socket, head) => {
-          void serveUpgrade({ core, dispatcher, agents, aggregator }, request, peer, { socket, head });
-        },
-      };
-      listener = await listen(listenOptions, handlers, new RequestBodies(serverBodyLimits, clock));
+      listener = await listen(
+        listenOptions,
+        filtered(handlers, () => filter),
+        new RequestBodies(serverBodyLimits, clock),
+      );
       if (options.bootstrap !== false) {
         const own = options.advertise ?? { address: listener.address.host, port: listener.address.port };
         const hostname = async () => {
@@ -289,6 +301,15 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     },
     addRoute: (route) => dispatcher.addRoute(route),
     addResources: (resources) => addResources(registry, resources),
+    setFilter: (next) => void (filter = next),
+    upgrade: (request, socket) =>
+      handlers.upgrade(
+        request,
+        { certificateUser: undefined, address: "127.0.0.1" },
+        socket,
+        Buffer.alloc(0),
+      ),
+    requestTotals: core.meter.totals,
     async close() {
       startUp.close();
       for (const each of chores) each.close();

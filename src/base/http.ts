@@ -46,3 +46,11 @@ export interface HttpRoute {
    */
   authorize?: boolean;
 }
+
+/** Stands between the network and the server. In-process callers don't pass it. */
+export interface HttpFilter {
+  /** The request to go on with, or its answer. `hasCertificate`: the connection says who asks. */
+  before(request: HttpRequest, hasCertificate: boolean): HttpRequest | HttpResponse;
+  /** May change the answer's headers. Not called for upgraded connections. */
+  after(request: HttpRequest, response: HttpResponse): void;
+}

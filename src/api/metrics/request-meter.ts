@@ -38,6 +38,8 @@ interface Measured {
 }
 
 export class RequestMeter {
+  /** Of all requests that ended by themselves. Failures are the server's: 429 and 5xx. */
+  readonly totals = { requests: 0, failures: 0, seconds: 0 };
   readonly #measured = new Map<string, Measured>();
   readonly #certificates = new Histogram(certificateBounds);
   readonly #watchEvents = new Map<Resource, number>();
@@ -46,7 +48,11 @@ export class RequestMeter {
   answered(request: MeteredRequest, code: number, seconds?: number): void {
     const measured = this.#of(request);
     measured.byCode.set(code, (measured.byCode.get(code) ?? 0) + 1);
-    if (seconds !== undefined) measured.durations.observe(seconds);
+    if (seconds === undefined) return;
+    measured.durations.observe(seconds);
+    this.totals.requests += 1;
+    this.totals.seconds += seconds;
+    if (code === 429 || code >= 500) this.totals.failures += 1;
   }
 
   /** What was read has been sent. */
