@@ -44,7 +44,7 @@ const usual = [
   "takeover",
   "upgrade",
 ];
-const all = [...usual, "ingress", "addresses", "agent", "survival", "busy", "install"];
+const all = [...usual, "dashboard", "ingress", "addresses", "agent", "survival", "busy", "install"];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],

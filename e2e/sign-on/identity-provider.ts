@@ -15,7 +15,7 @@ export const clientId = "kubernetes";
 const client = { client_id: clientId, redirect_uri: "http://127.0.0.1/callback" };
 
 /** Everybody is NAME@example.com, in the group "developers". */
-export async function startIdentityProvider(t: TestContext) {
+export async function startIdentityProvider(t: Pick<TestContext, "after">, ...moreRedirects: string[]) {
   const pki = await loopbackPki();
   const server = https.createServer(pki);
   t.after(() => server.close().closeAllConnections());
@@ -25,7 +25,7 @@ export async function startIdentityProvider(t: TestContext) {
     clients: [
       {
         client_id: clientId,
-        redirect_uris: [client.redirect_uri],
+        redirect_uris: [client.redirect_uri, ...moreRedirects],
         token_endpoint_auth_method: "none",
         grant_types: ["authorization_code", "refresh_token"],
       },

@@ -1,6 +1,5 @@
 /** Composes the add-ons: the list of them, and what each control-plane node runs to switch them. */
 import type { Addon } from "#addons/addon.ts";
-import { dashboardAddon } from "#addons/dashboard.ts";
 import { fencingAddon } from "#addons/fencing.ts";
 import { AddonHost } from "#addons/host.ts";
 import { imageSharingAddon } from "#addons/image-sharing.ts";
@@ -18,7 +17,6 @@ import type { ApiClient } from "#client/types.ts";
 import type { NodeRegistry } from "./registry.ts";
 
 const sameOnAllNodes = [
-  dashboardAddon(async () => (await import("#web/dashboard.ts")).createDashboard()),
   evictionAddon,
   fencingAddon,
   imageCollectionAddon,
@@ -37,12 +35,18 @@ export function startAddons(options: {
   backend: Pick<Backend, "onLeadership">;
   client: ApiClient;
   apiUrl: string;
+  dashboard: Addon;
   registry?: NodeRegistry;
   ingress?: Addon;
   logger: Logger;
 }): AddonHost {
   const { api, client, logger, registry, ingress } = options;
-  const catalogue = [...sameOnAllNodes, ...(ingress ? [ingress] : []), ...(registry ? [registry.addon] : [])];
+  const catalogue = [
+    options.dashboard,
+    ...sameOnAllNodes,
+    ...(ingress ? [ingress] : []),
+    ...(registry ? [registry.addon] : []),
+  ];
   catalogue.sort((a, b) => (a.name < b.name ? -1 : 1));
   if (registry) api.addRoute(registry.route);
   const host = new AddonHost({

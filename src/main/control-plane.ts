@@ -8,6 +8,7 @@ import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { controlPlaneNodeUser } from "#base/node-users.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
+import { dashboardAddon } from "#addons/dashboard.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createApiServer } from "#api/server.ts";
 import type { ApiServer } from "#api/server.ts";
@@ -156,6 +157,12 @@ export async function startControlPlane(
       backend: replica.backend,
       client: as(masters),
       apiUrl,
+      dashboard: dashboardAddon(async (context) =>
+        (await import("./dashboard.ts")).startNodeDashboard(
+          { dataDir, identity, api, replica, files },
+          context,
+        ),
+      ),
       registry,
       ingress: nodeIngress(
         identity,

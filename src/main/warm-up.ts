@@ -63,7 +63,9 @@ await Promise.all([
   import("#cli/upgrade/local-steps.ts"),
   import("#lab/program.ts"),
   import("#etcd/server.ts"),
-  import("#web/dashboard.ts"),
+  import("./dashboard.ts"),
+  import("./dashboard-process.ts"),
+  import("#auth/sign-on/authentication-config.ts"),
   // Compiled, and then it refuses to run, since this is no replica's thread.
   import("#replica/thread.ts").catch(() => undefined),
 ]);

@@ -1,59 +1,73 @@
-/**
- * Serves the dashboard's files under /trivet/dashboard/. They hold no data and need no credentials: what
- * they show, the browser reads from the Kubernetes API with its user's own. The files are read once.
- */
-import { createHash } from "node:crypto";
-import { readFile, readdir } from "node:fs/promises";
-import { extname } from "node:path";
-import type { HttpHandler, HttpResponse } from "#base/http.ts";
+/** The dashboard of one control-plane node while it is enabled: puts the parts of `server/` together and owns their lifetimes. */
+import { StatusError } from "#base/errors.ts";
+import type { HttpFilter, HttpHandler, HttpRoute } from "#base/http.ts";
+import { mount, refusal } from "./server/answers.ts";
+import type { Errands } from "./server/errands.ts";
+import { Files } from "./server/files.ts";
+import { guard } from "./server/guard.ts";
+import { Links } from "./server/links.ts";
+import type { Services } from "./server/routes.ts";
+import { routesOf } from "./server/routes.ts";
+import type { SamplerOptions } from "./server/sampler.ts";
+import { Sampler } from "./server/sampler.ts";
+import { Shells } from "./server/shells.ts";
 
-const mount = "/trivet/dashboard";
-const directory = new URL("page/", import.meta.url);
-
-const contentTypes: Readonly<Record<string, string>> = {
-  ".html": "text/html; charset=utf-8",
-  ".css": "text/css; charset=utf-8",
-  ".js": "text/javascript; charset=utf-8",
-  ".svg": "image/svg+xml",
-};
-
-const securityHeaders = {
-  // Nothing from elsewhere, nothing inline, and no other page may embed it.
-  "content-security-policy":
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
-  "x-content-type-options": "nosniff",
-  "referrer-policy": "no-referrer",
-  "cross-origin-opener-policy": "same-origin",
-  "cross-origin-resource-policy": "same-origin",
-  "cache-control": "no-cache",
-};
-
-export async function createDashboard(): Promise<HttpHandler> {
-  const files = new Map<string, { body: Buffer; headers: Record<string, string> }>();
-  for (const name of await readdir(directory)) {
-    const contentType = contentTypes[extname(name)];
-    if (contentType === undefined) continue;
-    const body = await readFile(new URL(name, directory));
-    const etag = `"${createHash("sha256").update(body).digest("base64url")}"`;
-    files.set(name, { body, headers: { ...securityHeaders, "content-type": contentType, etag } });
-  }
-  return async ({ path, method, headers }) => {
-    if (path === mount) return { status: 308, headers: { location: `${mount}/` }, body: new Uint8Array() };
-    if (method !== "GET" && method !== "HEAD") return plain(405, "only GET and HEAD are allowed\n");
-    const name = path === `${mount}/` ? "index.html" : path.slice(mount.length + 1);
-    const file = path.startsWith(`${mount}/`) ? files.get(name) : undefined;
-    if (file === undefined) return plain(404, "404 page not found\n");
-    if (headers["if-none-match"] === file.headers["etag"])
-      return { status: 304, headers: { ...file.headers }, body: new Uint8Array() };
-    return { status: 200, headers: { ...file.headers }, body: file.body };
-  };
+export interface DashboardOptions extends Omit<SamplerOptions, "requestTotals">, Pick<Services, "issuers"> {
+  api: Services["api"] &
+    Pick<SamplerOptions, "requestTotals"> & {
+      addRoute(route: HttpRoute): () => void;
+      setFilter(filter: HttpFilter | undefined): void;
+    };
+  /** For the compiled page. */
+  directory: string;
+  /** The cluster's API servers, with host:port. */
+  members(): readonly { name: string; apiAddress: string }[];
+  errands: Errands;
 }
 
-function plain(status: number, text: string): HttpResponse {
+export function startDashboard(options: DashboardOptions): { close(): void } {
+  const { api, clock, errands } = options;
+  const files = new Files(options.directory);
+  const links = new Links(clock);
+  const shells = new Shells(clock);
+  const sampler = new Sampler({ ...options, requestTotals: api.requestTotals });
+  const routes = routesOf({ ...options, ring: sampler.ring, links, shells });
+  const servers = () => options.members().filter(({ apiAddress }) => /^[\w.:[\]-]+$/.test(apiAddress));
+  const isMember = (origin: string): boolean =>
+    servers().some(({ name, apiAddress }) =>
+      [apiAddress, apiAddress.replace(/^.*(?=:)/, name)].some((host) => origin === `https://${host}`),
+    );
+
+  const serve: HttpHandler = async (request) => {
+    const { method, path, query } = request;
+    const name = path.slice(mount.length + 1);
+    if (path === mount) return { status: 308, headers: { location: `${mount}/` }, body: new Uint8Array() };
+    if (!path.startsWith(`${mount}/`)) throw new StatusError("NotFound", `there is no ${path}`);
+    if (name.startsWith("api/")) {
+      const route = routes.get(`${method} ${name.slice("api/".length)}`);
+      if (route === undefined) throw new StatusError("NotFound", `there is no ${method} ${path}`);
+      return route(request, new URLSearchParams(query));
+    }
+    if (method !== "GET" && method !== "HEAD")
+      throw new StatusError("MethodNotAllowed", "only GET and HEAD are allowed");
+    if (name !== "") return files.file(name, request);
+    return files.page(servers().map(({ apiAddress }) => `https://${apiAddress}`));
+  };
+
+  api.setFilter(guard(isMember, links));
+  const removeRoute = api.addRoute({
+    prefix: mount,
+    handler: (request) =>
+      serve(request).catch((error: unknown) => {
+        if (!(error instanceof StatusError)) throw error;
+        return refusal(error);
+      }),
+  });
   return {
-    status,
-    headers: { ...securityHeaders, "content-type": "text/plain; charset=utf-8" },
-    body: new TextEncoder().encode(text),
+    close() {
+      removeRoute();
+      api.setFilter(undefined);
+      for (const each of [sampler, shells, errands]) each.close();
+    },
   };
 }

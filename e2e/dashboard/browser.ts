@@ -1,0 +1,124 @@
+/** A real browser on the dashboard, and what is asked of every page: no complaint, no barrier, and a picture. */
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import axe from "axe-core";
+import pixelmatch from "pixelmatch";
+import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import { chromium } from "playwright-core";
+import { PNG } from "pngjs";
+import { needs } from "#base/needs.test-suite.ts";
+import { patienceMs } from "../harness.ts";
+
+const browserPath = "/usr/bin/chromium";
+export const skipUnlessBrowser = existsSync(browserPath) ? false : needs.debianPackages;
+export const desk = { width: 1360, height: 860 };
+
+const pictures = process.env["TRIVET_PICTURES"] ?? join(tmpdir(), "trivet-dashboard-pictures");
+/** Pictures of an earlier run, from which these may differ only by names, times and figures. */
+const earlierPictures = process.env["TRIVET_PICTURES_LIKE"];
+const changedShareMax = 0.03;
+
+export function launchBrowser(): Promise<Browser> {
+  const args = ["--no-sandbox", "--disable-gpu"];
+  return chromium.launch({ executablePath: browserPath, args });
+}
+
+export class Visitor {
+  readonly page: Page;
+  readonly #url: string;
+  readonly #complaints: string[] = [];
+
+  private constructor(page: Page, server: string) {
+    this.page = page;
+    this.#url = `${server}/trivet/dashboard/`;
+    page.on("pageerror", (error) => this.#complaints.push(error.stack ?? error.message));
+    page.on("dialog", (dialog) => void dialog.accept());
+    page.on("console", (message) => {
+      // Refusals are answers that the page deals with; the browser logs them all the same.
+      if (
+        message.type() === "error" &&
+        !/^Failed to load resource|^WebSocket connection/.test(message.text())
+      )
+        this.#complaints.push(`${message.location().url}: ${message.text()}`);
+    });
+  }
+
+  static async of(browser: Browser, server: string, options: BrowserContextOptions = {}): Promise<Visitor> {
+    const context = await browser.newContext({
+      ignoreHTTPSErrors: true,
+      viewport: desk,
+      reducedMotion: "reduce",
+      colorScheme: "dark",
+      ...options,
+    });
+    context.setDefaultTimeout(patienceMs);
+    return new Visitor(await context.newPage(), server);
+  }
+
+  /** `place`: what stands behind "#/". */
+  async go(place = ""): Promise<void> {
+    await this.page.goto(`${this.#url}#/${place}`);
+  }
+
+  async signIn(token: string): Promise<void> {
+    await this.page.getByLabel("Token").fill(token);
+    await this.page.keyboard.press("Enter");
+    await this.page.getByLabel("Token").waitFor({ state: "detached" });
+  }
+
+  async sees(text: string | RegExp): Promise<void> {
+    await this.page.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** A button of the open dialog, or else of the page. */
+  async press(name: string): Promise<void> {
+    const dialog = this.page.locator("dialog[open]");
+    await ((await dialog.count()) > 0 ? dialog : this.page)
+      .getByRole("button", { name, exact: true })
+      .first()
+      .click();
+  }
+
+  /** Keeps a picture, and has axe-core look for barriers by WCAG 2.2 AA and its own best practices. */
+  async inspect(name: string): Promise<void> {
+    await this.#keepPicture(name);
+    if (await this.page.evaluate("typeof axe === 'undefined'")) await this.page.evaluate(axe.source);
+    const { violations } = await this.page.evaluate<axe.AxeResults>(
+      "axe.run({ preload: false, resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } })",
+    );
+    const barriers = violations.map(
+      ({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`,
+    );
+    const tooWide = await this.page.evaluate<number>(
+      "Math.max(...[...document.querySelectorAll('html, main')].map((each) => each.scrollWidth - each.clientWidth))",
+    );
+    const found = [
+      ...barriers,
+      ...this.#complaints.splice(0),
+      ...(tooWide > 0 ? [`${tooWide} px too wide`] : []),
+    ];
+    assert.deepEqual(found, [], name);
+  }
+
+  async close(): Promise<void> {
+    await this.page.context().close();
+    assert.deepEqual(this.#complaints, []);
+  }
+
+  async #keepPicture(name: string): Promise<void> {
+    mkdirSync(pictures, { recursive: true });
+    const bytes = await this.page.screenshot({ path: join(pictures, `${name}.png`), caret: "initial" });
+    const earlierPath = earlierPictures && join(earlierPictures, `${name}.png`);
+    if (!earlierPath || !existsSync(earlierPath)) return;
+    const [now, before] = [PNG.sync.read(bytes), PNG.sync.read(readFileSync(earlierPath))];
+    const { width, height } = now;
+    const marked = new PNG({ width, height });
+    const share = pixelmatch(now.data, before.data, marked.data, width, height) / (width * height);
+    const markedPath = join(pictures, `${name}.changes.png`);
+    writeFileSync(markedPath, PNG.sync.write(marked));
+    if (share > changedShareMax)
+      this.#complaints.push(`${Math.round(100 * share)} % of the picture differ: ${markedPath}`);
+  }
+}

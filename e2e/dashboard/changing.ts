@@ -1,0 +1,144 @@
+/** One object with its actions, the editor, and time travel. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { waitFor } from "../harness.ts";
+import type { Visitor } from "./browser.ts";
+import type { Scene } from "./scene.ts";
+import { deployment, object, password, podSpec } from "./shop.ts";
+
+/** Puts a line of the editor's in the place of the one that begins so. */
+export async function retype({ page }: Visitor, start: string, line: string): Promise<void> {
+  await page.locator(".cm-line", { hasText: new RegExp(`^\\s*${start}`) }).click();
+  for (const key of ["End", "Shift+Home"]) await page.keyboard.press(key);
+  await page.keyboard.insertText(line);
+}
+
+export function changingCases(scene: Scene): void {
+  const becomes = (words: string, wanted: string) =>
+    waitFor(words, async () => (await scene.shop(words)) === wanted);
+
+  test("an object shows what is around it, and what has happened to it", async () => {
+    const { alice } = scene;
+    await alice.go("object/deployments.apps/shop/web");
+    for (const name of [
+      /^ReplicaSet/,
+      /^Pod Running/,
+      /^Service web/,
+      /^EndpointSlice/,
+      /^Ingress shop/,
+      /^Secret database/,
+    ])
+      await alice.page.getByRole("link", { name }).first().waitFor();
+    await alice.sees("Available: True");
+    await alice.sees("ScalingReplicaSet");
+    await alice.inspect("object");
+  });
+
+  test("scale, restart, roll back, run a Job, delete", async () => {
+    const { alice, kubectl } = scene;
+    const waiting = { ...podSpec("true"), schedulerName: "nobody" };
+    const jobTemplate = { spec: { template: { spec: { ...waiting, restartPolicy: "Never" } } } };
+    await kubectl.apply(
+      deployment("idle", 0, waiting),
+      object("batch/v1", "CronJob", "report", { spec: { schedule: "@yearly", jobTemplate } }),
+    );
+    await alice.go("object/deployments.apps/shop/idle");
+    await alice.press("Scale");
+    await alice.page.getByLabel("Replicas").fill("2");
+    await alice.page.keyboard.press("Enter");
+    await alice.sees("idle is scaled to 2.");
+    await alice.press("Restart");
+    await alice.press("Restart");
+    const revision =
+      "get deployment idle -o jsonpath={.spec.replicas},{.metadata.annotations.deployment\\.kubernetes\\.io/revision}";
+    await becomes(revision, "2,2");
+    await alice.press("Roll back");
+    await alice.sees("Revision 1");
+    await alice.press("Roll back");
+    await becomes(`${revision},{.spec.template.metadata.annotations}`, "2,3,");
+    await alice.press("Delete");
+    await alice.press("Delete");
+    await becomes("get deployment idle --ignore-not-found", "");
+    await alice.go("object/cronjobs.batch/shop/report");
+    await alice.press("Run now");
+    await alice.page.getByRole("heading", { name: /^report-manual-/, level: 1 }).waitFor();
+  });
+
+  test("the editor helps, shows the difference, and keeps what others have changed", async () => {
+    const { alice } = scene;
+    await alice.go("object/configmaps/shop/settings/yaml");
+    await retype(alice, "kind:", "kind: ConfigMap\nimmutible: true");
+    await alice.page.locator(".cm-lintRange-error", { hasText: "immutible" }).waitFor();
+    await alice.press("Review changes");
+    await alice.sees('unknown field "immutible"');
+    await retype(alice, "immutible", "");
+    await alice.page.keyboard.type("immu");
+    await alice.page.getByRole("option", { name: "immutable" }).click();
+    await alice.sees("ConfigMap.immutable");
+    await alice.press("Discard");
+
+    await retype(alice, "colour", "colour: green");
+    await alice.inspect("editor");
+    await scene.shop('patch configmap settings -p {"data":{"colour":"red","size":"11"}}');
+    await alice.page.reload();
+    await alice.press("Review changes");
+    await alice.sees("Somebody else has changed data.colour meanwhile");
+    await alice.sees('data.colour: "red" → "green"');
+    await alice.inspect("difference");
+    await alice.press("Save");
+    await becomes("get configmap settings -o jsonpath={.data}", '{"colour":"green","size":"11"}');
+  });
+
+  test("objects are created from a file and from the clipboard; one that is deleted while edited is not lost", async () => {
+    const { alice } = scene;
+    const manifest = (name: string) =>
+      `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}, namespace: shop}\ndata:\n  note: first\n`;
+    await alice.go("create");
+    await alice.page
+      .locator("input[type=file]")
+      .setInputFiles({ name: "a.yaml", mimeType: "text/yaml", buffer: Buffer.from(manifest("notes")) });
+    await alice.sees("name: notes");
+    await alice.page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await alice.page.evaluate(`navigator.clipboard.writeText(${JSON.stringify(manifest("Bad_Name"))})`);
+    await alice.press("From the clipboard");
+    await alice.sees("name: Bad_Name");
+    await alice.press("Create objects");
+    await alice.sees(/Refused ConfigMap Bad_Name: .*is invalid/);
+    await alice.inspect("create");
+
+    await alice.go("object/configmaps/shop/notes/yaml");
+    await alice.sees("resourceVersion");
+    await retype(alice, "note:", "note: second");
+    await scene.shop("delete configmap notes");
+    await alice.sees("It was deleted while you edited it");
+    await alice.press("Create it again");
+    await becomes("get configmap notes --ignore-not-found -o jsonpath={.data.note}", "second");
+  });
+
+  test("time travel shows what has changed and by whom, and brings an object back", async () => {
+    const { alice } = scene;
+    await scene.shop("label secret database tier=gold");
+    await scene.shop("delete secret database");
+    await scene.shop('patch configmap settings -p {"data":{"size":"12"}}');
+    await alice.go("history");
+    const card = (name: string) => alice.page.getByRole("listitem").filter({ hasText: name }).first();
+    await card("shop/settings").getByText("by kubectl-patch").first().waitFor();
+    await card("shop/database")
+      .getByText(/by \S*admin/)
+      .first()
+      .waitFor();
+    await alice.inspect("time-travel");
+    await alice.page.getByRole("slider").press("End");
+    await alice.sees("Nothing has changed since then.");
+    await alice.page.getByRole("slider").press("ArrowLeft");
+    await alice.sees('data.size: "11" → "12"');
+    await alice.press("Roll back to then");
+    await alice.sees("1 object rolled back");
+    await alice.sees("It is as it was then.");
+    await alice.page.getByRole("slider").press("ArrowLeft");
+    await card("shop/database").getByRole("button", { name: "Bring back" }).click();
+    await alice.sees("1 object brought back");
+    assert.equal(atob(await scene.shop("get secret database -o jsonpath={.data.password}")), password);
+    assert.equal(await scene.shop("get configmap settings -o jsonpath={.data.size}"), "11");
+  });
+}

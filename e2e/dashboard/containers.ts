@@ -1,0 +1,96 @@
+/** Logs, shells and ports of real containers. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { demoImage } from "#cli/demo.ts";
+import { skipUnlessLong } from "../harness.ts";
+import type { Scene } from "./scene.ts";
+import { object, podSpec } from "./shop.ts";
+
+export function containerCases(scene: Scene): void {
+  async function run(command: string, output: string | RegExp): Promise<void> {
+    await scene.alice.page.locator(".xterm-rows", { hasText: /[#$]\s/ }).waitFor();
+    await scene.alice.page.getByLabel("Terminal").focus();
+    await scene.alice.page.keyboard.type(`${command}\n`);
+    await scene.alice.page.locator(".xterm-rows", { hasText: output }).waitFor();
+  }
+
+  test("the logs of several pods are followed, searched and downloaded, with earlier runs", async () => {
+    const { alice, kubectl } = scene;
+    const once = podSpec("test -e /mark/it && exec sleep 3600; touch /mark/it; echo last words; exit 3", {
+      volumeMounts: [{ name: "mark", mountPath: "/mark" }],
+    });
+    await kubectl.apply(
+      object("v1", "Pod", "once", { spec: { ...once, volumes: [{ name: "mark", emptyDir: {} }] } }),
+    );
+    await alice.go("object/deployments.apps/shop/web/logs");
+    const pods = (await scene.shop("get pods -l app=web -o jsonpath={.items[*].metadata.name}")).split(" ");
+    for (const pod of pods) await alice.sees(`from ${pod} <b>ok</b>`);
+    const last = Number(
+      /order (\d+)/.exec(await alice.page.locator(".log > div > div").last().innerText())?.[1],
+    );
+    await alice.sees(`order ${last + 2} from`);
+    await alice.inspect("logs");
+    await alice.page.getByLabel("Search the log").fill("ORDER 1 from");
+    await alice.sees(/^2 lines\./);
+    const [download] = await Promise.all([alice.page.waitForEvent("download"), alice.press("Download")]);
+    for (const pod of pods)
+      assert.match(readFileSync(await download.path(), "utf8"), new RegExp(`order 1 from ${pod}`));
+    await alice.go("object/pods/shop/once/logs");
+    await alice.page.getByLabel("Earlier run").check();
+    await alice.sees("last words");
+    await scene.shop("delete pod once");
+  });
+
+  test("a shell outlasts rubbish and a reload", async () => {
+    const { alice } = scene;
+    await alice.go(`object/pods/shop/${await scene.webPod()}/shell`);
+    await alice.press("Start a shell");
+    await run("kept=$((6 * 7)); printf '\\033[38;2;255;160;0mis %s\\033[m\\n' $kept", "is 42");
+    await alice.inspect("shell");
+    await alice.page.reload();
+    await run("echo still $kept", /is 42.*still 42/);
+    await run(
+      "head -c 60000 /dev/urandom | tr -d '\\033\\302'; printf '\\017'; echo after $kept",
+      "after 42",
+    );
+    await alice.page.keyboard.press("Shift+Tab");
+    await alice.page.keyboard.press("Enter");
+    await alice.sees("Start a shell");
+  });
+
+  test("a debug container sees the pod's processes", { skip: skipUnlessLong }, async () => {
+    const { alice } = scene;
+    await alice.go(`object/pods/shop/${await scene.webPod()}/shell`);
+    await alice.press("Add a debug container");
+    await alice.page.getByLabel("Image").fill(demoImage);
+    await alice.press("Debug");
+    await run("cat /proc/1/cmdline", "httpd -p 8080");
+    await alice.page.keyboard.type("exit\n");
+    await alice.sees("The shell has ended.");
+  });
+
+  test("a port opens as a link, and its page reaches nothing of the dashboard's", async () => {
+    const { alice } = scene;
+    await alice.go("object/services/shop/web");
+    const [shop] = await Promise.all([alice.page.context().waitForEvent("page"), alice.press("Open 80")]);
+    await shop.getByText("shut shut shut shut").waitFor();
+    assert.equal(shop.url(), `${scene.server}/api/v1/namespaces/shop/services/web:80/proxy/`);
+    assert.equal((await shop.goto(`${scene.server}/api/v1/namespaces/shop/secrets`))?.status(), 403);
+    await shop.close();
+  });
+
+  test("50 MB of log leave the page quick", { skip: skipUnlessLong }, async () => {
+    const { alice, kubectl } = scene;
+    const flood =
+      "until test -e /dev/shm/go; do echo waiting; sleep 1; done; yes $(printf %0500d 0) | head -n 100000; while sleep 1; do echo the end; done";
+    await kubectl.apply(object("v1", "Pod", "flood", { spec: podSpec(flood) }));
+    await alice.go("object/pods/shop/flood/logs");
+    await alice.sees("waiting");
+    await scene.shop("exec flood -- touch /dev/shm/go");
+    await alice.sees("the end");
+    await alice.sees("Only the last 10,000 lines are kept here");
+    assert.ok((await alice.page.locator(".log > div > div").count()) < 100);
+    await scene.shop("delete pod flood");
+  });
+}

@@ -1,0 +1,149 @@
+/** The overview, lists, the search and curves; by keyboard, in light, and narrow. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { desk } from "./browser.ts";
+import type { Scene } from "./scene.ts";
+import { object, podSpec } from "./shop.ts";
+
+const longName = `${"long-".repeat(50)}end`;
+
+export function lookingCases(scene: Scene): void {
+  test("problems come first, in the words of trivet status", async () => {
+    const { alice, kubectl } = scene;
+    await alice.go();
+    await alice.sees("All is well");
+    const claim = {
+      storageClassName: "gold",
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage: "1Gi" } },
+    };
+    await kubectl.apply(
+      object("v1", "Pod", "huge", { spec: podSpec("true", { resources: { requests: { cpu: "999" } } }) }),
+      object("v1", "Pod", "typo", { spec: podSpec("true", { image: "ngnix", imagePullPolicy: "Never" }) }),
+      object("v1", "PersistentVolumeClaim", "data", { spec: claim }),
+    );
+    const sentences = [
+      "Insufficient cpu",
+      "Lower its requests",
+      "can't pull the image",
+      'There is no class "gold"',
+    ];
+    for (const each of sentences) await alice.sees(each);
+    const { stdout } = await scene.trivet("status");
+    for (const each of sentences) assert.ok(stdout.includes(each), stdout);
+    await alice.page.getByRole("img", { name: /: leader$/ }).waitFor();
+    await alice.inspect("overview");
+    await alice.page.getByRole("group", { name: "What if this one dies?" }).getByRole("button").click();
+    await alice.sees("there is no majority");
+    await scene.shop("delete pod/huge pod/typo pvc/data");
+    await alice.sees("All is well");
+  });
+
+  test("a custom kind has kubectl's columns, and is live, sorted and filtered", async () => {
+    const { alice, kubectl } = scene;
+    const { page } = alice;
+    const version = {
+      name: "v1",
+      served: true,
+      storage: true,
+      schema: { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } },
+      additionalPrinterColumns: [{ name: "Price", type: "integer", jsonPath: ".price" }],
+    };
+    await kubectl.apply(
+      object("apiextensions.k8s.io/v1", "CustomResourceDefinition", "teas.example.com", {
+        spec: {
+          group: "example.com",
+          scope: "Namespaced",
+          names: { kind: "Tea", plural: "teas" },
+          versions: [version],
+        },
+      }),
+    );
+    await kubectl.ok(["wait", "--for=condition=Established", "crd/teas.example.com"]);
+    await alice.go("kinds");
+    await page.getByRole("link", { name: "Teas" }).waitFor();
+    await alice.inspect("kinds");
+    await page.getByRole("link", { name: "Teas" }).click();
+    await alice.sees("There are none here.");
+    const tea = (name: string, price: number) => object("example.com/v1", "Tea", name, { price });
+    await kubectl.apply(tea("assam", 100), tea("sencha", 9), tea(longName, 20));
+    await alice.sees(longName);
+    await alice.press("Price");
+    const names = page.locator("tbody a");
+    await names.first().getByText("sencha").waitFor();
+    assert.deepEqual(await names.allTextContents(), ["sencha", longName, "assam"]);
+    await page.keyboard.press("/");
+    await page.keyboard.type("ssa");
+    await alice.sees("1 of 3");
+    await alice.go("list/pods");
+    await page
+      .getByRole("row", { name: /web-.* 1\/1 Running/ })
+      .first()
+      .waitFor();
+    await alice.inspect("list");
+  });
+
+  test("the search finds kinds, names, labels and addresses, by keyboard alone", async () => {
+    const { page } = scene.alice;
+    const address = await scene.shop("get service web -o jsonpath={.spec.clusterIP}");
+    await page.keyboard.press("Control+k");
+    for (const [typed, found] of [
+      ["cronj", /^Kind\s*CronJobs/],
+      ["senc", /^Tea\s*sencha/],
+      ["app=web", /^Pod\s*web-/],
+      [address, /^Service\s*web/],
+    ] as const) {
+      await page.getByRole("combobox", { name: "Search" }).fill(typed);
+      await page.getByRole("option", { name: found }).first().waitFor();
+    }
+    await scene.alice.inspect("search");
+    await page.getByRole("combobox", { name: "Search" }).fill("svc web");
+    await page.getByRole("option", { name: /^Service\s*web/, selected: true }).waitFor();
+    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "web", level: 1 }).waitFor();
+  });
+
+  test("curves of nodes, pods and the API come from the node, and longer ones from a Prometheus", async () => {
+    const { alice, kubectl } = scene;
+    const chart = (name: RegExp) => alice.page.getByRole("img", { name }).locator("canvas").waitFor();
+    await alice.go("curves");
+    await chart(/^Processor\. .+ now/);
+    await chart(/^API requests .*answered: [\d.]+\/s now/);
+    await alice.inspect("curves");
+
+    // Prometheus is played at the browser's door.
+    await alice.page.route(/prometheus:9090\/proxy\/api\/v1\/query/, (route) => {
+      const asked = new URL(route.request().url()).searchParams;
+      const values = [asked.get("start"), asked.get("end")].map((time) => [Number(time), String(7 << 20)]);
+      const isMemory = asked
+        .get("query")!
+        .startsWith('sum(container_memory_working_set_bytes{namespace="shop",pod="web-');
+      return route.fulfill({ json: { data: { result: isMemory ? [{ values }] : [] } } });
+    });
+    const metadata = { name: "prometheus", namespace: "default", labels: { app: "prometheus" } };
+    await kubectl.apply({ apiVersion: "v1", kind: "Service", metadata, spec: { ports: [{ port: 9090 }] } });
+    await alice.go(`object/pods/shop/${await scene.webPod()}/curves`);
+    await chart(/^Memory\. used: .* requested: 8 MiB/);
+    await alice.page.getByLabel("How far back").selectOption("24");
+    await chart(/^Memory\. used: 7 MiB now/);
+    await alice.page.unrouteAll();
+  });
+
+  test("pages fit a phone, and a desk at 200 %, in light", async () => {
+    const { alice } = scene;
+    await alice.press("Switch between dark and light");
+    await alice.page.setViewportSize({ width: 360, height: 760 });
+    await alice.go(`object/teas.example.com/shop/${longName}`);
+    await alice.sees("Price");
+    await alice.inspect("phone-object");
+    await alice.press("Menu");
+    await alice.page.getByRole("link", { name: "Overview" }).click();
+    await alice.sees("Latest changes");
+    await alice.inspect("phone-overview");
+    await alice.page.setViewportSize({ width: desk.width / 2, height: desk.height / 2 });
+    await alice.go("list/events");
+    await alice.page.getByRole("row").nth(3).waitFor();
+    await alice.inspect("zoomed-list");
+    await alice.page.setViewportSize(desk);
+  });
+}

@@ -1,0 +1,54 @@
+/**
+ * The process of the dashboard's errands. It reads the journal and the authors as `trivet history` does, and finds
+ * risks as `trivet status` does; whatever it reads or writes of the present, it does as the user who asks.
+ */
+import type { HttpHandler } from "#base/http.ts";
+import { askForAuthors } from "#cli/authors.ts";
+import { readStatus } from "#cli/status.ts";
+import { currentJournal } from "#cli/undo/sources.ts";
+import { ownKubeconfigPath } from "#cluster/api-servers.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { listKept } from "#undo/objects.ts";
+import type { Errand, Past } from "#web/protocol.ts";
+import { serveErrands } from "#web/server/errands.ts";
+import { bringBack, pastOf } from "#web/server/past.ts";
+import { readReport } from "./resilience.ts";
+
+const userAgent = "trivet-dashboard";
+
+if (import.meta.main) serveErrands((errand, api) => work(process.argv[2]!, errand, api));
+
+async function work(dataDir: string, errand: Errand, transport: HttpHandler): Promise<unknown> {
+  if (errand.task === "risks") {
+    const { addons } = await readStatus(dataDir);
+    const within = (deadlineMs: number) => createClient({ transport, userAgent, deadlineMs });
+    return readReport(within, addons.enabled.includes("fencing"));
+  }
+  const [journal, definitions] = await Promise.all([currentJournal(dataDir), allDefinitions(dataDir)]);
+  if (journal === undefined) {
+    if (errand.task === "bring-back") throw new Error("undo history is off");
+    return { changes: [], notes: [] } satisfies Past;
+  }
+  const viewer = { client: createClient({ transport, userAgent, deadlineMs: 40_000 }), journal, definitions };
+  if (errand.task === "bring-back") return bringBack(viewer, errand.object, errand.revision, systemClock);
+  const past = await pastOf(viewer, errand.scope);
+  const revisions = past.changes.map(({ revision }) => revision);
+  const { authors } = await askForAuthors(dataDir, revisions);
+  const users = new Map(authors.map(({ revision, user, as }) => [revision, as ?? user]));
+  for (const change of past.changes) change.user = users.get(change.revision);
+  return past;
+}
+
+async function allDefinitions(dataDir: string): Promise<KubeObject[]> {
+  const transport = httpsTransport(readKubeconfig(ownKubeconfigPath(dataDir)).transport);
+  const definitions = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
+  try {
+    return await listKept(createClient({ transport: transport.handler, userAgent }), definitions);
+  } finally {
+    await transport.close();
+  }
+}

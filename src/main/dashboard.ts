@@ -1,0 +1,67 @@
+/** Gives the dashboard what it needs of this node. Loaded when the add-on starts. */
+import { join } from "node:path";
+import type { AddonContext, RunningAddon } from "#addons/addon.ts";
+import type { ApiServer } from "#api/server.ts";
+import { readConfigFile } from "#apiconfig/input-file.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
+import { tokenIssuer } from "#cluster/identity.ts";
+import type { ReplicaHandle } from "#replica/types.ts";
+import { startDashboard } from "#web/dashboard.ts";
+import { Errands } from "#web/server/errands.ts";
+import type { ConfiguredIssuer } from "#web/server/sign-on.ts";
+import type { ApiFiles } from "./api-files.ts";
+
+interface DashboardNode {
+  dataDir: string;
+  identity: NodeIdentity;
+  api: ApiServer;
+  replica: ReplicaHandle;
+  files: ApiFiles;
+}
+
+export async function startNodeDashboard(node: DashboardNode, context: AddonContext): Promise<RunningAddon> {
+  const { dataDir, api, replica } = node;
+  let { members } = await replica.status();
+  const unsubscribe = replica.onStatus((status) => ({ members } = status));
+  const dashboard = startDashboard({
+    ...context,
+    api,
+    directory: join(dataDir, "dashboard"),
+    members: () => members,
+    issuers: () => issuersOf(node),
+    errands: new Errands(new URL("./dashboard-process.ts", import.meta.url), [dataDir], api.handler),
+  });
+  return {
+    async close() {
+      unsubscribe();
+      dashboard.close();
+    },
+  };
+}
+
+/** An issuer's first audience is the client. Scopes beyond `openid` are asked for where the configuration reads their claims. */
+async function issuersOf({ files, identity }: DashboardNode): Promise<ConfiguredIssuer[]> {
+  const path = files.flags["authentication-config"];
+  if (!path) return [];
+  const { parseAuthenticationConfig } = await import("#auth/sign-on/authentication-config.ts");
+  const { jwt = [] } = parseAuthenticationConfig(readConfigFile(path), tokenIssuer(identity.settings));
+  return jwt.map(({ issuer = {}, ...rules }) => {
+    const { url = "", audiences = [], discoveryURL, certificateAuthority } = issuer;
+    const reads = (claim: RegExp): boolean => claim.test(JSON.stringify(rules));
+    const scopes = {
+      email: /["'.]email/,
+      profile: /["'.](name|preferred_username)\b/,
+      groups: /(claim":"|claims\.)groups/,
+    };
+    return {
+      url,
+      clientId: audiences[0] ?? "",
+      scope: [
+        "openid",
+        ...Object.entries(scopes).flatMap(([scope, claim]) => (reads(claim) ? scope : [])),
+      ].join(" "),
+      discoveryUrl: discoveryURL || `${url.replace(/\/$/, "")}/.well-known/openid-configuration`,
+      ca: certificateAuthority || undefined,
+    };
+  });
+}

@@ -1,0 +1,111 @@
+/** The page's pure parts. The rest of it is tested in a browser: `e2e/dashboard.test.ts`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { matcherOf, sortedBy } from "./page/list/rows.ts";
+import { linesMax, LogBuffer } from "./page/logs/log-buffer.ts";
+import { merge } from "./page/object/merge.ts";
+import { relationsOf } from "./page/object/relations.ts";
+import { afterDeathOf } from "./page/overview/succession.ts";
+import { placeAt } from "./page/parts/schema.ts";
+import { fromYaml, toYaml } from "./page/parts/yaml.ts";
+
+test("an edit keeps what others changed, and names what both changed", () => {
+  const spec = (replicas: number, image: string, ...more: object[]) => ({
+    replicas,
+    containers: [{ name: "a", image }, ...more],
+  });
+  const merged = merge<object>({ ...spec(1, "1"), gone: 1 }, spec(2, "2"), {
+    ...spec(3, "1", { name: "b" }),
+    gone: 1,
+    status: "new",
+  });
+  assert.deepEqual(merged, {
+    value: { ...spec(2, "2", { name: "b" }), status: "new" },
+    conflicts: ["replicas"],
+  });
+  assert.deepEqual(merge({ args: ["a"] }, { args: ["b"] }, { args: ["c"] }).conflicts, ["args"]);
+});
+
+test("YAML is read as kubectl reads it, and every text comes back as it was", () => {
+  const head = "apiVersion: v1\nkind: X\nmetadata: {}\n";
+  const [read] = fromYaml(`${head}mode: 0644\nflag: yes\nday: 2026-01-02\ntime: 12:30\n---\n`);
+  assert.deepEqual(Object.values(read!).slice(3), [420, true, "2026-01-02", "12:30"]);
+  const data = Object.fromEntries(
+    ["on", "n", "0644", "1e3", "null", "", "a\n b\n", "<<", "2026-01-02T03:04:05Z"].map((each) => [
+      each,
+      each,
+    ]),
+  );
+  const object = { apiVersion: "v1", kind: "X", metadata: {}, data };
+  assert.deepEqual(fromYaml(toYaml(object)), [object]);
+  assert.throws(() => fromYaml("just words"), /apiVersion, kind and metadata/);
+  assert.throws(() => fromYaml(`${head}a: [`), /line \d/);
+});
+
+test("a place in a manifest is known while it is typed", () => {
+  const text =
+    "kind: A\n---\napiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: a\n    ports:\n      - x: 1\n    ima";
+  assert.deepEqual(placeAt(text, text.length), {
+    apiVersion: "v1",
+    kind: "Pod",
+    parents: ["spec", "containers"],
+    key: undefined,
+  });
+});
+
+test("logs are merged by time, go on without repeats, and stay within bounds", () => {
+  const buffer = new LogBuffer();
+  const at = (fraction: string, text: string) => `2026-01-01T00:00:00.${fraction}Z ${text}\n`;
+  const first = buffer.reader("a");
+  for (const piece of at("1", "\u001b[31mone\u0007") + at("3", "three")) first(piece);
+  buffer.reader("b")(at("25", "two"));
+  buffer.reader("a")(at("3", "three") + at("4", "four"));
+  assert.deepEqual(
+    buffer.lines().map(({ text }) => text),
+    ["one", "two", "three", "four"],
+  );
+  buffer.reader("c")(at("5", "x").repeat(linesMax) + at("6", "y".repeat(1 << 20)));
+  assert.deepEqual(
+    [buffer.lines().length, buffer.lines().at(-1)?.text.length, buffer.hasDropped],
+    [linesMax, 2001, true],
+  );
+});
+
+test("rows are filtered by words and labels, and numbers in names sort as numbers", () => {
+  const row = { metadata: { name: "web-10", labels: { app: "web" } }, cells: ["10.42.0.7"] };
+  const verdicts = ["WEB 42.0", "app=web", "app=we", "app!=db", "web db"].map((typed) =>
+    matcherOf(typed)(row),
+  );
+  assert.deepEqual(verdicts, [true, true, false, true, false]);
+  assert.deepEqual(sortedBy(["web-10", "web-9"], String, false), ["web-9", "web-10"]);
+});
+
+test("relations leave out other users of the same claim, and end where owners form a circle", () => {
+  const owned = (kind: string, name: string, owner: string, rest = {}) => {
+    const [ownerKind = "", ownerName = ""] = owner.split("/");
+    const ownerReferences = [{ apiVersion: "v1", kind: ownerKind, name: ownerName, uid: "" }];
+    return { apiVersion: "v1", kind, metadata: { name, ownerReferences }, ...rest };
+  };
+  const spec = { volumes: [{ persistentVolumeClaim: { claimName: "data" } }] };
+  const { columns } = relationsOf(owned("Pod", "a", "Job/j", { spec }), [
+    owned("Pod", "b", "Job/k", { spec }),
+  ]);
+  assert.deepEqual(
+    columns.map((column) => column.map(({ id }) => id)),
+    [["Job/j"], ["Pod/a"], ["PersistentVolumeClaim/data"]],
+  );
+  assert.equal(relationsOf(owned("X", "a", "X/b"), [owned("X", "b", "X/a")]).edges.length, 2);
+});
+
+test("a death is survived by a majority alone, and a witness leads last", () => {
+  const member = (name: string, role = "voter") => ({
+    name,
+    role,
+    online: true,
+    lagEntries: 0,
+    witness: name === "w",
+  });
+  const after = afterDeathOf("a", [member("a"), member("w"), member("b"), member("s", "standby")], "a");
+  assert.deepEqual([after.leader, after.heir, after.needsElection], ["b", "s", true]);
+  assert.equal(afterDeathOf("a", [member("a"), member("s", "standby")], "a").hasMajority, false);
+});

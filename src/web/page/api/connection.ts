@@ -1,0 +1,136 @@
+/** Requests to whichever node the page talks to at present, with the credentials of who looks. */
+import { Store } from "../state.ts";
+import { texts } from "../texts.ts";
+
+export class ApiError extends Error {
+  /** The HTTP status; 0 where no answer came. */
+  readonly code: number;
+
+  constructor(code: number, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export function hasCode(error: unknown, ...codes: number[]): boolean {
+  return error instanceof ApiError && codes.includes(error.code);
+}
+
+/** The root of the API that served the page; `kubectl proxy` may have put a prefix before it. */
+export const home = new URL("../../", location.href).href;
+/** Where requests go. */
+export const server = new Store(home);
+/** Undefined where a certificate or `kubectl proxy` says who asks. */
+export const token = new Store<string | undefined>(undefined);
+/** The server has refused the credentials that it took before. */
+export const hasExpired = new Store(false);
+
+export interface Call {
+  method?: string;
+  body?: unknown;
+  contentType?: string;
+  accept?: string;
+  signal?: AbortSignal | undefined;
+  /** Until the answer is whole. Infinity for streams. */
+  timeoutMs?: number;
+  /** In the place of the present server or token; "" is no token. */
+  root?: string;
+  bearer?: string;
+}
+
+/** `path` has no slash at its start. Rejects with an ApiError in the server's own words. */
+export async function request(path: string, call: Call = {}): Promise<Response> {
+  const { body, timeoutMs = 40_000, bearer = token.value, root = server.value } = call;
+  const headers: Record<string, string> = { accept: call.accept ?? "application/json" };
+  if (bearer) headers["authorization"] = `Bearer ${bearer}`;
+  if (body !== undefined) headers["content-type"] = call.contentType ?? "application/json";
+  const signals = [call.signal ?? [], timeoutMs === Infinity ? [] : AbortSignal.timeout(timeoutMs)].flat();
+  const method = call.method ?? (body === undefined ? "GET" : "POST");
+  const send = () =>
+    fetch(root + path, {
+      method,
+      headers,
+      body: body === undefined ? null : JSON.stringify(body),
+      signal: AbortSignal.any(signals),
+      credentials: "include",
+      cache: "no-store",
+    });
+  // A browser drops its connections when its machine's network changes, and reading twice does no harm.
+  const response = await (method === "GET" ? send().catch(send) : send()).catch(noAnswer);
+  if (response.ok) return response;
+  if (response.status === 401 && call.bearer === undefined && bearer === token.value) hasExpired.set(true);
+  throw new ApiError(
+    response.status,
+    messageOf(await response.text().catch(noAnswer)) || `HTTP ${response.status}`,
+  );
+}
+
+export async function json<T>(path: string, call?: Call): Promise<T> {
+  return (await request(path, call)).json().catch(noAnswer) as Promise<T>;
+}
+
+/** The dashboard's own routes. */
+export function own<T>(path: string, call?: Call): Promise<T> {
+  return json(`trivet/dashboard/api/${path}`, call);
+}
+
+/** Without the entries that are empty. */
+export function withQuery(
+  path: string,
+  query: Record<string, string | number | boolean | undefined>,
+): string {
+  const entries = Object.entries(query).filter(
+    ([, value]) => value !== undefined && value !== "" && value !== false,
+  );
+  const text = new URLSearchParams(entries.map(([name, value]) => [name, String(value)])).toString();
+  return text === "" ? path : `${path}${path.includes("?") ? "&" : "?"}${text}`;
+}
+
+/**
+ * Passes on a stream's text as it comes. Resolves when it ends, or when the page has moved to another node.
+ * Over plain HTTP a browser has six connections to a server, but any number of WebSockets; those take no `accept`.
+ */
+export async function stream(path: string, call: Call, onText: (text: string) => void): Promise<void> {
+  const moved = new AbortController();
+  const unsubscribe = server.subscribe(() => moved.abort());
+  const signal = AbortSignal.any([moved.signal, call.signal ?? []].flat());
+  try {
+    const takesSocket =
+      location.protocol === "http:" && call.accept === undefined && token.value === undefined;
+    // A refused WebSocket does not say why, and the request below does.
+    if (takesSocket && (await overSocket(path, signal, onText))) return;
+    const { body } = await request(path, { ...call, signal, timeoutMs: Infinity });
+    const reader = body!.pipeThrough(new TextDecoderStream()).getReader();
+    for (let next; !(next = await reader.read().catch(noAnswer)).done;) onText(next.value);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    unsubscribe();
+    moved.abort();
+  }
+}
+
+/** Resolves with whether it was ever open. */
+function overSocket(path: string, signal: AbortSignal, onText: (text: string) => void): Promise<boolean> {
+  const socket = new WebSocket(server.value.replace(/^http/, "ws") + path, "binary.k8s.io");
+  const decoder = new TextDecoder();
+  let wasOpen = false;
+  socket.binaryType = "arraybuffer";
+  socket.onopen = () => (wasOpen = true);
+  socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) =>
+    onText(typeof data === "string" ? data : decoder.decode(data, { stream: true }));
+  signal.addEventListener("abort", () => socket.close());
+  return new Promise((resolve) => (socket.onclose = () => resolve(wasOpen)));
+}
+
+function noAnswer(): never {
+  throw new ApiError(0, texts.connection.noAnswer);
+}
+
+function messageOf(text: string): string {
+  try {
+    return (JSON.parse(text) as { message?: string }).message ?? "";
+  } catch {
+    return text.trim().slice(0, 500);
+  }
+}

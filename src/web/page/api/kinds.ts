@@ -1,0 +1,98 @@
+/** The kinds that the cluster serves, by discovery, and the paths of their objects. */
+import { Store } from "../state.ts";
+import { json } from "./connection.ts";
+
+export interface Kind {
+  /** "pods", "deployments.apps". */
+  id: string;
+  group: string;
+  apiVersion: string;
+  plural: string;
+  kind: string;
+  namespaced: boolean;
+  verbs: string[];
+  shortNames: string[];
+  subresources: string[];
+}
+
+interface Discovered {
+  resource: string;
+  responseKind: { kind: string };
+  scope: string;
+  verbs: string[];
+  shortNames?: string[];
+  subresources?: { subresource: string }[];
+}
+
+interface Discovery {
+  items: { metadata: { name?: string }; versions: { version: string; resources?: Discovered[] }[] }[];
+}
+
+/** Each in the most preferred version that has it. Undefined until they are known. */
+export const kinds = new Store<Kind[] | undefined>(undefined);
+
+export async function discover(): Promise<void> {
+  const accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+  const lists = await Promise.all(["api", "apis"].map((path) => json<Discovery>(path, { accept })));
+  const found = new Map<string, Kind>();
+  for (const { metadata, versions } of lists.flatMap(({ items }) => items))
+    for (const { version, resources = [] } of versions)
+      for (const each of resources) {
+        const kind = toKind(metadata.name ?? "", version, each);
+        if (!found.has(kind.id) && kind.verbs.includes("list")) found.set(kind.id, kind);
+      }
+  if (JSON.stringify([...found.values()]) !== JSON.stringify(kinds.value)) kinds.set([...found.values()]);
+}
+
+export function kindById(id: string): Kind | undefined {
+  return kinds.value?.find((each) => each.id === id);
+}
+
+/** Of an object or a reference to one, in whatever version. */
+export function kindOf({
+  apiVersion = "",
+  kind,
+}: {
+  apiVersion?: string | undefined;
+  kind?: string | undefined;
+}): Kind | undefined {
+  const group = apiVersion.includes("/") ? apiVersion.split("/")[0] : "";
+  return kinds.value?.find((each) => each.kind === kind && each.group === group);
+}
+
+/** "PersistentVolumeClaims": the plural with the kind's capitals. */
+export function titleOf({ kind, plural }: Kind): string {
+  return plural.replaceAll(/./g, (letter, at: number) =>
+    kind[at]?.toLowerCase() === letter ? kind[at] : letter,
+  );
+}
+
+/** The namespace "" means all. `rest`: a name, and a subresource. */
+export function pathOf(
+  kind: Pick<Kind, "apiVersion" | "plural" | "namespaced">,
+  namespace = "",
+  ...rest: string[]
+): string {
+  const scope = kind.namespaced && namespace !== "" ? ["namespaces", namespace] : [];
+  const parts = [...scope, kind.plural, ...rest].map(encodeURIComponent);
+  return [kind.apiVersion.includes("/") ? "apis" : "api", kind.apiVersion, ...parts].join("/");
+}
+
+/** Of a built-in kind with namespaces, without waiting for discovery. */
+export function builtInPath(apiVersion: string, plural: string, namespace = "", ...rest: string[]): string {
+  return pathOf({ apiVersion, plural, namespaced: true }, namespace, ...rest);
+}
+
+function toKind(group: string, version: string, found: Discovered): Kind {
+  return {
+    id: group === "" ? found.resource : `${found.resource}.${group}`,
+    group,
+    apiVersion: group === "" ? version : `${group}/${version}`,
+    plural: found.resource,
+    kind: found.responseKind.kind,
+    namespaced: found.scope === "Namespaced",
+    verbs: found.verbs,
+    shortNames: found.shortNames ?? [],
+    subresources: (found.subresources ?? []).map(({ subresource }) => subresource),
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * OpenID Connect's code flow with PKCE, in a window of its own, so that the page keeps what was typed into it.
+ * The issuer sends that window back here with a code, which is worthless without the verifier in this page's memory.
+ */
+import type { Issuer } from "#web/protocol.ts";
+import { texts } from "../texts.ts";
+import { own, withQuery } from "./connection.ts";
+
+const channelName = "trivet-sign-on";
+const redirect = location.origin + location.pathname;
+
+/** Resolves with an ID token. Must be called by a click. */
+export async function signOn(issuer: Issuer): Promise<string> {
+  const popup = open("", "_blank", "popup,width=520,height=680");
+  if (popup === null) throw new Error(texts.signIn.popupBlocked);
+  const [state, verifier] = [randomText(), randomText()];
+  const channel = new BroadcastChannel(channelName);
+  try {
+    const challenge = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(verifier));
+    const endpoint = await own<string>(withQuery("sign-on", { issuer: issuer.url }), { bearer: "" }).catch(
+      (error: unknown) => {
+        popup.close();
+        throw error;
+      },
+    );
+    popup.opener = null;
+    popup.location.href = withQuery(endpoint, {
+      response_type: "code",
+      client_id: issuer.clientId,
+      scope: issuer.scope,
+      redirect_uri: redirect,
+      state,
+      code_challenge: base64url(new Uint8Array(challenge)),
+      code_challenge_method: "S256",
+    });
+    const answer = await new Promise<Record<string, string>>((resolve) => {
+      channel.onmessage = ({ data }: MessageEvent<Record<string, string>>) =>
+        data["state"] === state && resolve(data);
+    });
+    const { code, error = "", error_description: reason = error, iss = issuer.url } = answer;
+    if (code === undefined || iss !== issuer.url) throw new Error(texts.signIn.refused(reason));
+    return await own<string>("sign-on", {
+      bearer: "",
+      body: { issuer: issuer.url, code, verifier, redirect },
+    });
+  } finally {
+    channel.close();
+  }
+}
+
+/** In the window that the issuer has sent back. False in any other. */
+export function handOverCode(): boolean {
+  const answer = new URLSearchParams(location.search);
+  if (!answer.has("state")) return false;
+  history.replaceState(null, "", redirect);
+  new BroadcastChannel(channelName).postMessage(Object.fromEntries(answer));
+  document.body.textContent = texts.signIn.closeWindow;
+  close();
+  return true;
+}
+
+function randomText(): string {
+  return base64url(crypto.getRandomValues(new Uint8Array(32)));
+}
+
+function base64url(bytes: Uint8Array): string {
+  return bytes.toBase64({ alphabet: "base64url", omitPadding: true });
+}

@@ -1,0 +1,77 @@
+/** Where curves come from: the node's own ring for the last hour, and for longer a Prometheus in the cluster. */
+import type { Service } from "kubernetes-types/core/v1.d.ts";
+import type { Curves, SeriesName } from "#web/protocol.ts";
+import { json, own, withQuery } from "../api/connection.ts";
+
+/** The labels that Prometheus' chart and its operator give its Service. */
+const prometheusLabels = ["app.kubernetes.io/name=prometheus", "operated-prometheus=true", "app=prometheus"];
+const points = 240;
+
+/** The path of its API behind the Service's proxy. Undefined where there is none that the user may ask. */
+export async function findPrometheus(signal: AbortSignal): Promise<string | undefined> {
+  for (const labelSelector of prometheusLabels) {
+    const { items } = await json<{ items: Service[] }>(withQuery("api/v1/services", { labelSelector }), {
+      signal,
+    });
+    for (const { metadata, spec } of items) {
+      const path = `api/v1/namespaces/${metadata?.namespace}/services/${metadata?.name}:${spec?.ports?.[0]?.port}/proxy/api/v1`;
+      if (await json(`${path}/query?query=1`, { signal, timeoutMs: 5_000 }).catch(() => false)) return path;
+    }
+  }
+  return undefined;
+}
+
+export interface Span {
+  hours: number;
+  prometheus: string | undefined;
+}
+
+/** `key`: "api", "node/NAME" or "pod/NAMESPACE/NAME". */
+export async function loadCurves(
+  key: string,
+  { hours, prometheus }: Span,
+  signal: AbortSignal,
+): Promise<Curves> {
+  if (hours === 1 || prometheus === undefined) return own(withQuery("curves", { of: key }), { signal });
+  const step = (hours * 3600) / points;
+  const end = Math.floor(Date.now() / 1000 / step) * step;
+  const times = Array.from({ length: points + 1 }, (_, at) => end - (points - at) * step);
+  const series = Object.entries(queriesOf(key, `${Math.max(300, step)}s`)).map(async ([name, query]) => {
+    const path = withQuery(`${prometheus}/query_range`, { query, start: times[0], end, step });
+    const { data } = await json<{ data: { result: { values: [number, string][] }[] } }>(path, { signal });
+    const values = new Map(data.result[0]?.values);
+    return [
+      name,
+      times.map((time) => Number(values.get(time))).map((value) => (Number.isFinite(value) ? value : null)),
+    ];
+  });
+  return { times, series: Object.fromEntries(await Promise.all(series)) as Curves["series"] };
+}
+
+function queriesOf(key: string, window: string): Partial<Record<SeriesName, string>> {
+  const [type, first, second] = key.split("/").map((each) => JSON.stringify(each));
+  const rate = (series: string) => `rate(${series}[${window}])`;
+  if (key === "api") {
+    const durations = (part: string) =>
+      `sum(${rate(`apiserver_request_duration_seconds_${part}{verb!~"WATCH|CONNECT"}`)})`;
+    return {
+      requests: `sum(${rate("apiserver_request_total")})`,
+      failures: `sum(${rate('apiserver_request_total{code=~"429|5.."}')}) or vector(0)`,
+      latency: `${durations("sum")} / ${durations("count")}`,
+    };
+  }
+  // Scrape configurations name a node by one label or the other.
+  const selectors =
+    type === '"node"'
+      ? [`id="/",node=${first}`, `id="/",instance=${first}`]
+      : [`namespace=${first},pod=${second}`];
+  const ofContainers = type === '"node"' ? "" : ',container!=""';
+  const sum = (series: (selector: string) => string) =>
+    selectors.map((each) => `sum(${series(each)})`).join(" or ");
+  return {
+    cpu: sum((each) => rate(`container_cpu_usage_seconds_total{${each}${ofContainers}}`)),
+    memory: sum((each) => `container_memory_working_set_bytes{${each}${ofContainers}}`),
+    received: sum((each) => rate(`container_network_receive_bytes_total{${each}}`)),
+    sent: sum((each) => rate(`container_network_transmit_bytes_total{${each}}`)),
+  };
+}

@@ -1,0 +1,162 @@
+/** The bar above and the menu beside every page. The menu has the usual kinds that the user may list. */
+import { h } from "preact";
+import { useEffect } from "preact/hooks";
+import { server, token } from "../api/connection.ts";
+import { clusterStatus, isLost } from "../api/heartbeat.ts";
+import { kindById, kinds, titleOf } from "../api/kinds.ts";
+import { useRows } from "../api/live.ts";
+import { mayIfKnown, useMay } from "../api/rights.ts";
+import { chooseOwnNamespace, signOut, user } from "../api/session.ts";
+import type { IconName, View } from "../html.ts";
+import { icon, tags } from "../html.ts";
+import { href, namespace, route } from "../route.ts";
+import { useStore } from "../state.ts";
+import { texts } from "../texts.ts";
+import { action } from "../widgets.ts";
+
+const { a, button, div, header, input, kbd, nav, option, p, select, span } = tags;
+
+export const usualKinds = {
+  workloads: [
+    "pods",
+    "deployments.apps",
+    "statefulsets.apps",
+    "daemonsets.apps",
+    "jobs.batch",
+    "cronjobs.batch",
+  ],
+  around: ["services", "ingresses.networking.k8s.io", "configmaps", "secrets", "persistentvolumeclaims"],
+  cluster: ["nodes", "namespaces", "events"],
+};
+
+export const shortcutHrefs: Readonly<Record<string, string>> = {
+  1: href(""),
+  2: href("list", "deployments.apps"),
+  3: href("list", "pods"),
+  4: href("list", "events"),
+  5: href("kinds"),
+};
+
+const savedTheme = localStorage.getItem("theme");
+if (savedTheme !== null) document.documentElement.style.colorScheme = savedTheme;
+
+export function TopBar(props: {
+  isMenuOpen: boolean;
+  onMenu: () => void;
+  onSearch: () => void;
+  onSkip: () => void;
+}): View {
+  const { frame } = texts;
+  const may = useMay();
+  const scope = useStore(namespace);
+  const mayCreate = [...usualKinds.workloads, ...usualKinds.around].some((id) => may("create", id, scope));
+  return header(
+    ".top",
+    action(frame.skip, props.onSkip, "skip"),
+    button(
+      {
+        class: "quiet menu",
+        "aria-label": frame.menu,
+        "aria-expanded": props.isMenuOpen,
+        onClick: props.onMenu,
+      },
+      icon("menu"),
+    ),
+    a({ class: "brand", href: href("") }, frame.brand),
+    button(
+      {
+        class: "search-button",
+        "aria-keyshortcuts": "Control+K",
+        "aria-label": texts.search.title,
+        onClick: props.onSearch,
+      },
+      icon("search"),
+      span({}, texts.search.title),
+      kbd({ title: frame.searchKeys }),
+    ),
+    h(NamespaceChoice, {}),
+    mayCreate &&
+      a(
+        { class: "button create", href: href("create"), "aria-label": texts.create.title },
+        icon("create"),
+        span({}, texts.create.title),
+      ),
+    button(
+      { class: "quiet", "aria-label": frame.theme, title: frame.theme, onClick: switchTheme },
+      icon("theme"),
+    ),
+  );
+}
+
+function NamespaceChoice(): View {
+  const chosen = useStore(namespace);
+  const may = useMay();
+  const seesAll = mayIfKnown("list", "pods");
+  const { items } = useRows(may("list", "namespaces") ? "api/v1/namespaces" : undefined);
+  useEffect(() => void (seesAll === false && chooseOwnNamespace()), [seesAll]);
+  const shared = { class: "namespace", "aria-label": texts.namespace, value: chosen };
+  const onChange = (event: Event) => namespace.set((event.target as HTMLInputElement).value.trim());
+  if (mayIfKnown("list", "namespaces") === false)
+    return input({ ...shared, onChange, placeholder: texts.frame.allNamespaces });
+  const names = new Set([...(items ?? []).map(({ metadata }) => metadata.name ?? ""), chosen, ""]);
+  return select(
+    { ...shared, onChange },
+    [...names].toSorted().map((value) => option({ key: value, value }, value || texts.frame.allNamespaces)),
+  );
+}
+
+export function Navigation(): View {
+  const [page = "", shownKind] = useStore(route);
+  const scope = useStore(namespace);
+  const may = useMay();
+  useStore(kinds);
+  const link = (name: string, symbol: IconName, text: string) =>
+    a({ href: href(name), "aria-current": page === name ? "page" : undefined }, icon(symbol), text);
+  const groups = Object.entries(usualKinds).map(([group, ids]) => {
+    const links = ids
+      .flatMap((id) => kindById(id) ?? [])
+      .filter(({ id, namespaced }) => may("list", id, namespaced ? scope : ""))
+      .map((kind) =>
+        a(
+          { href: href("list", kind.id), "aria-current": shownKind === kind.id ? "page" : undefined },
+          titleOf(kind),
+        ),
+      );
+    return (
+      links.length > 0 &&
+      div({ key: group, class: "group" }, p({}, texts.frame.groups[group as keyof typeof usualKinds]), links)
+    );
+  });
+  return nav(
+    { class: "side", "aria-label": texts.frame.menu },
+    link("", "overview", texts.overview.title),
+    may("list", "nodes") && link("curves", "curves", texts.curves.title),
+    link("history", "history", texts.history.title),
+    link("kinds", "kinds", texts.kinds.title),
+    groups,
+    h(Account, {}),
+  );
+}
+
+function Account(): View {
+  const name = useStore(user) ?? "";
+  const root = useStore(server);
+  const node = useStore(clusterStatus)?.node ?? new URL(root).host;
+  return div(
+    ".account",
+    useStore(isLost)
+      ? span(".pill.bad", texts.connection.none)
+      : span(".pill.good", texts.connection.through(node)),
+    span({ class: "user", title: name }, name.replace(/^system:serviceaccount:/, "")),
+    useStore(token) !== undefined && action(texts.signIn.signOut, () => void signOut()),
+  );
+}
+
+/** Back at the system's own, it follows the system again. */
+function switchTheme(): void {
+  const { style } = document.documentElement;
+  const other = matchMedia("(prefers-color-scheme: dark)").matches ? "light" : "dark";
+  style.colorScheme = style.colorScheme === other ? "" : other;
+  localStorage.setItem("theme", style.colorScheme);
+  dispatchEvent(new Event("themechange"));
+}

@@ -1,0 +1,37 @@
+/** Inputs with their labels. */
+import type { View } from "../html.ts";
+import { tags } from "../html.ts";
+
+const { input, label, option, select } = tags;
+
+/** The key "/" leads to a page's first one. */
+export function filterBox(name: string, value: string, onChange: (value: string) => void): View {
+  return input({
+    type: "search",
+    "aria-label": name,
+    placeholder: name,
+    value,
+    onInput: (event) => onChange(event.currentTarget.value),
+  });
+}
+
+export function checkbox(name: string, checked: boolean, onChange: (checked: boolean) => void): View {
+  return label(
+    ".check",
+    input({ type: "checkbox", checked, onChange: (event) => onChange(event.currentTarget.checked) }),
+    name,
+  );
+}
+
+/** `options`: each value with its text. */
+export function choice(
+  name: string,
+  value: string,
+  options: readonly (readonly [string, string])[],
+  onChange: (value: string) => void,
+): View {
+  return select(
+    { "aria-label": name, value, onChange: (event) => onChange(event.currentTarget.value) },
+    options.map(([each, text]) => option({ key: each, value: each }, text)),
+  );
+}

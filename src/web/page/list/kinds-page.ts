@@ -1,0 +1,49 @@
+/** Every kind that the user may list, by API group. */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import type { Kind } from "../api/kinds.ts";
+import { discover, kinds, titleOf } from "../api/kinds.ts";
+import { useMay } from "../api/rights.ts";
+import type { View } from "../html.ts";
+import { tags } from "../html.ts";
+import { href, namespace } from "../route.ts";
+import { useLoaded, useStore } from "../state.ts";
+import { texts } from "../texts.ts";
+import { card, failure, Heading } from "../widgets.ts";
+import { filterBox } from "./controls.ts";
+
+const { a, div, li, span, ul } = tags;
+
+export function KindsPage(): View {
+  const [typed, setTyped] = useState("");
+  const { error } = useLoaded(discover, []);
+  const groups = Map.groupBy(
+    useListableKinds().filter((kind) => isCalled(kind, typed)),
+    ({ group }) => group,
+  );
+  const item = (kind: Kind) =>
+    li({}, a({ href: href("list", kind.id) }, titleOf(kind)), span(".hint", kind.shortNames.join(", ")));
+  return div(
+    ".page",
+    h(Heading, { title: texts.kinds.title }, div(".tools", filterBox(texts.kinds.filter, typed, setTyped))),
+    failure(error),
+    div(
+      ".kind-groups",
+      [...groups].map(([group, ofGroup]) =>
+        card(group || texts.kinds.core, undefined, ul({}, ofGroup.map(item))),
+      ),
+    ),
+  );
+}
+
+/** In the chosen namespace. */
+export function useListableKinds(): Kind[] {
+  const scope = useStore(namespace);
+  const may = useMay();
+  return (useStore(kinds) ?? []).filter(({ id, namespaced }) => may("list", id, namespaced ? scope : ""));
+}
+
+export function isCalled({ id, kind, shortNames }: Kind, typed: string): boolean {
+  const word = typed.trim().toLowerCase();
+  return id.includes(word) || kind.toLowerCase().includes(word) || shortNames.includes(word);
+}

@@ -1,0 +1,68 @@
+/** How the rows of a table are filtered and sorted. Pure. */
+import type { ObjectMeta } from "#kinds/object.ts";
+
+interface Filtered {
+  metadata: ObjectMeta;
+  cells: readonly unknown[];
+}
+
+const collator = new Intl.Collator("en", { numeric: true });
+const unitSeconds: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400, y: 31_536_000 };
+const searchTexts = new WeakMap<Filtered, string>();
+
+/** Every word must match: `key=value` and `key!=value` a label, any other a part of the name, a cell or a label. */
+export function matcherOf(typed: string): (row: Filtered) => boolean {
+  const tests = typed
+    .split(/[\s,]+/)
+    .filter(Boolean)
+    .map((word) => {
+      const [, key, operator, value] = /^([^=!]+)(!?=)=?(.+)$/.exec(word) ?? [];
+      const lower = word.toLowerCase();
+      return key === undefined
+        ? (row: Filtered) => searchTextOf(row).includes(lower)
+        : (row: Filtered) => (row.metadata.labels?.[key] === value) === (operator === "=");
+    });
+  return (row) => tests.every((test) => test(row));
+}
+
+function searchTextOf(row: Filtered): string {
+  let text = searchTexts.get(row);
+  if (text === undefined) {
+    const { namespace, name, labels = {} } = row.metadata;
+    const labelTexts = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+    text = [`${namespace ?? ""}/${name}`, ...row.cells.map(cellText), ...labelTexts].join(" ").toLowerCase();
+    searchTexts.set(row, text);
+  }
+  return text;
+}
+
+export function cellText(cell: unknown): string {
+  return typeof cell === "string" ? cell : cell === null || cell === undefined ? "" : JSON.stringify(cell);
+}
+
+/** Of kubectl's "3d4h". Undefined for any other text. */
+export function durationMs(text: string): number | undefined {
+  if (!/^(\d+[smhdy]){1,2}$/.test(text)) return undefined;
+  return [...text.matchAll(/(\d+)(\w)/g)].reduce(
+    (sum, [, count, unit]) => sum + 1000 * Number(count) * unitSeconds[unit!]!,
+    0,
+  );
+}
+
+/** Numbers within texts count as numbers. Rows that are equal keep their order. */
+export function sortedBy<T>(
+  rows: readonly T[],
+  valueOf: (row: T) => string | number,
+  isDescending: boolean,
+): T[] {
+  const sign = isDescending ? -1 : 1;
+  return rows
+    .map((row) => ({ row, value: valueOf(row) }))
+    .sort(({ value: a }, { value: b }) =>
+      a === b
+        ? 0
+        : sign *
+          (typeof a === "number" && typeof b === "number" ? a - b : collator.compare(String(a), String(b))),
+    )
+    .map(({ row }) => row);
+}

@@ -1,0 +1,139 @@
+/** The cards that only some kinds have: containers, ports as links through the API server, and data. */
+import type { ContainerStatus, PodStatus, ServiceSpec } from "kubernetes-types/core/v1.d.ts";
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import { own, server } from "../api/connection.ts";
+import { useMay } from "../api/rights.ts";
+import { toneOf } from "../format.ts";
+import type { View } from "../html.ts";
+import { icon, tags } from "../html.ts";
+import { useTask } from "../state.ts";
+import { texts } from "../texts.ts";
+import { action, card, failure, pill } from "../widgets.ts";
+import type { Subject } from "./subject.ts";
+import { podSpecOf } from "./subject.ts";
+
+const { button, code, div, form, input, li, p, pre, span, strong, ul } = tags;
+const valueLengthMax = 20_000;
+
+export function Containers({ subject }: { subject: Subject }): View | undefined {
+  const spec = podSpecOf(subject);
+  if (spec === undefined) return undefined;
+  const {
+    initContainerStatuses = [],
+    containerStatuses = [],
+    ephemeralContainerStatuses = [],
+  } = (subject.object["status"] ?? {}) as PodStatus;
+  const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
+  const words = texts.object;
+  const items = [...(spec.initContainers ?? []), ...spec.containers, ...(spec.ephemeralContainers ?? [])].map(
+    ({ name, image, resources }) => {
+      const status = statuses.find((each) => each.name === name);
+      const notes = [
+        words.amounts("requests", resources?.requests),
+        words.amounts("limits", resources?.limits),
+        words.restarts(status?.restartCount ?? 0),
+      ];
+      return li(
+        {},
+        div(".spread", strong({}, name), status && pill(toneOf(stateOf(status)), stateOf(status))),
+        code({}, image),
+        p(".hint", notes.filter(Boolean).join(" · ")),
+      );
+    },
+  );
+  return card(words.containers, undefined, ul(".entries", items));
+}
+
+function stateOf({ state }: ContainerStatus): string {
+  return state?.running ? "Running" : ((state?.waiting ?? state?.terminated)?.reason ?? "Unknown");
+}
+
+export function Ports({ subject }: { subject: Subject }): View | undefined {
+  const { kind, namespace, name, object } = subject;
+  const [typed, setTyped] = useState("");
+  const task = useTask();
+  const may = useMay();
+  if (!["pods", "services"].includes(kind.id) || !may("get", `${kind.id}/proxy`, namespace, name))
+    return undefined;
+  const ports =
+    kind.id === "services"
+      ? ((object["spec"] as ServiceSpec).ports ?? [])
+      : podSpecOf(subject)!
+          .containers.flatMap((each) => each.ports ?? [])
+          .map((each) => ({ ...each, port: each.containerPort }));
+  const visit = (port: number, label = ""): void =>
+    task.run(async () => {
+      const scheme = /https/.test(label) || port === 443 || port === 8443 ? "https:" : "";
+      const path = `api/v1/namespaces/${namespace}/${kind.plural}/${scheme}${name}:${port}/proxy/`;
+      await own("links", { body: { path: `/${path}` } });
+      open(server.value + path, "_blank", "noopener");
+    });
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    visit(Number(typed));
+  };
+  const words = texts.ports;
+  return card(
+    words.title,
+    undefined,
+    form(
+      { class: "tools", onSubmit },
+      ports
+        .filter(({ protocol = "TCP" }) => protocol === "TCP")
+        .map(({ port, name: label }) =>
+          button(
+            { type: "button", onClick: () => visit(port, label) },
+            icon("link"),
+            words.open(port, label),
+          ),
+        ),
+      kind.id === "pods" && [
+        input({
+          type: "number",
+          min: 1,
+          max: 65_535,
+          required: true,
+          "aria-label": words.other,
+          placeholder: words.other,
+          value: typed,
+          onInput: (event) => setTyped(event.currentTarget.value),
+        }),
+        button({ type: "submit" }, words.openOther),
+      ],
+    ),
+    failure(task.error),
+    p(".hint", words.hint),
+  );
+}
+
+export function Data({ subject: { kind, object } }: { subject: Subject }): View | undefined {
+  if (kind.id !== "secrets" && kind.id !== "configmaps") return undefined;
+  const entries = Object.entries((object["data"] ?? {}) as Record<string, string>);
+  const items = entries.map(([name, value]) =>
+    kind.id === "secrets"
+      ? h(SecretValue, { key: name, name, value })
+      : li({ key: name }, strong({}, name), text(value)),
+  );
+  return items.length === 0 ? undefined : card(texts.object.data, undefined, ul(".entries", items));
+}
+
+/** Not in the document until it is asked for. */
+function SecretValue({ name, value }: { name: string; value: string }): View {
+  const [isShown, setShown] = useState(false);
+  return li(
+    {},
+    div(
+      ".spread",
+      strong({}, name),
+      action(isShown ? texts.secret.cover(name) : texts.secret.show(name), () => setShown(!isShown)),
+    ),
+    isShown
+      ? text(new TextDecoder().decode(Uint8Array.fromBase64(value)))
+      : span({ class: "hint", "aria-hidden": "true" }, "••••••••••••"),
+  );
+}
+
+function text(value: string): View {
+  return pre({ tabIndex: 0 }, value.length > valueLengthMax ? `${value.slice(0, valueLengthMax)}…` : value);
+}

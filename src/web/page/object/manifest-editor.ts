@@ -1,0 +1,90 @@
+/** The editor with the help for the field under the cursor, and the text that is being typed into it, which nothing loses. */
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { json } from "../api/connection.ts";
+import { keep, recall } from "../api/vault.ts";
+import type { View } from "../html.ts";
+import { tags } from "../html.ts";
+import type { Editor, Help } from "../parts/editor.ts";
+import type { Part } from "../parts/load.ts";
+import { nonce } from "../parts/load.ts";
+import type { Schema } from "../parts/schema.ts";
+import { Schemas } from "../parts/schema.ts";
+import { useWork } from "../state.ts";
+import { texts } from "../texts.ts";
+
+const { code, div, p, section, span } = tags;
+const schemas = new Map<string, Promise<Schemas | undefined>>();
+/** Those of this page's life; the vault has them for the next. */
+const drafts = new Map<string, unknown>();
+
+interface EditorProps {
+  part: Part<"editor">;
+  text: string;
+  isReadOnly: boolean;
+  onEdit(text: string): void;
+}
+
+export function ManifestEditor(props: EditorProps): View {
+  const { part, text, isReadOnly } = props;
+  const [help, onHelp] = useState<Help | undefined>(undefined);
+  const parent = useRef<HTMLDivElement>(null);
+  const editor = useRef<Editor | undefined>(undefined);
+  const latest = useRef(props);
+  latest.current = props;
+  useLayoutEffect(() => {
+    const onEdit = (edited: string) => latest.current.onEdit(edited);
+    const options = { text, isReadOnly, nonce, label: texts.editor.label, schemasOf, onEdit, onHelp };
+    editor.current = part.createEditor(parent.current!, options);
+    return () => editor.current?.close();
+  }, [isReadOnly]);
+  useLayoutEffect(() => editor.current?.show(text), [text]);
+  return div(
+    ".editing",
+    div({ class: "editor", ref: parent }),
+    section(
+      { class: "help", tabIndex: 0, "aria-label": texts.editor.help },
+      help
+        ? [code({}, help.path), span(".hint", help.type), p({}, help.description)]
+        : p(".hint", texts.editor.helpLead),
+    ),
+  );
+}
+
+/** What has been typed under a name: it outlasts other pages, an ended session and a reload. */
+export function useDraft<T>(name: string): [T | undefined, (draft: T | undefined) => void] {
+  const [draft, setDraft] = useState(drafts.get(name) as T | undefined);
+  useWork(
+    async (signal) => {
+      const kept = drafts.has(name) ? undefined : await recall(`draft ${name}`);
+      if (kept !== undefined && !signal.aborted) setDraft((typed) => typed ?? (JSON.parse(kept) as T));
+    },
+    [name],
+  );
+  useEffect(() => {
+    if (draft === undefined) return undefined;
+    const ask = (event: Event) => event.preventDefault();
+    addEventListener("beforeunload", ask);
+    return () => removeEventListener("beforeunload", ask);
+  }, [draft === undefined]);
+  function change(next: T | undefined): void {
+    drafts.set(name, next);
+    setDraft(next);
+    void keep(`draft ${name}`, next === undefined ? undefined : JSON.stringify(next));
+  }
+  return [draft, change];
+}
+
+/** Without them the editor gives no help, and the server still checks what is saved. */
+function schemasOf(apiVersion: string): Promise<Schemas | undefined> {
+  if (!/^([\w.-]+\/)?v\d\w*$/.test(apiVersion)) return Promise.resolve(undefined);
+  if (!schemas.has(apiVersion)) {
+    const path = `openapi/v3/${apiVersion.includes("/") ? "apis" : "api"}/${apiVersion}`;
+    const loading = json<{ components: { schemas: Record<string, Schema> } }>(path);
+    const forgetSoon = () => void setTimeout(() => schemas.delete(apiVersion), 10_000);
+    schemas.set(
+      apiVersion,
+      loading.then(({ components }) => new Schemas(components.schemas), forgetSoon),
+    );
+  }
+  return schemas.get(apiVersion)!;
+}

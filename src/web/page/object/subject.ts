@@ -1,0 +1,49 @@
+/** The object that a page is about, as its tabs and actions get it. */
+import type { Pod, PodSpec } from "kubernetes-types/core/v1.d.ts";
+import type { LabelSelector } from "#kinds/label-selector.ts";
+import { formatLabelSelector } from "#kinds/label-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { withQuery } from "../api/connection.ts";
+import type { Kind } from "../api/kinds.ts";
+import { builtInPath } from "../api/kinds.ts";
+import type { Live } from "../api/live.ts";
+import { useObjects } from "../api/live.ts";
+
+export interface Subject {
+  kind: Kind;
+  /** "" for a kind without namespaces. */
+  namespace: string;
+  name: string;
+  /** As it is, or as it last was. */
+  object: KubeObject;
+  isGone: boolean;
+}
+
+const selectingKinds =
+  /^(services|replicationcontrollers|jobs\.batch|poddisruptionbudgets\.policy|(deployments|replicasets|statefulsets|daemonsets)\.apps)$/;
+
+/** The path of the pods that it selects, runs or is. Undefined for kinds that have none. */
+export function podsPathOf({ kind, namespace, name, object }: Subject): string | undefined {
+  const pods = builtInPath("v1", "pods", namespace);
+  if (kind.id === "pods") return withQuery(pods, { fieldSelector: `metadata.name=${name}` });
+  if (kind.id === "nodes") return withQuery(pods, { fieldSelector: `spec.nodeName=${name}` });
+  const { selector } = (object["spec"] ?? {}) as { selector?: Record<string, string> };
+  if (!selectingKinds.test(kind.id) || !selector || Object.keys(selector).length === 0) return undefined;
+  const labelSelector = formatLabelSelector(
+    kind.group === "" ? { matchLabels: selector } : (selector as LabelSelector),
+  );
+  return withQuery(pods, { labelSelector });
+}
+
+export function usePodsOf(subject: Subject): Live<KubeObject & Pod> {
+  const live = useObjects<Pod>(subject.kind.id === "pods" ? undefined : podsPathOf(subject));
+  return subject.kind.id === "pods" ? { items: [subject.object as KubeObject & Pod], columns: [] } : live;
+}
+
+/** Of a pod, or of a workload's template. */
+export function podSpecOf({ kind, object }: Subject): PodSpec | undefined {
+  type Templated = { template?: { spec?: PodSpec }; jobTemplate?: { spec?: Templated } };
+  const spec = object["spec"] as Templated | undefined;
+  const found = kind.id === "pods" ? (spec as PodSpec) : (spec?.jobTemplate?.spec ?? spec)?.template?.spec;
+  return ["", "apps", "batch"].includes(kind.group) ? found : undefined;
+}

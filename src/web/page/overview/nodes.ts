@@ -1,0 +1,111 @@
+/** Each node with its role, health and load, and a square for each of its pods. */
+import type { Node } from "kubernetes-types/core/v1.d.ts";
+import { useMemo } from "preact/hooks";
+import { quantityMilliValue } from "#kinds/quantity.ts";
+import type { ClusterStatus } from "#problems/datastore.ts";
+import type { Curves } from "#web/protocol.ts";
+import { own } from "../api/connection.ts";
+import type { View } from "../html.ts";
+import { tags } from "../html.ts";
+import { href, objectHref } from "../route.ts";
+import { useLoaded } from "../state.ts";
+import { texts } from "../texts.ts";
+import { card, pill } from "../widgets.ts";
+import { roleOf } from "./members.ts";
+import type { PodGlance } from "./pods.ts";
+
+const { a, div, i, li, path, span, strong, svg, ul } = tags;
+const nodesMax = 12;
+const squaresMax = 48;
+const loadMs = 15_000;
+const toneOrder = ["bad", "busy", "good"];
+
+export function Nodes(props: {
+  nodes: readonly Node[];
+  pods: readonly PodGlance[];
+  status: ClusterStatus | undefined;
+}): View {
+  const { nodes, pods, status } = props;
+  const { members = [], leader = "" } = status?.highAvailability ?? {};
+  const load = useLoaded((signal) => own<Record<string, Curves>>("load", { signal }), [], loadMs).value;
+  const podsByNode = useMemo(() => Map.groupBy(pods, ({ node }) => node), [pods]);
+  const rank = (node: Node) =>
+    (isReady(node) ? 2 : 0) - Number(members.some(({ name }) => name === node.metadata?.name));
+  const shown =
+    nodes.length > nodesMax
+      ? nodes.toSorted((first, second) => rank(first) - rank(second)).slice(0, nodesMax)
+      : nodes;
+  const words = texts.nodes;
+  const rows = shown.map((node) => {
+    const { name = "", labels = {} } = node.metadata ?? {};
+    const member = members.find((each) => each.name === name);
+    const role = member
+      ? roleOf(member, leader)
+      : "node-role.kubernetes.io/control-plane" in labels
+        ? words.controlPlane
+        : words.worker;
+    const series = isReady(node) ? load?.[name]?.series : undefined;
+    return li(
+      { key: name },
+      div(".who", a({ href: objectHref("nodes", { name }), title: name }, name), span(".hint", role)),
+      !isReady(node)
+        ? pill("bad", words.notReady)
+        : member?.online === false
+          ? pill("bad", words.silent)
+          : node.spec?.unschedulable
+            ? pill("busy", words.cordoned)
+            : pill("good", words.ready),
+      gauge(texts.curves.cpu, series?.cpu, node.status?.capacity?.["cpu"]),
+      gauge(texts.curves.memory, series?.memory, node.status?.capacity?.["memory"]),
+      squares(podsByNode.get(name) ?? []),
+    );
+  });
+  return card(
+    words.title,
+    nodes.length > nodesMax && a({ href: href("list", "nodes") }, words.all(nodes.length)),
+    ul(".nodes", rows),
+  );
+}
+
+function isReady(node: Node): boolean {
+  return node.status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+}
+
+/** The last quarter of an hour, against the whole of the node. */
+function gauge(title: string, values: (number | null)[] = [], capacity: string = "0"): View {
+  const whole = quantityMilliValue(capacity) / 1000;
+  const shares =
+    whole === 0 ? [] : values.filter((value) => value !== null).map((value) => Math.min(1, value / whole));
+  const last = shares.at(-1);
+  const points = (shares.length === 1 ? [last!, last!] : shares).map(
+    (share, at, all) => `${((100 * at) / (all.length - 1)).toFixed(1)} ${(23 - 22 * share).toFixed(1)}`,
+  );
+  return div(
+    (last ?? 0) > 0.9 ? ".gauge.high" : ".gauge",
+    span(".hint", title),
+    strong({}, last === undefined ? "–" : `${Math.round(100 * last)} %`),
+    svg(
+      { viewBox: "0 0 100 24", preserveAspectRatio: "none", "aria-hidden": "true" },
+      last !== undefined && [
+        path({ class: "area", d: `M0 24L${points.join("L")}V24z` }),
+        path({ d: `M${points.join("L")}` }),
+      ],
+    ),
+  );
+}
+
+function squares(pods: readonly PodGlance[]): View {
+  const shown = pods
+    .toSorted((first, second) => toneOrder.indexOf(first.tone) - toneOrder.indexOf(second.tone))
+    .slice(0, squaresMax);
+  return div(
+    ".pods",
+    span(".hint", texts.nodes.pods(pods.length, pods.filter(({ tone }) => tone !== "good").length)),
+    div(
+      { "aria-hidden": "true" },
+      shown.map(({ metadata, tone, state }) =>
+        i({ key: metadata.uid, class: tone, title: `${metadata.name}: ${state}` }),
+      ),
+    ),
+  );
+}

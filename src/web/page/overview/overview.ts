@@ -1,0 +1,128 @@
+/** The cluster at a glance: problems first, then the datastore, the nodes and what has changed. What the user may not read is left out. */
+import type { Deployment } from "kubernetes-types/apps/v1.d.ts";
+import type { Node, PersistentVolumeClaim } from "kubernetes-types/core/v1.d.ts";
+import type { StorageClass } from "kubernetes-types/storage/v1.d.ts";
+import { h } from "preact";
+import { useMemo } from "preact/hooks";
+import { formatAge } from "#kinds/time.ts";
+import type { ClusterStatus } from "#problems/datastore.ts";
+import { statusProblems } from "#problems/datastore.ts";
+import { objectProblems } from "#problems/objects.ts";
+import { failuresFirst } from "#problems/problem.ts";
+import { hasCode } from "../api/connection.ts";
+import { clusterStatus } from "../api/heartbeat.ts";
+import { builtInPath } from "../api/kinds.ts";
+import { useObjects } from "../api/live.ts";
+import type { View } from "../html.ts";
+import { tags } from "../html.ts";
+import { href, namespace } from "../route.ts";
+import { useNow, useStore } from "../state.ts";
+import { texts } from "../texts.ts";
+import { card, empty, failure, Heading } from "../widgets.ts";
+import { Members } from "./members.ts";
+import { Nodes } from "./nodes.ts";
+import { usePods } from "./pods.ts";
+import { ProblemList, Risks } from "./problem-list.ts";
+
+const { a, div, li, ol, span, strong, time } = tags;
+const changesMax = 6;
+
+export function Overview(): View {
+  const scope = useStore(namespace);
+  const status = useStore(clusterStatus);
+  const nowMs = useNow(5_000);
+  const pods = usePods(scope);
+  const nodes = useObjects<Node>("api/v1/nodes");
+  const deployments = useObjects<Deployment>(builtInPath("apps/v1", "deployments", scope));
+  const claims = useObjects<PersistentVolumeClaim>(builtInPath("v1", "persistentvolumeclaims", scope));
+  const isAnyPending = claims.items?.some((each) => each.status?.phase === "Pending") === true;
+  const classes = useObjects<StorageClass>(
+    isAnyPending ? "apis/storage.k8s.io/v1/storageclasses" : undefined,
+  );
+  const objects = {
+    nodes: nodes.items ?? [],
+    pods: pods.troubled,
+    deployments: deployments.items ?? [],
+    claims: claims.items ?? [],
+    storageClasses: classes.items,
+  };
+  const problems = failuresFirst([
+    ...(status ? statusProblems(status) : []),
+    ...objectProblems(objects, nowMs),
+  ]);
+  const sources = [pods, nodes, deployments, claims];
+  const running = useMemo(() => pods.items?.filter(({ tone }) => tone !== "idle"), [pods.items]);
+  const { overview } = texts;
+  return div(
+    ".page",
+    h(
+      Heading,
+      { title: overview.title },
+      div(
+        ".counts",
+        count("nodes", overview.nodesReady, nodes.items, (node) =>
+          node.status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
+        ),
+        count(
+          "deployments.apps",
+          overview.deploymentsReady,
+          deployments.items,
+          (each) => (each.status?.availableReplicas ?? 0) >= (each.spec?.replicas ?? 0),
+        ),
+        count("pods", overview.podsReady, running, ({ tone }) => tone === "good"),
+      ),
+    ),
+    failure(sources.map(({ error }) => error).find((error) => error && !hasCode(error, 403))),
+    sources.every(({ items, error }) => (items ?? error) !== undefined) &&
+      h(ProblemList, {
+        problems,
+        isPartial: status === undefined || sources.some(({ error }) => error !== undefined),
+        unread: pods.unread,
+      }),
+    div(
+      ".glance",
+      status && div(".stack", h(Members, { status }), (nodes.items?.length ?? 0) > 1 && h(Risks, {})),
+      nodes.items &&
+        div(
+          ".stack",
+          h(Nodes, { nodes: nodes.items, pods: running ?? [], status }),
+          latestChanges(status, nodes.items, nowMs),
+        ),
+    ),
+  );
+}
+
+function count<T>(id: string, text: string, all: T[] | undefined, isReady: (each: T) => boolean | undefined) {
+  const ready = all?.filter(isReady).length;
+  return (
+    all &&
+    a(
+      { href: href("list", id), class: ready === all.length ? "good" : "busy" },
+      strong({}, `${ready}/${all.length}`),
+      " ",
+      text,
+    )
+  );
+}
+
+function latestChanges(status: ClusterStatus | undefined, nodes: readonly Node[], nowMs: number): View {
+  const ofNodes = nodes.flatMap(({ metadata, status: { conditions = [] } = {} }) =>
+    conditions
+      .filter((each) => each.type === "Ready" || each.status === "True")
+      .map((each) => ({
+        time: each.lastTransitionTime ?? "",
+        text: texts.overview.condition(metadata?.name ?? "", each.type, each.status),
+      })),
+  );
+  const changes = [...(status?.highAvailability.decisions ?? []), ...ofNodes]
+    .toSorted((first, second) => Date.parse(second.time) - Date.parse(first.time))
+    .slice(0, changesMax)
+    .map((each) =>
+      li({}, time({ dateTime: each.time }, texts.ago(formatAge(each.time, nowMs))), span({}, each.text)),
+    );
+  return card(
+    texts.overview.changes,
+    undefined,
+    changes.length === 0 ? empty(texts.nothing) : ol(".timeline", changes),
+  );
+}

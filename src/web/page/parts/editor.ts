@@ -1,0 +1,119 @@
+/** The editor of manifests, by CodeMirror: completion, mistakes and help come from the cluster's schemas. */
+import type { CompletionContext, CompletionResult } from "@codemirror/autocomplete";
+import { autocompletion } from "@codemirror/autocomplete";
+import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+import { yaml } from "@codemirror/lang-yaml";
+import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
+import { linter } from "@codemirror/lint";
+import { Annotation, EditorState } from "@codemirror/state";
+import { EditorView, highlightActiveLine, keymap, lineNumbers } from "@codemirror/view";
+import { tags } from "@lezer/highlight";
+import type { Schemas } from "./schema.ts";
+import { placeAt } from "./schema.ts";
+import { mistakesIn } from "./yaml.ts";
+
+export { fromYaml, toYaml } from "./yaml.ts";
+
+export interface Help {
+  path: string;
+  type: string;
+  description: string;
+}
+
+export interface EditorOptions {
+  text: string;
+  label: string;
+  nonce: string;
+  isReadOnly: boolean;
+  /** Undefined where the cluster has none for that apiVersion. */
+  schemasOf: (apiVersion: string) => Promise<Schemas | undefined>;
+  onEdit(text: string): void;
+  onHelp(help: Help | undefined): void;
+}
+
+export interface Editor {
+  /** Not an edit. The cursor stays where the text around it does. */
+  show(text: string): void;
+  close(): void;
+}
+
+const shown = Annotation.define<boolean>();
+const highlighting = HighlightStyle.define([
+  { tag: tags.propertyName, class: "yaml-key" },
+  { tag: tags.string, class: "yaml-string" },
+  { tag: [tags.comment, tags.meta, tags.separator], class: "yaml-aside" },
+]);
+
+export function createEditor(parent: HTMLElement, options: EditorOptions): Editor {
+  async function fieldAt(state: EditorState, position: number) {
+    const place = placeAt(state.doc.toString(), position);
+    const schemas = await options.schemasOf(place.apiVersion);
+    return { ...place, schemas, parent: schemas?.at(place.kind, place.parents) };
+  }
+  async function help(state: EditorState): Promise<void> {
+    const { schemas, kind, parents, key } = await fieldAt(state, state.selection.main.head);
+    const path = key === undefined ? parents : [...parents, key];
+    const field = schemas?.at(kind, path);
+    if (state === view.state)
+      options.onHelp(
+        field && {
+          path: [kind, ...path].join("."),
+          type: field.type ?? "",
+          description: field.description ?? "",
+        },
+      );
+  }
+  async function complete(context: CompletionContext): Promise<CompletionResult | null> {
+    const word = context.matchBefore(/\w*/)!;
+    if (word.text === "" && !context.explicit) return null;
+    const { schemas, kind, parents, key, parent: around } = await fieldAt(context.state, context.pos);
+    const isValue = context.matchBefore(/:\s.*/) !== null;
+    const found = isValue
+      ? (schemas?.at(kind, [...parents, key ?? ""])?.enum ?? []).map((value) => ({ label: String(value) }))
+      : Object.keys((around?.items ? schemas?.resolve(around.items) : around)?.properties ?? {}).map(
+          (label) => ({ label, apply: `${label}: ` }),
+        );
+    return { from: word.from, options: found, validFor: /^\w*$/ };
+  }
+  const view: EditorView = new EditorView({
+    parent,
+    doc: options.text,
+    extensions: [
+      EditorView.cspNonce.of(options.nonce),
+      EditorView.contentAttributes.of({ "aria-label": options.label, tabindex: "0" }),
+      EditorState.readOnly.of(options.isReadOnly),
+      lineNumbers(),
+      EditorView.lineWrapping,
+      highlightActiveLine(),
+      history(),
+      keymap.of([...defaultKeymap, ...historyKeymap]),
+      yaml(),
+      syntaxHighlighting(highlighting),
+      autocompletion({ override: [complete], icons: false }),
+      linter(async ({ state }) =>
+        (await mistakesIn(state.doc.toString(), options.schemasOf)).map((each) => ({
+          ...each,
+          severity: "error",
+        })),
+      ),
+      EditorView.updateListener.of(({ docChanged, selectionSet, state, transactions }) => {
+        if (docChanged && !transactions.some((each) => each.annotation(shown)))
+          options.onEdit(state.doc.toString());
+        if (docChanged || selectionSet) void help(state);
+      }),
+    ],
+  });
+  return {
+    show(text) {
+      const old = view.state.doc.toString();
+      if (old === text) return;
+      let [from, tail] = [0, 0];
+      while (from < old.length && old[from] === text[from]) from++;
+      while (tail < Math.min(old.length, text.length) - from && old.at(-1 - tail) === text.at(-1 - tail))
+        tail++;
+      const changes = { from, to: old.length - tail, insert: text.slice(from, text.length - tail) };
+      view.dispatch({ changes, annotations: shown.of(true) });
+    },
+    close: () => view.destroy(),
+  };
+}

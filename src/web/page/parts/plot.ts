@@ -1,0 +1,105 @@
+/** One chart over time, by uPlot. */
+import uPlot from "uplot";
+import { texts } from "../texts.ts";
+
+export interface PlotOptions {
+  lines: readonly { label: string; isMark?: boolean }[];
+  format: (value: number) => string;
+  /** Bytes are counted in powers of two. */
+  isBinary: boolean;
+}
+
+export interface Plot {
+  show(times: number[], values: (number | null)[][]): void;
+  close(): void;
+}
+
+const heightPx = 170;
+const binarySteps = Array.from({ length: 50 }, (_, power) => 2 ** power);
+
+export function createPlot(parent: HTMLElement, { lines, format, isBinary }: PlotOptions): Plot {
+  /** A canvas knows no style sheet, so the colours are asked for at each drawing. */
+  const colour =
+    (name: string, percent = 100) =>
+    () => {
+      parent.style.outlineColor = `color-mix(in srgb, var(--${name}) ${percent}%, transparent)`;
+      return getComputedStyle(parent).outlineColor;
+    };
+  const axis = {
+    stroke: colour("muted"),
+    font: `11px ${getComputedStyle(parent).fontFamily}`,
+    ticks: { show: false },
+  };
+  const clock = (seconds: number, style: Intl.DateTimeFormatOptions) =>
+    new Date(seconds * 1000).toLocaleString("en-GB", style);
+  const plot = new uPlot(
+    {
+      width: parent.clientWidth,
+      height: heightPx,
+      cursor: { y: false, drag: { x: false } },
+      scales: { y: { range: (_, _least, most) => [0, most > 0 ? most * 1.15 : 1] } },
+      axes: [
+        {
+          ...axis,
+          size: 28,
+          space: 80,
+          grid: { show: false },
+          values: (_, times, _axis, _space, step) =>
+            times.map((time) =>
+              clock(
+                time,
+                step >= 86_400
+                  ? { day: "numeric", month: "short" }
+                  : { timeStyle: step < 60 ? "medium" : "short" },
+              ),
+            ),
+        },
+        {
+          ...axis,
+          size: 72,
+          grid: { stroke: colour("line"), width: 1 },
+          values: (_, values) => values.map(format),
+          ...(isBinary && { incrs: binarySteps }),
+        },
+      ],
+      series: [
+        {
+          label: texts.curves.time,
+          value: (self, time) =>
+            clock(time ?? self.data[0][self.data[0].length - 1] ?? 0, { timeStyle: "medium" }),
+        },
+        ...lines.map(({ label, isMark }, at): uPlot.Series => ({
+          label,
+          points: { show: false },
+          value: (self, value, series) => {
+            const shown = value ?? (self.data[series] as (number | null)[]).findLast((each) => each !== null);
+            return shown === undefined || shown === null ? "–" : format(shown);
+          },
+          ...(isMark === true
+            ? { stroke: colour(at === 1 ? "muted" : "bad"), dash: [4, 4] }
+            : {
+                stroke: colour(`curve-${at % 6}`),
+                width: 2,
+                ...(at === 0 && { fill: colour("curve-0", 12) }),
+              }),
+        })),
+      ],
+    },
+    [[], ...lines.map(() => [])],
+    parent,
+  );
+  const closed = new AbortController();
+  const redraw = (): void => plot.redraw(false, true);
+  addEventListener("themechange", redraw, closed);
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw, closed);
+  const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height: heightPx }));
+  observer.observe(parent);
+  return {
+    show: (times, values) => plot.setData([times, ...values]),
+    close() {
+      closed.abort();
+      observer.disconnect();
+      plot.destroy();
+    },
+  };
+}

@@ -1,0 +1,78 @@
+/** The OpenAPI schemas of one API version, and which field a place in a manifest is. Pure. */
+
+export interface Schema {
+  type?: string;
+  format?: string;
+  description?: string;
+  enum?: unknown[];
+  properties?: Record<string, Schema>;
+  additionalProperties?: Schema | boolean;
+  items?: Schema;
+  allOf?: Schema[];
+  $ref?: string;
+  "x-kubernetes-group-version-kind"?: { group: string; version: string; kind: string }[];
+  "x-kubernetes-preserve-unknown-fields"?: boolean;
+  "x-kubernetes-embedded-resource"?: boolean;
+}
+
+export class Schemas {
+  readonly #byName: Readonly<Record<string, Schema>>;
+
+  constructor(byName: Readonly<Record<string, Schema>>) {
+    this.#byName = byName;
+  }
+
+  /** `path` has keys alone: lists are stepped through. */
+  at(kind: string, path: readonly string[]): Schema | undefined {
+    const root = Object.values(this.#byName).find((each) =>
+      each["x-kubernetes-group-version-kind"]?.some((type) => type.kind === kind),
+    );
+    return path.reduce<Schema | undefined>(
+      (schema, key) => schema && this.field(schema.items ? this.resolve(schema.items) : schema, key),
+      root,
+    );
+  }
+
+  field({ properties = {}, additionalProperties: others }: Schema, key: string): Schema | undefined {
+    const field = Object.hasOwn(properties, key) ? properties[key] : others;
+    return typeof field === "object" ? this.resolve(field) : undefined;
+  }
+
+  /** A field's own description goes before that of its type. */
+  resolve(schema: Schema): Schema {
+    const reference = schema.$ref ?? schema.allOf?.[0]?.$ref;
+    return reference === undefined ? schema : { ...this.#byName[reference.split("/").at(-1)!], ...schema };
+  }
+}
+
+export interface Place {
+  apiVersion: string;
+  kind: string;
+  /** The keys around the line, and its own. */
+  parents: string[];
+  key: string | undefined;
+}
+
+/** By indentation alone, since a text that is being typed is seldom valid. */
+export function placeAt(text: string, position: number): Place {
+  const start = text.slice(0, position).lastIndexOf("\n---") + 1;
+  const [document = ""] = text.slice(start).split("\n---");
+  const top = (name: string) => new RegExp(`^${name}: *["']?([\\w./-]+)`, "m").exec(document)?.[1] ?? "";
+  const lineEnd = text.indexOf("\n", position);
+  const lines = text
+    .slice(start, lineEnd < 0 ? undefined : lineEnd)
+    .split("\n")
+    .map((line) => {
+      const [, indent = "", key] = /^([ -]*)(?:["']?([^\s"'#:]+)["']?:(?:\s|$))?/.exec(line)!;
+      return { depth: indent.length, key };
+    });
+  const own = lines.pop()!;
+  const parents: string[] = [];
+  let { depth } = own;
+  for (const line of lines.toReversed()) {
+    if (line.key === undefined || line.depth >= depth) continue;
+    parents.unshift(line.key);
+    ({ depth } = line);
+  }
+  return { apiVersion: top("apiVersion"), kind: top("kind"), parents, key: own.key };
+}

@@ -1,0 +1,103 @@
+/** The page's end of a shell that a node holds. The tab remembers where that is; the id is of no use to any other user. */
+import type { ShellOutput, ShellRequest } from "#web/protocol.ts";
+import type { Call } from "../api/connection.ts";
+import { hasCode, hasExpired, own, server, withQuery } from "../api/connection.ts";
+import type { Screen } from "../parts/terminal.ts";
+import { pause } from "../state.ts";
+import { texts } from "../texts.ts";
+
+export interface HeldShell {
+  id: string;
+  root: string;
+  container: string;
+}
+
+const retryMs = 1_000;
+const pieceLength = 32_000;
+
+export async function startShell(wanted: ShellRequest): Promise<HeldShell> {
+  const root = server.value;
+  const shell = {
+    id: await own<string>("shells", { root, body: wanted }),
+    root,
+    container: wanted.container,
+  };
+  // Its prompt was printed before anybody listened.
+  if (wanted.attach) await call(shell, { body: { input: "\r" } });
+  return shell;
+}
+
+export function rememberShell(podUid: string, shell: HeldShell | undefined): void {
+  if (shell === undefined) sessionStorage.removeItem(`shell ${podUid}`);
+  else sessionStorage.setItem(`shell ${podUid}`, JSON.stringify(shell));
+}
+
+export function recallShell(podUid: string): HeldShell | undefined {
+  return (JSON.parse(sessionStorage.getItem(`shell ${podUid}`) ?? "null") as HeldShell | null) ?? undefined;
+}
+
+export function endShell(shell: HeldShell): Promise<unknown> {
+  return call(shell, { method: "DELETE" });
+}
+
+export function resizeShell(shell: HeldShell, columns: number, rows: number): void {
+  // A shell that can't be reached says so through its output.
+  call(shell, { method: "PUT", body: { columns, rows } }).catch(() => undefined);
+}
+
+/** Draws the output, no faster than the screen takes it. Resolves with why it has ended. */
+export async function showOutput(
+  shell: HeldShell,
+  screen: Screen,
+  isResumed: boolean,
+  signal: AbortSignal,
+): Promise<string> {
+  for (let offset = 0; !signal.aborted;) {
+    try {
+      const output = await call<ShellOutput>(shell, { signal }, offset);
+      await screen.write(Uint8Array.fromBase64(output.data), isResumed && offset === 0);
+      ({ offset } = output);
+      if (output.end !== undefined) return output.end;
+    } catch (error) {
+      if (hasCode(error, 403, 404)) return (error as Error).message;
+      if (server.value !== shell.root) return texts.shell.nodeGone;
+      await pause(retryMs, signal);
+      await hasExpired.until((expired) => !expired, signal);
+    }
+  }
+  return "";
+}
+
+/** Sends what is typed in order. What was refused is sent again; what may have arrived is not, lest it run twice. */
+export function typist(
+  shell: HeldShell,
+  onError: (error: Error | undefined) => void,
+  signal: AbortSignal,
+): (text: string) => void {
+  let pending = "";
+  let isSending = false;
+  async function send(): Promise<void> {
+    isSending = true;
+    while (pending !== "" && !signal.aborted) {
+      const input = pending.slice(0, pieceLength).replace(/[\ud800-\udbff]$/, "") || pending;
+      const error = await call(shell, { body: { input } }).then(
+        () => undefined,
+        (caught: Error) => caught,
+      );
+      const isRefused = hasCode(error, 401, 429);
+      if (!isRefused) pending = pending.slice(input.length);
+      onError(error && !isRefused ? new Error(texts.shell.inputLost(error.message)) : undefined);
+      if (isRefused) await pause(retryMs, signal);
+      await hasExpired.until((expired) => !expired, signal);
+    }
+    isSending = false;
+  }
+  return (text) => {
+    pending += text;
+    if (!isSending) void send();
+  };
+}
+
+function call<T>({ id, root }: HeldShell, options: Call, offset?: number): Promise<T> {
+  return own(withQuery("shell", { id, offset }), { ...options, root });
+}

@@ -1,0 +1,67 @@
+/** What the page and its node say to each other below /trivet/dashboard/api/. Failures are a Status, as in the Kubernetes API. */
+
+export interface Curves {
+  /** Seconds since the epoch. */
+  times: number[];
+  /** A value for each time; null where there was no reading. */
+  series: Partial<Record<SeriesName, (number | null)[]>>;
+}
+
+/** In cores, bytes, bytes per second, per second, and seconds. */
+export type SeriesName = "cpu" | "memory" | "received" | "sent" | "requests" | "failures" | "latency";
+
+export interface ShellRequest {
+  namespace: string;
+  pod: string;
+  container: string;
+  /** Joins the container's own process instead of starting a shell. */
+  attach: boolean;
+}
+
+export interface ShellOutput {
+  /** In base64. */
+  data: string;
+  /** Where to go on. */
+  offset: number;
+  /** Set once all has been read: why it ended, empty for a plain exit. */
+  end?: string;
+}
+
+export interface Issuer {
+  url: string;
+  clientId: string;
+  scope: string;
+}
+
+/** `type` as in "Secret" or "Deployment.apps". */
+export interface PastObject {
+  type: string;
+  namespace: string;
+  name: string;
+}
+
+export interface PastChange extends PastObject {
+  revision: number;
+  timeMs: number;
+  action: "created" | "changed" | "deleted";
+  /** The field manager, and the user where the audit log has the write. */
+  manager: string;
+  user?: string | undefined;
+  /** What it changed, and what differs between the moment before it and now. Values of Secrets are left out. */
+  lines: string[];
+  linesUntilNow: string[];
+}
+
+export interface Past {
+  /** From when on `changes` is complete. Undefined: history is off. */
+  startMs?: number;
+  /** The oldest first. */
+  changes: PastChange[];
+  notes: string[];
+}
+
+/** Work that would leave much in a node's memory, and so has a process of its own. */
+export type Errand =
+  | { task: "past"; scope: Partial<PastObject> }
+  | { task: "bring-back"; object: PastObject; revision: number }
+  | { task: "risks" };

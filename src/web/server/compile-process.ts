@@ -1,0 +1,32 @@
+/**
+ * Writes the page's files, packed, below the directory that it is given, and prints what the node must know of them.
+ * A process of its own, since Node's TypeScript parser never leaves the one that has used it.
+ */
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { forBrowser, readSources } from "./compile.ts";
+
+export interface Compiled {
+  /** Names the files' directory and is part of their addresses. The same on all nodes of one release. */
+  version: string;
+  first: string[];
+}
+
+const directory = process.argv[2]!;
+const { files, first } = readSources();
+const version = createHash("sha256")
+  .update(JSON.stringify([...files]))
+  .digest("hex")
+  .slice(0, 16);
+if (!existsSync(join(directory, version))) {
+  rmSync(directory, { recursive: true, force: true });
+  for (const [name, source] of files) {
+    const path = join(directory, "new", name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, gzipSync(forBrowser(source)), { flush: true });
+  }
+  renameSync(join(directory, "new"), join(directory, version));
+}
+console.log(JSON.stringify({ version, first } satisfies Compiled));

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, posix } from "node:path";
+import { after, test } from "node:test";
+import type { HttpRequest } from "#base/http.ts";
+import { Files } from "./files.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "trivet-dashboard-"));
+after(() => rmSync(directory, { recursive: true }));
+const files = new Files(directory);
+const page = await files.page(["https://192.0.2.2:16443"]);
+const html = String(page.body as Buffer);
+const named = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, name]) => name!);
+
+async function read(name: string, headers = {}): Promise<Buffer> {
+  return (await files.file(name, { headers } as HttpRequest)).body as Buffer;
+}
+
+test("the page has nothing inline, and its policy lets nothing in from outside of the cluster", () => {
+  assert.doesNotMatch(html, /<style|\bstyle=|\bon\w+=|<script(?![^>]* src=)/);
+  const policy = String(page.headers["content-security-policy"]);
+  assert.match(
+    policy,
+    /^default-src 'none'; script-src 'self' https:\/\/192\.0\.2\.2:16443\/trivet\/dashboard\/;/,
+  );
+  assert.doesNotMatch(policy, /unsafe|\*|data:/);
+});
+
+test("the first view's files are few and small, and without the large libraries", async () => {
+  const packed = await Promise.all(named.map((name) => read(name, { "accept-encoding": "gzip" })));
+  assert.ok(Buffer.concat(packed).length < 80_000 && named.length < 40);
+  assert.doesNotMatch(html, /codemirror|xterm|uplot|yaml/);
+});
+
+test("every module that the page can reach is served", async () => {
+  const found = new Set(named.filter((name) => name.endsWith(".js")));
+  for (const name of found)
+    for (const [, path] of String(await read(name)).matchAll(
+      /(?:^(?:import|export|\}).*\bfrom ?|\bimport\()["']([^"']+)["']/gm,
+    )) {
+      assert.match(path!, /^\./, name);
+      found.add(posix.join(name, "..", path!));
+    }
+  for (const library of ["@xterm/xterm", "uplot", "@lezer/lr", "yaml/browser"])
+    assert.ok([...found].join().includes(library), library);
+});
+
+test("nothing else is served", async () => {
+  const [version] = named[0]!.split("/");
+  for (const name of [
+    "../../etc/a.js",
+    `${version}/../${named[0]}`,
+    `${version}/style.css/a.js`,
+    `${version}/src/web/dashboard.js`,
+  ])
+    await assert.rejects(read(name), /no such file/, name);
+});

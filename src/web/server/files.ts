@@ -1,0 +1,125 @@
+/**
+ * Serves the page and its files to anyone: they hold no data of the cluster but its API servers' addresses.
+ * They are compiled when first asked for and then read from disk, so the node keeps nothing of them.
+ */
+import { execFile } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { extname, join } from "node:path";
+import { promisify } from "node:util";
+import { gunzipSync } from "node:zlib";
+import { StatusError } from "#base/errors.ts";
+import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { mount } from "./answers.ts";
+import type { Compiled } from "./compile-process.ts";
+
+const compileTimeoutMs = 120_000;
+const fileName = /^[0-9a-f]{16}(\/[\w@][\w.-]{0,99}){1,10}$/;
+const contentTypes: Readonly<Record<string, string>> = {
+  ".css": "text/css; charset=utf-8",
+  ".js": "text/javascript; charset=utf-8",
+  ".svg": "image/svg+xml",
+};
+
+export class Files {
+  readonly #directory: string;
+  #compiled: Promise<Compiled> | undefined;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** `origins`: of the cluster's API servers, with any of which the page may go on. */
+  async page(origins: readonly string[]): Promise<HttpResponse> {
+    const nonce = randomBytes(16).toString("base64");
+    const headers = {
+      "content-type": "text/html; charset=utf-8",
+      "content-security-policy": policy(origins, nonce),
+      "x-content-type-options": "nosniff",
+      "referrer-policy": "no-referrer",
+      "cross-origin-opener-policy": "same-origin",
+      "cross-origin-resource-policy": "same-origin",
+      "cache-control": "no-store",
+    };
+    return { status: 200, headers, body: Buffer.from(html(await this.#current(), origins, nonce)) };
+  }
+
+  async file(name: string, request: HttpRequest): Promise<HttpResponse> {
+    const contentType = contentTypes[extname(name)];
+    const missing = new StatusError("NotFound", "the dashboard has no such file");
+    if (contentType === undefined || !fileName.test(name)) throw missing;
+    await this.#current();
+    const packed = await readFile(join(this.#directory, name)).catch((error: NodeJS.ErrnoException) => {
+      throw error.code === "ENOENT" || error.code === "ENOTDIR" ? missing : error;
+    });
+    const takesPacked = /\bgzip\b/.test(request.headers["accept-encoding"] ?? "");
+    const headers = {
+      "content-type": contentType,
+      "x-content-type-options": "nosniff",
+      "cache-control": "public, max-age=31536000, immutable",
+      vary: "Accept-Encoding",
+      ...(takesPacked && { "content-encoding": "gzip" }),
+    };
+    return { status: 200, headers, body: takesPacked ? packed : gunzipSync(packed) };
+  }
+
+  async #current(): Promise<Compiled> {
+    const asked = (this.#compiled ??= this.#compile());
+    const compiled = await asked;
+    if (existsSync(join(this.#directory, compiled.version))) return compiled;
+    if (this.#compiled === asked) this.#compiled = undefined;
+    return (this.#compiled ??= this.#compile());
+  }
+
+  async #compile(): Promise<Compiled> {
+    const script = join(import.meta.dirname, "./compile-process.ts");
+    try {
+      const options = { timeout: compileTimeoutMs };
+      const { stdout } = await promisify(execFile)(process.execPath, [script, this.#directory], options);
+      return JSON.parse(stdout) as Compiled;
+    } catch (cause) {
+      this.#compiled = undefined;
+      const reason =
+        /^\w*Error.*/m.exec(String((cause as { stderr?: string }).stderr))?.[0] ?? "it took too long";
+      throw new StatusError("ServiceUnavailable", `the dashboard can't be prepared: ${reason}`, { cause });
+    }
+  }
+}
+
+/** Nothing from outside the cluster, and nothing inline. The nonce is for the style sheets of editor and terminal. */
+function policy(origins: readonly string[], nonce: string): string {
+  // A policy can't name an IPv6 address.
+  const named = origins.filter((origin) => !origin.includes("["));
+  const files = ["'self'", ...named.map((origin) => `${origin}${mount}/`)].join(" ");
+  const sockets = named.map((origin) => origin.replace("https:", "wss:"));
+  return [
+    "default-src 'none'",
+    `script-src ${files}`,
+    `style-src ${files} 'nonce-${nonce}'`,
+    "img-src 'self'",
+    `connect-src ${["'self'", ...named, ...sockets].join(" ")}`,
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+    "trusted-types 'none'",
+  ].join("; ");
+}
+
+function html({ version, first }: Compiled, origins: readonly string[], nonce: string): string {
+  return `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<meta name="trivet-origins" content="${origins.join(" ")}">
+<title>Trivet</title>
+<link rel="icon" href="${version}/icon.svg" type="image/svg+xml">
+<link rel="stylesheet" href="${version}/style.css" nonce="${nonce}">
+${first.map((name) => `<link rel="modulepreload" href="${version}/${name}">`).join("\n")}
+<script type="module" src="${version}/${first[0]}"></script>
+<body><noscript>The dashboard needs JavaScript.</noscript></body>
+</html>
+`;
+}

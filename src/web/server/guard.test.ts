@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { guard } from "./guard.ts";
+import { Links } from "./links.ts";
+
+const member = "https://192.0.2.2:16443";
+const page = "/api/v1/namespaces/shop/pods/web:80/proxy/";
+const browser = { "user-agent": "Mozilla/5.0", host: "192.0.2.1:16443" };
+let nowMs = 0;
+const links = new Links({ ...systemClock, monotonicMs: () => nowMs });
+const filter = guard((origin) => origin === member, links);
+
+function request(path: string, headers: Record<string, string>, method = "GET", body = ""): HttpRequest {
+  return { method, path, query: "", headers, body: Buffer.from(body), signal: new AbortController().signal };
+}
+
+function answered(asked: HttpRequest, headers: HttpResponse["headers"]): HttpResponse["headers"] {
+  const response = { status: 200, headers, body: new Uint8Array() };
+  filter.after(asked, response);
+  return response.headers;
+}
+
+test("a browser's certificate works for the cluster's own dashboards alone", () => {
+  const passes = (path: string, headers: object) =>
+    !("status" in filter.before(request(path, { ...browser, ...headers }), true));
+  for (const origin of ["https://192.0.2.1:16443", member]) assert.ok(passes("/api", { origin }), origin);
+  for (const origin of ["null", "https://example.com"]) assert.ok(!passes("/api", { origin }), origin);
+  assert.ok(passes(`${page}form`, { origin: "null" }));
+  assert.ok(!passes("/api/v1/nodes/n1/proxy/exec", { origin: "null" }));
+  assert.ok(
+    passes("/api", { origin: "http://127.0.0.1:8001", "x-forwarded-for": "127.0.0.1" }),
+    "kubectl proxy",
+  );
+  assert.ok(passes("/api", { origin: "http://localhost", "user-agent": "python" }));
+});
+
+test("only members may read across origins", () => {
+  const allowed = (origin: string) =>
+    answered(request("/api", { origin }), {})["access-control-allow-origin"];
+  assert.deepEqual([allowed(member), allowed("https://example.com")], [member, undefined]);
+});
+
+test("every page but the dashboard's is sandboxed, beside its own policy", () => {
+  const own = {
+    "content-type": "text/html",
+    "content-security-policy": "img-src *",
+    "service-worker-allowed": "/",
+  };
+  for (const path of [page, "/apis/extension.example.com/v1/page"]) {
+    const headers = answered(request(path, browser), own);
+    assert.match(String(headers["content-security-policy"]), /^img-src \*,sandbox allow-scripts /);
+    assert.doesNotMatch(String(headers["content-security-policy"]), /allow-same-origin/);
+    assert.equal(headers["service-worker-allowed"], undefined);
+  }
+  assert.deepEqual(answered(request("/trivet/dashboard/", browser), own), own);
+});
+
+test("a link's cookie stands for its token below its path, for an hour or until the sign-out, and reaches no pod", () => {
+  const signedIn = { authorization: "Bearer t", "content-type": "application/json" };
+  const create = (path: string) =>
+    String(links.create(request("", signedIn, "POST", JSON.stringify({ path }))).headers["set-cookie"]).split(
+      ";",
+    )[0]!;
+  const seen = (path: string, cookie: string) =>
+    links.admit(request(path, { cookie: `theirs=1; ${cookie}` })).headers;
+  const first = create(page);
+  assert.deepEqual(seen(`${page}a`, first), { cookie: "theirs=1", authorization: "Bearer t" });
+  assert.deepEqual(seen("/api/v1/secrets", first), { cookie: "theirs=1" });
+  nowMs += 3_600_000;
+  assert.deepEqual(seen(page, first), { cookie: "theirs=1" });
+  const second = create(page);
+  links.end(request("", signedIn));
+  assert.deepEqual(seen(page, second), { cookie: "theirs=1" });
+  assert.throws(() => create("/api/"), /a link leads to the proxy/);
+});

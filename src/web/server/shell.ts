@@ -1,0 +1,164 @@
+/**
+ * One exec or attach that the node holds for a page, with the end of its output, so that it outlasts a reload.
+ * It is opened through the API server as its user: rights, admission and audit are those of `kubectl exec`.
+ */
+import { text } from "node:stream/consumers";
+import type { Socket } from "node:net";
+import { duplexPair } from "node:stream";
+import type { WebSocket } from "ws";
+import { StatusError } from "#base/errors.ts";
+import type { HttpRequest, HttpUser } from "#base/http.ts";
+import { statusError } from "#client/status-error.ts";
+import type { ShellOutput, ShellRequest } from "../protocol.ts";
+
+export type Upgrade = (request: HttpRequest, socket: Socket) => void;
+
+const channels = { input: 0, outcome: 3, size: 4 };
+/** What a reloaded page is shown again; and as much may be unread before the container has to wait. */
+const keptBytes = 128 << 10;
+const inputBytesMax = 1 << 20;
+const handshakeTimeout = 30_000;
+const bestShell = "export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh";
+
+export class Shell {
+  readonly #socket: WebSocket;
+  #output = Buffer.alloc(0);
+  /** Offsets in all that was ever printed. */
+  #start = 0;
+  #read = 0;
+  #outcome = "the connection to the container was lost";
+  #hasEnded = false;
+  #wake: (() => void) | undefined;
+
+  constructor(socket: WebSocket) {
+    this.#socket = socket;
+    socket.on("message", (message: Buffer) => this.#take(message[0], message.subarray(1)));
+    socket.on("close", () => {
+      this.#hasEnded = true;
+      this.#wake?.();
+    });
+  }
+
+  /** What came from `offset` on. Waits for something until `signal` aborts, or until another reader comes. */
+  async read(offset: number, signal: AbortSignal): Promise<ShellOutput> {
+    this.#wake?.();
+    if (offset >= this.#end && !this.#hasEnded && !signal.aborted)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+        signal.addEventListener("abort", () => resolve(), { once: true });
+      });
+    const data = this.#output.subarray(Math.max(0, offset - this.#start)).toString("base64");
+    this.#read = this.#end;
+    this.#socket.resume();
+    return { data, offset: this.#end, ...(this.#hasEnded && { end: this.#outcome }) };
+  }
+
+  write(data: Uint8Array): void {
+    if (this.#socket.bufferedAmount + data.length > inputBytesMax)
+      throw new StatusError("TooManyRequests", "the container does not take that much input");
+    this.#socket.send(Buffer.concat([Buffer.of(channels.input), data]));
+  }
+
+  resize(columns: number, rows: number): void {
+    const size = JSON.stringify({ Width: columns, Height: rows });
+    this.#socket.send(Buffer.concat([Buffer.of(channels.size), Buffer.from(size)]));
+  }
+
+  close(): void {
+    this.#socket.terminate();
+  }
+
+  get #end(): number {
+    return this.#start + this.#output.length;
+  }
+
+  #take(channel: number | undefined, data: Buffer): void {
+    if (data.length === 0) return;
+    if (channel === channels.outcome) {
+      this.#outcome = messageOf(data.toString()) ?? "";
+      return;
+    }
+    const dropped = Math.max(0, Math.min(this.#read, this.#end - keptBytes) - this.#start);
+    this.#output = Buffer.concat([this.#output.subarray(dropped), data]);
+    this.#start += dropped;
+    if (this.#end - this.#read > keptBytes) this.#socket.pause();
+    this.#wake?.();
+  }
+}
+
+/** Rejects with the API server's refusal. */
+export async function openShell(upgrade: Upgrade, user: HttpUser, wanted: ShellRequest): Promise<Shell> {
+  const { WebSocket } = await import("ws");
+  const [namespace, pod] = [wanted.namespace, wanted.pod].map(encodeURIComponent);
+  const path = `/api/v1/namespaces/${namespace}/pods/${pod}/${wanted.attach ? "attach" : "exec"}`;
+  const query = new URLSearchParams({
+    container: wanted.container,
+    stdin: "true",
+    stdout: "true",
+    tty: "true",
+  });
+  if (!wanted.attach) for (const word of ["sh", "-c", bestShell]) query.append("command", word);
+  const [near, far] = memorySockets();
+  const gone = new AbortController();
+  const socket = new WebSocket("ws://localhost", "v4.channel.k8s.io", {
+    createConnection: () => near,
+    perMessageDeflate: false,
+    maxPayload: inputBytesMax,
+    finishRequest(outgoing) {
+      const headers = {
+        ...(outgoing.getHeaders() as Record<string, string>),
+        "user-agent": "trivet-dashboard",
+      };
+      const head = { method: "GET", path, query: query.toString(), headers, user };
+      // The API server takes the request as data, so its written form is dropped.
+      far.once("data", () => upgrade({ ...head, body: new Uint8Array(), signal: gone.signal }, far));
+      outgoing.end();
+    },
+  });
+  socket.on("close", () => {
+    gone.abort();
+    far.destroy();
+  });
+  const shell = new Shell(socket);
+  const timer = setTimeout(() => socket.terminate(), handshakeTimeout);
+  try {
+    await new Promise((resolve, reject) => {
+      socket.on("open", resolve);
+      socket.on("error", (cause) =>
+        reject(
+          new StatusError("ServiceUnavailable", `the container can't be reached: ${cause.message}`, {
+            cause,
+          }),
+        ),
+      );
+      socket.on("unexpected-response", (_, answer) => {
+        const refused = (body: string) =>
+          reject(statusError(answer.statusCode ?? 500, { kind: "Status", message: messageOf(body) ?? body }));
+        text(answer).then(refused, reject);
+      });
+    });
+    return shell;
+  } catch (error) {
+    socket.terminate();
+    throw error;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Of a Status. */
+function messageOf(body: string): string | undefined {
+  try {
+    return (JSON.parse(body) as { message?: string }).message;
+  } catch {
+    return body;
+  }
+}
+
+/** Nothing lingers in memory: where a socket would wait for its peer's last bytes, these don't. */
+function memorySockets(): [Socket, Socket] {
+  const asSocket = (side: object) => Object.assign(side, { setTimeout: () => side }) as unknown as Socket;
+  const [near, far] = duplexPair();
+  far.on("error", () => near.destroy());
+  return [asSocket(near), asSocket(far)];
+}
