@@ -23,7 +23,7 @@ test(
     await alice.press("Check");
     await alice.page.getByText("Asks the scheduler").waitFor({ state: "detached" });
     await alice.press(leader.name);
-    await alice.sees("The other voters elect a leader");
+    await alice.sees(/writes go on.* a reserve such as n\d takes its vote/i);
     await alice.inspect("members");
 
     await lab.do("kill", leader.name);

@@ -69,7 +69,12 @@ export class Visitor {
   }
 
   async sees(text: string | RegExp): Promise<void> {
-    await this.page.getByText(text).filter({ visible: true }).first().waitFor();
+    try {
+      await this.page.getByText(text).filter({ visible: true }).first().waitFor();
+    } catch (cause) {
+      const shown = await this.page.locator("body").innerText();
+      throw new Error(`${String(text)} is not in: ${shown} ${this.#complaints.join("\n")}`, { cause });
+    }
   }
 
   /** A button of the open dialog, or else of the page. */

@@ -111,8 +111,10 @@ class LiveList {
         if (this.#version === undefined) await this.#list(signal);
         else if (this.store.value.error !== undefined) this.#publish();
         await isVisible.until(Boolean, signal);
+        const beganMs = performance.now();
         await this.#watch(signal);
-        waitMs = gatherMs;
+        // One that ends at once is not asked for again at once.
+        waitMs = beganMs + retryMs - performance.now();
       } catch (error) {
         const isRefused = hasCode(error, 400, 403, 404, 405);
         if (isRefused) waitMs = againMs;
