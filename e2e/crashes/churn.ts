@@ -17,6 +17,8 @@ export class Churn {
   readonly pods: Informer<Pod>;
   /** How many pods there have been. */
   count = 0;
+  /** How often one of them has changed. */
+  changes = 0;
   readonly #api: Client;
   readonly #node: string;
   #lanes: Promise<void>[] = [];
@@ -33,6 +35,7 @@ export class Churn {
       logger: quiet,
     });
     this.pods.onChange((pod) => {
+      this.changes++;
       const finding = pod && faultOf(pod);
       if (finding) this.findings.getOrInsert(pod.metadata.name ?? "", finding);
     });

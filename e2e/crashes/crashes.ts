@@ -6,7 +6,6 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { listens } from "#cli/listens.ts";
 import { createInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
@@ -32,9 +31,6 @@ export interface Crashes {
   pods: number;
 }
 
-/** Longer than a pod takes to start, so that a kill may fall on any step. */
-const lifeMsMax = 2500;
-
 /** In the lab that is up, on a node that has no pods. Resolves with how many pods there were. */
 export async function survive(crashes: Crashes): Promise<number> {
   const lab = await openLab();
@@ -57,7 +53,7 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
   try {
     await prepareWorkload(api, node);
     await churn.start(size);
-    for (const victim of victims) await crash(lab, node, victim);
+    for (const victim of victims) await crash(lab, node, victim, churn, size);
     await churn.stop();
     await untilNone("pods that have not settled", async () =>
       churn.pods
@@ -96,12 +92,14 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
   }
 }
 
-/** Most kills come while it works, and every fifth while it starts. */
-async function crash(lab: Lab, node: string, victim: Victim): Promise<void> {
+/** Every fifth kill comes while it starts. The others come once it has got some way, however slow the machine is. */
+async function crash(lab: Lab, node: string, victim: Victim, churn: Churn, size: number): Promise<void> {
   const find = () => (victim === "agent" ? findNodeProcess : findContainerd)(lab.id, node);
   await waitFor(`the ${victim}`, find);
-  if (Math.random() < 0.8) await waitFor("the agent listens", () => listens(lab.host(node).address, 10250));
-  await delay(Math.random() * lifeMsMax);
+  const isEarly = Math.random() < 0.2;
+  const changes = churn.changes + (isEarly ? 0 : 1 + Math.random() * 2 * size);
+  await waitFor("pods get on", () => churn.changes >= changes);
+  await delay(Math.random() * (isEarly ? 1500 : 300));
   const found = await waitFor(`the ${victim}`, find);
   signal(found, "SIGKILL");
   await waitForExit(found, 60_000);

@@ -10,17 +10,13 @@ import { survive } from "./crashes.ts";
 
 const kills = Number(process.env["TRIVET_KILLS"] ?? 200);
 
-describe("a node that crashes", { skip: skipUnlessRoot, timeout: Infinity }, () => {
+describe("a node that crashes", { skip: skipUnlessRoot }, () => {
   beforeEach(() => TestLab.up(1, 1));
   afterEach(() => TestLab.down());
 
   for (const victim of ["agent", "containerd"] as const)
-    test(
-      `${kills} kills of its ${victim} restart nothing and leave nothing`,
-      { timeout: Infinity },
-      async (t) => {
-        const victims = Array.from({ length: kills }, () => victim);
-        t.diagnostic(`${await survive({ node: "n2", victims, pods: 20 })} pods came and went`);
-      },
-    );
+    test(`${kills} kills of its ${victim} restart nothing and leave nothing`, async (t) => {
+      const victims = Array.from({ length: kills }, () => victim);
+      t.diagnostic(`${await survive({ node: "n2", victims, pods: 20 })} pods came and went`);
+    });
 });

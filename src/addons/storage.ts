@@ -7,7 +7,7 @@ export const storageAddon = defineAddon({
   description: "Makes volumes for claims on the node of their pod: the StorageClass local",
   requires: [],
   objects: [],
-  nextSteps: () => ['Claims get their volumes from the StorageClass "local": kubectl get storageclass'],
+  nextSteps: () => ['"kubectl get storageclass" shows its class, and which is the default.'],
   whenDisabled:
     "No new volumes are made. Those that exist stay with their data, and go on working: kubectl get pv",
   start: () => Promise.resolve({ close: () => Promise.resolve() }),

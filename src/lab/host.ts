@@ -4,7 +4,7 @@
  * would; what is on its disk (a directory) stays. `/run` is in memory, as on a real machine.
  */
 import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, globSync } from "node:fs";
 import { mkdir, open, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
@@ -161,8 +161,18 @@ export async function powerOff(lab: LabState, host: HostState): Promise<void> {
   }, 20_000);
   if (!ended) throw new Error(`some processes of host ${host.name} can't be killed`);
   await removeCgroups(lab.id, host.name);
+  await detachImages(diskOf(lab, host));
   delete host.init;
   for (const service of Object.values(host.services)) delete service.process;
+}
+
+/** Loop devices are the machine's. Those of block volumes would outlast their host; the others go with their mounts. */
+async function detachImages(disk: string): Promise<void> {
+  for (const image of globSync("var/lib/*/storage/*/image", { cwd: disk })) {
+    const words = ["--noheadings", "--output", "NAME,AUTOCLEAR", "--associated", join(disk, image)];
+    const [, device] = /^(\S+) +0$/m.exec((await execute("losetup", words)).stdout) ?? [];
+    if (device !== undefined) await execute("losetup", ["--detach", device]);
+  }
 }
 
 /** The command line that runs a program on the host: first into its cgroups, then into its namespaces. */

@@ -170,6 +170,15 @@ test("a class with a mistake says so in its claims", async () => {
   await addClass("wrong", { parameters: { directry: "/srv" } });
   await site.claim("wrong", "1Mi", { storageClassName: "wrong" });
   assert.match(await site.told("wrong", "ProvisioningFailed"), /"wrong": unknown parameter "directry"/);
+  await addClass("absent", {
+    parameters: { directory: "/no/such/disk" },
+    volumeBindingMode: "WaitForFirstConsumer",
+  });
+  await site.claim("absent", "1Mi", { storageClassName: "absent" });
+  assert.match(
+    await site.told("absent", "ProvisioningFailed"),
+    /node ".": there is no directory \/no\/such\/disk/,
+  );
 });
 
 test("disabling takes the class away, and leaves the volumes and what somebody else has changed", async () => {
@@ -198,4 +207,13 @@ test("a claim is told when its node is gone, or is back without the data, and ca
   await site.delete(claims, "first");
   await site.gone(persistentVolumes, name);
   await site.gone(csiDrivers, "local.trivet.dev");
+});
+
+test("a class of somebody else keeps the name", async () => {
+  await addClass("local", { provisioner: "kubernetes.io/no-provisioner" });
+  await site.switch(true);
+  await site.when(storageClasses, "trivet-local", isDefaultStorageClass);
+  await site.switch(false);
+  await site.gone(storageClasses, "trivet-local");
+  assert.ok(await site.find(storageClasses, "local"));
 });

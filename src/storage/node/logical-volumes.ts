@@ -1,9 +1,10 @@
 /** Disks that are logical volumes of an LVM volume group. */
 import type { Medium } from "./disks.ts";
 import type { Volume } from "./shelf.ts";
+import { lackOf } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 
-/** What lvs and vgs end with for a name that they don't know. */
+/** What vgs ends with for a name that it does not know. */
 const notFound = 5;
 const report = ["--noheadings", "--nosuffix", "--units", "b", "--options"];
 
@@ -94,11 +95,17 @@ export function logicalVolumes(tools: Tools): Medium {
   };
 }
 
-/** Null where the node has no such group. */
-export async function roomInGroup(tools: Tools, group: string): Promise<number | null> {
-  if (!tools.has("lvm")) return null;
+/** Rejects where the node has no such group. */
+export async function roomInGroup(tools: Tools, group: string): Promise<number> {
+  const lack = lackOf(tools, "lvm");
+  if (lack !== undefined) throw new Error(lack);
   const free = await tools.run(["lvm", "vgs", ...report, "vg_free", group], { goodCodes: [notFound] });
-  return free === "" ? null : Number(free);
+  if (free === "") throw new Error(`there is no volume group ${group}`);
+  return Number(free);
+}
+
+export async function hasLogicalVolume(tools: Tools, group: string, name: string): Promise<boolean> {
+  return (await tools.run(["lvm", "lvs", ...report, "lv_name", "--select", `lv_name=${name}`, group])) !== "";
 }
 
 function nameOf({ volumeGroup, id }: Volume): string {

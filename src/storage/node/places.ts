@@ -1,12 +1,13 @@
 /** What a class's directory or volume group offers on this node: how much room, and which way of enforcing a size. */
 import { stat, statfs } from "node:fs/promises";
+import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import type { NewVolume, Placement } from "../plan/calls.ts";
 import { roomIn } from "../plan/placement.ts";
 import type { Backend } from "./backend.ts";
 import type { Quotas } from "./directories.ts";
 import { whyNoLoopDevices } from "./images.ts";
-import { roomInGroup } from "./logical-volumes.ts";
+import { hasLogicalVolume, roomInGroup } from "./logical-volumes.ts";
 import type { Shelf, Volume, VolumeRecord } from "./shelf.ts";
 import { lackOf } from "./tools.ts";
 import type { Tools } from "./tools.ts";
@@ -26,14 +27,14 @@ export type Way = Pick<
 /** Far from the ids that administrators and the kubelet give. */
 const firstProject = 0x7400_0000;
 
-/** Null where the node lacks the place. */
+/** Rejects where the node lacks the place. */
 export async function roomAt(
   site: Site,
   { directory = site.shelf.path, volumeGroup, overcommit }: Omit<Placement, "fsType">,
-): Promise<number | null> {
+): Promise<number> {
   if (volumeGroup !== undefined) return roomInGroup(site.tools, volumeGroup);
   const found = await stat(directory).catch(ignoring("ENOENT", "ENOTDIR"));
-  if (!found?.isDirectory()) return null;
+  if (!found?.isDirectory()) throw new Error(`there is no directory ${directory}`);
   let [promisedBytes, usedBytes] = [0, 0];
   for (const volume of await site.shelf.all()) {
     const isHere = (await stat(volume.directory).catch(ignoring("ENOENT")))?.dev === found.dev;
@@ -57,7 +58,7 @@ export async function roomAt(
 /** The best that the class allows. A copy is of the same make as its source. Rejects with why there is none. */
 export async function chooseWay(
   site: Site,
-  { placement, isBlock }: NewVolume,
+  { placement, isBlock }: Pick<NewVolume, "placement" | "isBlock">,
   source?: Volume,
 ): Promise<Way> {
   const { directory = site.shelf.path, volumeGroup, enforcement: wanted } = placement;
@@ -93,6 +94,19 @@ export async function chooseWay(
   }
   if (needsImage || wanted !== undefined) throw new Error(reasons.join(", and "));
   return { enforcement: "none", whyUnenforced: reasons.join(", and ") };
+}
+
+/** What an earlier node has left on the administrator's disks must not be made anew, and removed when that fails. */
+export async function requireUnused(
+  { tools }: Site,
+  { directory, volumeGroup }: Placement,
+  id: string,
+): Promise<void> {
+  const isThere =
+    volumeGroup === undefined
+      ? directory !== undefined && (await stat(join(directory, id)).catch(ignoring("ENOENT"))) !== undefined
+      : await hasLogicalVolume(tools, volumeGroup, id);
+  if (isThere) throw new Error(`${volumeGroup ?? directory}/${id} exists, and this node has not made it`);
 }
 
 async function freeProject({ shelf }: Site, quotas: Quotas, directory: string): Promise<number> {

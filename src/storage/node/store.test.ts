@@ -158,13 +158,16 @@ test("removing a node names its volumes, and leaves those on other disks", async
   ]);
   await deleteVolumes(top);
   assert.deepEqual([fs.readdirSync(directory), fs.readdirSync(disk)], [["outside"], ["outside"]]);
+  fs.rmSync(join(directory, "outside"));
+  await assert.rejects(store.create(outside), /exists, and this node has not made it/);
+  assert.ok(fs.existsSync(join(disk, "outside", "data")));
 });
 
 test("logical volumes are made, copied, grown, and erased before their room is given back", async (t) => {
   const lvm = new BookLvm();
   const { store } = await setUp(t, { tools: lvm });
   const inGroup = { isBlock: true, placement: { ...plain, volumeGroup: "disks" } };
-  assert.equal(await store.room({ ...plain, volumeGroup: "other" }), null);
+  await assert.rejects(store.room({ ...plain, volumeGroup: "other" }), /there is no volume group other/);
   assert.equal((await store.create(order("one", 20, inGroup))).location, "/dev/disks/one");
   lvm.volumes.get("one")!.word = "secret";
   await store.snapshot({ id: "snap-1", owner: "shop/snap", source: "one" });

@@ -14,7 +14,7 @@ import type { Quotas } from "./directories.ts";
 import { disks } from "./disks.ts";
 import { images } from "./images.ts";
 import { logicalVolumes } from "./logical-volumes.ts";
-import { chooseWay, roomAt } from "./places.ts";
+import { chooseWay, requireUnused, roomAt } from "./places.ts";
 import type { Site } from "./places.ts";
 import { Shelf } from "./shelf.ts";
 import type { Volume, VolumeRecord } from "./shelf.ts";
@@ -70,8 +70,12 @@ export class VolumeStore {
         );
   }
 
-  room(placement: Placement): Promise<number | null> {
-    return roomAt(this.#site, placement);
+  /** Rejects with the reason where the node can make no such volume at all. */
+  async room(placement: Placement): Promise<number> {
+    const roomBytes = await roomAt(this.#site, placement);
+    if (placement.enforcement ?? placement.volumeGroup)
+      await chooseWay(this.#site, { placement, isBlock: false });
+    return roomBytes;
   }
 
   async inspect(id: string): Promise<VolumeFacts | null> {
@@ -91,6 +95,7 @@ export class VolumeStore {
           `requested volume size ${sizeBytes} is less than the size ${source.sizeBytes} of the source`,
         );
       await this.#needRoom(placement, sizeBytes);
+      await requireUnused(this.#site, placement, id);
       const grownBytes = source?.grownBytes ?? sizeBytes;
       const record = {
         ...way,
@@ -215,7 +220,6 @@ export class VolumeStore {
     const roomBytes = await roomAt(this.#site, placement);
     const { volumeGroup, directory = this.#shelf.path } = placement;
     const place = volumeGroup === undefined ? `directory ${directory}` : `volume group ${volumeGroup}`;
-    if (roomBytes === null) throw new Error(`there is no ${place}`);
     if (roomBytes < neededBytes)
       throw new Error(
         `${place} has room for ${sizeText(roomBytes)}, and ${sizeText(volumeSize(neededBytes, undefined))} are needed`,

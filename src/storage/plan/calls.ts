@@ -51,8 +51,8 @@ export interface NewVolume {
 
 /** Each may be repeated at any time. */
 export interface Calls {
-  /** Bytes that can still be promised; null where the node lacks the place. */
-  room(request: { placement: Placement }): number | null;
+  /** Bytes that can still be promised. Fails where the node can make no such volume. */
+  room(request: { placement: Placement }): number;
   create(request: NewVolume): VolumeFacts;
   snapshot(request: { id: string; owner: string; source: string }): VolumeFacts;
   grow(request: { id: string; sizeBytes: number }): VolumeFacts;

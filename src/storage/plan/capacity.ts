@@ -3,7 +3,7 @@
  * something has happened that changes the answer, and again and again only while a claim waits that it has no room for.
  */
 import { isAddonEnabled, switchesAddons } from "#controllers/addons.ts";
-import { create, keyOf, on, remove, requeueAfter, self, update } from "#controllers/controller.ts";
+import { create, keyOf, on, record, remove, requeueAfter, self, update } from "#controllers/controller.ts";
 import type { Controller, Plan, View } from "#controllers/controller.ts";
 import { contentHash } from "#controllers/hash.ts";
 import {
@@ -30,6 +30,7 @@ const lookAgainMs = 60_000;
 
 export const capacityController: Controller = {
   name: "local-storage-capacity",
+  eventSource: driverName,
   triggers: [
     on(configMaps, allNodes, switchesAddons),
     on(storageClasses, (each, view) => (each.provisioner === driverName ? allNodes(each, view) : [])),
@@ -76,10 +77,15 @@ export const capacityController: Controller = {
       const roomBytes = outcome.state === "done" ? outcome.result : null;
       const old = published.find((each) => each.storageClassName === className);
       yield* publish(node, className, roomBytes, old);
-      const isTooSmall = unboundClaims(view).some(
+      const unserved = unboundClaims(view).filter(
         (claim) => storageClassOf(claim) === className && requestedBytes(claim) > (roomBytes ?? 0),
       );
-      if (isTooSmall) yield* requeueAfter(lookAgainMs);
+      if (unserved.length === 0) continue;
+      yield* requeueAfter(lookAgainMs);
+      // That some nodes lack a class's disk is no news.
+      const isNowhere = !view.list(storageCapacities).some((each) => each.storageClassName === className);
+      if (outcome.state === "failed" && isNowhere)
+        for (const claim of unserved) yield* record(claim, "Warning", "ProvisioningFailed", outcome.message);
     }
   },
 };

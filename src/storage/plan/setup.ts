@@ -17,6 +17,8 @@ import { defaultSnapshotClassAnnotation, snapshotClasses, snapshotResources } fr
 import { definitionOf, definitions } from "./snapshot-definitions.ts";
 
 const className = "local";
+/** Where a class of somebody else has that name. */
+const otherClassName = "trivet-local";
 const defaultAnnotation = "storageclass.kubernetes.io/is-default-class";
 /** On the class, while it would be the default if there were no other. */
 const yieldedAnnotation = `${driverName}/yields-default`;
@@ -59,11 +61,13 @@ function* setUp(view: View, found: CsiDriver | undefined): Plan {
       metadata: { name: driverName, labels },
       spec: { attachRequired: false, storageCapacity: true, fsGroupPolicy: "File" },
     }));
-  if (view.get(storageClasses, undefined, className) === undefined) {
+  const namesake = view.get(storageClasses, undefined, className);
+  const name = namesake === undefined || namesake.provisioner === driverName ? className : otherClassName;
+  if (ownClass(view) === undefined && view.get(storageClasses, undefined, name) === undefined) {
     const isTaken = view.list(storageClasses).some(isDefaultStorageClass);
     const annotations = { [isTaken ? yieldedAnnotation : defaultAnnotation]: "true" };
     yield* create(storageClasses, {
-      metadata: { name: className, labels, annotations },
+      metadata: { name, labels, annotations },
       provisioner: driverName,
       volumeBindingMode: "WaitForFirstConsumer",
       reclaimPolicy: "Delete",
@@ -127,8 +131,9 @@ function* takeDown(view: View): Plan {
 }
 
 function ownClass(view: View): StorageClass | undefined {
-  const found = view.get(storageClasses, undefined, className);
-  return found?.provisioner === driverName && isOwn(found) ? found : undefined;
+  return [className, otherClassName]
+    .map((name) => view.get(storageClasses, undefined, name))
+    .find((each) => each?.provisioner === driverName && isOwn(each));
 }
 
 function isOwn({ metadata }: KubeObject): boolean {

@@ -40,7 +40,7 @@ export const snapshotController: Controller = {
     if (found !== undefined && found.spec.driver !== driverName) return;
     const content = found && belongsTo(found, snapshot) ? found : undefined;
     if (isDeleted(snapshot)) yield* release(view, snapshot, content);
-    else if (content !== undefined) yield* follow(view, snapshot, content);
+    else if (content !== undefined) yield* follow(view, snapshot, content, nowMs);
     else if (found !== undefined)
       yield* fail(
         snapshot,
@@ -72,7 +72,7 @@ function keysOf(
   const all = isServed ? view.list(snapshots, object.metadata.namespace) : [];
   if (resource.plural !== snapshotContents.plural) return all.filter(isWaiting).map(keyOf);
   const made = all.filter(({ metadata }) => object.metadata.name === `snapcontent-${metadata.uid}`);
-  return [object, ...(made.length > 0 ? made : all)].map(keyOf);
+  return [object, ...(made.length > 0 ? made : all.filter(isWaiting))].map(keyOf);
 }
 
 /** As far as metadata tells: for a claim to be bound, a class to be there, or a restore to end. */
@@ -167,7 +167,7 @@ function* hold(snapshot: VolumeSnapshot): Plan<VolumeSnapshot> {
   });
 }
 
-function* follow(view: View, given: VolumeSnapshot, content: SnapshotContent): Plan {
+function* follow(view: View, given: VolumeSnapshot, content: SnapshotContent, nowMs: number): Plan {
   const snapshot = yield* hold(given);
   if (!content.spec.volumeSnapshotRef.uid)
     yield* patch(snapshotContents, content, "merge", {
@@ -187,7 +187,7 @@ function* follow(view: View, given: VolumeSnapshot, content: SnapshotContent): P
     if (readyToUse && snapshot.status?.readyToUse !== true)
       yield* record(snapshot, "Normal", "SnapshotReady", `Snapshot ${keyOf(snapshot)} is ready to use.`);
   }
-  if (readyToUse) yield* releaseClaim(view, snapshot);
+  yield* readyToUse ? releaseClaim(view, snapshot) : lookAgain(snapshot, nowMs);
 }
 
 function* release(view: View, snapshot: VolumeSnapshot, content: SnapshotContent | undefined): Plan {
