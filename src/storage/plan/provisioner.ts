@@ -120,14 +120,14 @@ function* makeVolume(view: View, given: PersistentVolumeClaim, order: Order): Pl
     yield* warn(given, storageClass, `node "${nodeName}" does not exist`);
     return yield* giveBack(given);
   }
-  if (given.metadata.annotations?.[triedAnnotation] === undefined) {
-    const message = `External provisioner is provisioning volume for claim "${keyOf(given)}"`;
-    yield* record(given, "Normal", "Provisioning", message);
-  }
   const claim = yield* mark(persistentVolumeClaims, given, {
     finalizers: { [finalizer]: true },
     annotations: { [triedAnnotation]: nodeName, [selectedNodeAnnotation]: nodeName },
   });
+  if (given.metadata.annotations?.[triedAnnotation] === undefined) {
+    const message = `External provisioner is provisioning volume for claim "${keyOf(claim)}"`;
+    yield* record(claim, "Normal", "Provisioning", message);
+  }
   const id = volumeNameOf(claim);
   const outcome = yield* ask(view, nodeName, "create", {
     id,
