@@ -9,7 +9,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { createInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
-import { namespaces, persistentVolumes, storageClasses } from "#controllers/kubernetes.ts";
+import { namespaces, persistentVolumes } from "#controllers/kubernetes.ts";
 import { isPodFinished, isPodReady } from "#controllers/pod.ts";
 import { withApi } from "#lab/drill/cluster.ts";
 import { openLab } from "#lab/lab.ts";
@@ -20,7 +20,14 @@ import { quiet } from "../containers.ts";
 import { waitFor } from "../harness.ts";
 import { Churn } from "./churn.ts";
 import { tracesOn, untruths } from "./traces.ts";
-import { namespace, prepareWorkload, startsDirectory, staticDirectory } from "./workload.ts";
+import {
+  csiDriver,
+  deleteWorkload,
+  namespace,
+  prepareWorkload,
+  startsDirectory,
+  staticDirectory,
+} from "./workload.ts";
 
 export type Victim = "agent" | "containerd";
 
@@ -41,6 +48,9 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
   for (const path of [startsDirectory, staticDirectory])
     mkdirSync(lab.pathOf(node, path), { recursive: true });
   const before = await tracesOn(lab, node, []);
+  const driver = { name: csiDriver, kubeletDir: "/var/lib/kubelet", storeDir: "/var/lib/crashes/csi" };
+  const program = join(import.meta.dirname, "../csi/driver.ts");
+  await lab.spawn(node, "csi", [process.execPath, program, JSON.stringify(driver)], { once: true });
   const volumes = createInformer({
     client: api,
     resource: persistentVolumes,
@@ -69,9 +79,7 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
         ),
     );
     await untilNone("statuses that are untrue", () => untruths(lab, node, churn.pods.list()));
-    await api.delete(namespaces, undefined, namespace);
-    await api.delete(persistentVolumes, undefined, "crashes-static");
-    await api.delete(storageClasses, undefined, "crashes-directories");
+    await deleteWorkload(api);
     const left = untilNone("what is left over", async () => [
       ...(await tracesOn(lab, node, volumeNames)).difference(before),
       ...(await api.list(namespaces, { fieldSelector: `metadata.name=${namespace}` })).items.map(

@@ -7,13 +7,15 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
 } from "#controllers/kubernetes.ts";
-import { secrets, storageClasses } from "#controllers/kubernetes.ts";
+import { csiDrivers, secrets, storageClasses } from "#controllers/kubernetes.ts";
 import type { Pod } from "#controllers/kubernetes.ts";
 
 export const namespace = "crashes";
 /** On the node: a file for each container, with a line for each of its starts. */
 export const startsDirectory = "/var/lib/crashes/starts";
 export const staticDirectory = "/var/lib/crashes/static";
+
+export const csiDriver = "crashes.test";
 
 /** steady: stays to the end. passing: is deleted at any moment. once: ends by itself, and must never be run again. */
 export type Life = "steady" | "passing" | "once";
@@ -31,6 +33,11 @@ function claimOf(storageClassName: string, volumeMode = "Filesystem"): object {
 const fields = [{ path: "name", fieldRef: { fieldPath: "metadata.name" } }];
 const blockVolume = claimOf("local", "Block");
 
+const staticVolumes = {
+  "crashes-static": { local: { path: staticDirectory } },
+  "crashes-csi": { csi: { driver: csiDriver, volumeHandle: "shared" } },
+};
+
 /** Each pod has two of them, in turn. */
 const kinds: readonly object[] = [
   claimOf("local"),
@@ -39,7 +46,9 @@ const kinds: readonly object[] = [
   { configMap: { name: "settings" } },
   claimOf("crashes-directories"),
   { image: { reference: demoImage, pullPolicy: "Never" } },
-  { persistentVolumeClaim: { claimName: "static" } },
+  { persistentVolumeClaim: { claimName: "crashes-static" } },
+  { csi: { driver: csiDriver } },
+  { persistentVolumeClaim: { claimName: "crashes-csi" } },
   { secret: { secretName: "settings" } },
   { downwardAPI: { items: fields } },
 ];
@@ -56,21 +65,30 @@ export async function prepareWorkload(api: Client, node: string): Promise<void> 
     volumeBindingMode: "WaitForFirstConsumer",
     parameters,
   });
-  const both = { storageClassName: "", accessModes: ["ReadWriteOnce"] };
+  await api.create(csiDrivers, {
+    metadata: { name: csiDriver },
+    spec: { attachRequired: false, volumeLifecycleModes: ["Persistent", "Ephemeral"] },
+  });
   const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
-  await api.create(persistentVolumes, {
-    metadata: { name: "crashes-static" },
-    spec: {
-      ...both,
-      capacity: { storage: "1Mi" },
-      local: { path: staticDirectory },
-      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
-    },
-  });
-  await api.create(persistentVolumeClaims, {
-    metadata: { name: "static", namespace },
-    spec: { ...both, volumeName: "crashes-static", resources: { requests: { storage: "1Mi" } } },
-  });
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } };
+  const [size, both] = [{ storage: "1Mi" }, { storageClassName: "", accessModes: ["ReadWriteOnce"] }];
+  for (const [name, source] of Object.entries(staticVolumes)) {
+    await api.create(persistentVolumes, {
+      metadata: { name },
+      spec: { ...both, ...source, capacity: size, nodeAffinity },
+    });
+    await api.create(persistentVolumeClaims, {
+      metadata: { name, namespace },
+      spec: { ...both, volumeName: name, resources: { requests: size } },
+    });
+  }
+}
+
+/** All but the CSIDriver, which stays for as long as its driver runs. */
+export async function deleteWorkload(api: Client): Promise<void> {
+  await api.delete(namespaces, undefined, namespace);
+  for (const name of Object.keys(staticVolumes)) await api.delete(persistentVolumes, undefined, name);
+  await api.delete(storageClasses, undefined, "crashes-directories");
 }
 
 /** The pod with this number. Besides its two it has a token, a hostPath, and a subPath of an emptyDir. */
