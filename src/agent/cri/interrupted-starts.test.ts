@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isInterrupted } from "./interrupted-starts.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { instance, viewOf } from "../plan/pod-fixture.test-suite.ts";
+import { isInterrupted, undoInterruptedStartsOf } from "./interrupted-starts.ts";
 
 test("only a start that was given up before the program could run is undone", () => {
   const verdicts = {
@@ -12,5 +14,13 @@ test("only a start that was given up before the program could run is undone", ()
   for (const [message, verdict] of Object.entries(verdicts)) {
     assert.equal(isInterrupted({ phase: "exited", reason: "StartError", message }), verdict, message);
     assert.equal(isInterrupted({ phase: "exited", reason: "Error", message }), false);
+  }
+});
+
+test("while the runtime does not answer, what was last seen as made is not given up as failed", async () => {
+  const view = () => viewOf([instance("main", { phase: "created" })]);
+  for (const answer of [{ code: 14 }, { code: 2, details: "server is not initialized yet" }]) {
+    const context = { cache: { view, refresh: () => Promise.reject(answer) }, clock: systemClock };
+    await assert.rejects(undoInterruptedStartsOf(context as never, "uid"), answer);
   }
 });

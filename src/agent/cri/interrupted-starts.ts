@@ -5,7 +5,7 @@
  */
 import type { AgentContext } from "../context.ts";
 import type { ContainerView } from "../plan/runtime-view.ts";
-import { errorText } from "./runtime-client.ts";
+import { errorText, isUnavailable } from "./runtime-client.ts";
 
 type Context = Pick<AgentContext, "cache" | "clock" | "logger" | "runtime">;
 
@@ -13,9 +13,9 @@ type Context = Pick<AgentContext, "cache" | "clock" | "logger" | "runtime">;
 const patienceMs = 3_000;
 const pauseMs = 100;
 
-/** Before any pod is worked on. Never rejects: what stays is a failed container like any other. */
+/** Before any pod is worked on. Never rejects: each pod's own worker looks again. */
 export async function undoInterruptedStarts(context: Context): Promise<void> {
-  await Promise.all(context.cache.all().map(({ uid }) => undoInterruptedStartsOf(context, uid)));
+  await Promise.allSettled(context.cache.all().map(({ uid }) => undoInterruptedStartsOf(context, uid)));
 }
 
 /** Not so once its task was told to start: the program may have run for a moment. */
@@ -28,7 +28,10 @@ export function isInterrupted({
   return phase === "created" || (reason === "StartError" && givenUp.test(message));
 }
 
-/** While none of the pod's containers is being started. */
+/**
+ * While none of the pod's containers is being started. What can't be removed is a failed container like any other. Rejects
+ * while the runtime does not answer: what was last seen as made may have run since, and must not be started a second time.
+ */
 export async function undoInterruptedStartsOf(
   { cache, clock, logger, runtime }: Context,
   uid: string,
@@ -42,6 +45,7 @@ export async function undoInterruptedStartsOf(
       await cache.refresh(uid);
       return;
     } catch (error) {
+      if (isUnavailable(error)) throw error;
       if (clock.monotonicMs() >= endMs)
         return logger.warn("a half-started container could not be removed", { uid, error: errorText(error) });
     }

@@ -368,8 +368,10 @@ export function isNotFound(error: unknown): boolean {
 }
 
 /** True when the runtime can't be reached: it is down or restarting. */
+/** Also while containerd listens, but has not yet found its containers again. */
 export function isUnavailable(error: unknown): boolean {
-  return (error as { code?: number } | undefined)?.code === grpc.status.UNAVAILABLE;
+  const { code, details } = (error ?? {}) as { code?: number; details?: string };
+  return code === grpc.status.UNAVAILABLE || details === "server is not initialized yet";
 }
 
 export function isDeadlineExceeded(error: unknown): boolean {

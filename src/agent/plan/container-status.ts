@@ -32,7 +32,10 @@ export function containerStatus(
   { container, sort }: SortedContainer,
   input: ContainerKnowledge,
 ): ContainerStatus {
-  const instances = input.view.containers.filter((each) => each.name === container.name);
+  // One that is only made may be removed again, and a status that named it would then tell of an end that never was.
+  const instances = input.view.containers.filter(
+    ({ name, phase }) => name === container.name && phase !== "created",
+  );
   const [newest] = instances;
   const volumeMounts = (container.volumeMounts ?? []).map((mount) => mountStatus(mount, input));
   const health = (sort === "app" && input.deviceHealth?.(container.name)) || [];

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Pod, PodStatus } from "../types.ts";
+import { withForgotten } from "./container-history.ts";
 import { container, exited, instance, podOf, sandbox, viewOf } from "./pod-fixture.test-suite.ts";
 import { computePodStatus } from "./pod-status.ts";
 import type { StatusInput } from "./pod-status.ts";
@@ -141,4 +142,10 @@ test("a pod that the agent ends has failed, with the reason", () => {
     failure: { reason: "Evicted", message: "no memory" },
   });
   assert.deepEqual([result.phase, result.reason, result.message], ["Failed", "Evicted", "no memory"]);
+});
+
+test("a container that was only made leaves no end behind when it is removed", () => {
+  const made = status(podOf({}), viewOf([instance("main", { phase: "created", startedAtMs: 0 })]));
+  assert.deepEqual(made.containerStatuses?.[0]?.state, { waiting: { reason: "ContainerCreating" } });
+  assert.deepEqual(withForgotten(viewOf([]), made).containers, []);
 });
