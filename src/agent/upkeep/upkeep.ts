@@ -124,7 +124,8 @@ export class Upkeep {
     const failures = events.filter(({ type }) => type === "Warning");
     this.#warnOnce("FailedNodeAllocatableEnforcement", failures.map(({ message }) => message).join(". "));
     if (failures.length > 0) return;
-    this.#enforced = current;
+    // The limit may have changed while no agent ran, for pods that are not known yet.
+    if (current.podPidsLimit <= 0 || this.#options.workers.isFollowing) this.#enforced = current;
     for (const event of events) this.#options.tell(event);
   }
 
