@@ -1,6 +1,6 @@
 /** Static pods, RuntimeClasses and the logins of pulls, on the machine's own containerd. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { podNameLabel } from "#agent/cri/labels.ts";
@@ -85,6 +85,23 @@ describe("a node's pods", { skip: missingContainers }, () => {
       "its end",
       async () => (await running()).length + (await node.client.list(pods)).items.length === 0,
     );
+  });
+
+  test("wait for a network that is not ready", async () => {
+    const [there, away] = [join(node.directory, "cni/10-bridge.conflist"), join(own, "conflist")];
+    const isReadyNow = async () =>
+      (await node.runtime.conditions()).every(({ type, status }) => status || type !== "NetworkReady");
+    await node.withoutAgent(async () => {
+      renameSync(there, away);
+      await waitFor("the runtime misses it", async () => !(await isReadyNow()));
+      await createPod(node, "early");
+    });
+    assert.match(
+      await eventOf(node, "early", "NetworkNotReady"),
+      /^network is not ready: container runtime network not ready/,
+    );
+    writeFileSync(there, readFileSync(away));
+    await podWhen(node, "early", isReady);
   });
 
   test("run with the runtime of their class, also one that is installed later", async () => {

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdir, readdir, rm, rmdir } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import type { Socket } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 
 export const socketDirectories = ["device-plugins", "pod-resources"] as const;
@@ -37,12 +37,15 @@ export async function listenAsKubelet(
   };
 }
 
-/** What a node and its plugins have left, unless a kubelet listens there. */
-export async function removeKubeletSockets(kubeletDir: string): Promise<void> {
-  for (const directory of socketDirectories.map((name) => join(kubeletDir, name))) {
-    if (await answers(join(directory, socketName))) continue;
-    await removeSockets(directory).catch(ignoring("ENOENT"));
-    await rmdir(directory).catch(ignoring("ENOENT", "ENOTEMPTY", "EBUSY"));
+/** What a node, its containerd 2 (for NRI) and their plugins have left, unless another program listens there. */
+export async function removePluginSockets(kubeletDir: string): Promise<void> {
+  for (const path of [
+    ...socketDirectories.map((name) => join(kubeletDir, name, socketName)),
+    "/run/nri/nri.sock",
+  ]) {
+    if (await answers(path)) continue;
+    await removeSockets(dirname(path)).catch(ignoring("ENOENT"));
+    await rmdir(dirname(path)).catch(ignoring("ENOENT", "ENOTEMPTY", "EBUSY"));
   }
 }
 

@@ -31,6 +31,7 @@ const pullDeadlineMs = 30 * 60_000;
 export class RuntimeClient {
   /** As the runtime has told them with its last `conditions`. */
   abilities: RuntimeAbilities = noAbilities;
+  wasNetworkReady = false;
   #runtime: Service;
   #images: Service;
   #events: Service;
@@ -60,8 +61,10 @@ export class RuntimeClient {
       { verbose: false },
       5_000,
     );
+    const conditions = status?.conditions ?? [];
     this.abilities = { runtimeHandlers, features };
-    return status?.conditions ?? [];
+    this.wasNetworkReady = conditions.some((each) => each.type === "NetworkReady" && each.status);
+    return conditions;
   }
 
   async runSandbox(config: SandboxConfig, runtimeHandler = ""): Promise<string> {

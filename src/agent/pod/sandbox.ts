@@ -8,6 +8,7 @@ import { errorText } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hugePagesFor } from "../hardware/huge-pages.ts";
 import { hostsFile, podDns } from "../plan/dns-config.ts";
+import { runtimeProblem } from "../plan/node-status.ts";
 import { userNamespaceObjection } from "../plan/runtime-abilities.ts";
 import type { SyncPlan } from "../plan/sync-plan.ts";
 import { runtimeClasses } from "../types.ts";
@@ -29,6 +30,7 @@ export async function prepareSandbox(
 ): Promise<PreparedSandbox> {
   const { cache, cgroups, clusterDns, hostDns, paths } = context;
   const uid = pod.metadata.uid ?? "";
+  if (!plan.sandbox) await requireNetwork(context, pod);
   const { handler, ids } = await isolationOf(context, pod, plan).catch((error: unknown) =>
     failSandbox(context, pod, error),
   );
@@ -72,6 +74,15 @@ export async function prepareVolumes(context: AgentContext, pod: Pod): Promise<S
 
 export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly string[] {
   return pod.spec.hostNetwork ? node().hostIps : (cache.view(pod.metadata.uid ?? "").sandboxes[0]?.ips ?? []);
+}
+
+/** Static pods, and those that name their node, come before it is Ready. */
+async function requireNetwork(context: AgentContext, pod: Pod): Promise<void> {
+  if (pod.spec.hostNetwork || context.runtime.wasNetworkReady) return;
+  const problem = runtimeProblem(await context.runtime.conditions());
+  if (problem === undefined) return;
+  recordPodEvent(context, pod, "Warning", "NetworkNotReady", `network is not ready: ${problem}`);
+  throw new Error(problem);
 }
 
 /** The runtime that runs the pod, and the ids of its user namespace. */
