@@ -172,3 +172,35 @@ describe("addresses in a cluster of three", { skip }, () => {
     },
   );
 });
+
+describe("addresses with dual stack, over encrypted links", { skip: skip || skipUnlessLong }, () => {
+  let lab: TestLab;
+  before(async () => {
+    lab = await TestLab.up(2, 0, 0, ["--wireguard"], ["--ip-families", "ipv6,ipv4"]);
+    await lab.kubectl.apply(webPod("on-n1", "n1"), webPod("on-n2", "n2"));
+    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+  });
+  after(() => TestLab.down());
+
+  test("the link is asked by NDP, the API and a Service get IPv6 addresses, and these move", async (t) => {
+    const refused = await lab.exec("n1", "enable", "loadbalancer", "fd00:10:66::1-fd00:10:66::5");
+    assert.match(refused.stderr, /in use on the link: fd00:10:66::1 \(/);
+    const addresses = ["fd00:10:66::200", "10.66.0.200"];
+    for (const command of [
+      ["enable", "loadbalancer", addresses.join()],
+      ["api-address", "fd00:10:66::100"],
+    ]) {
+      const { code, stderr } = await lab.exec("n1", ...command);
+      assert.equal(code, 0, stderr);
+    }
+    assert.match((await lab.exec("n2", "status")).stdout, /API address: fd00:10:66::100, on n1/);
+    await lab.kubectl.apply(balanced("web", 80, { ipFamilyPolicy: "RequireDualStack" }));
+    for (const address of addresses) {
+      const pods = new Set<string>();
+      await waitFor(`both pods at ${address}`, async () => pods.add((await who(address, 80)).pod).size === 2);
+    }
+    const bearer = (await lab.do("exec", "n1", "--", "ip", "addr")).includes(addresses[0]!) ? "n1" : "n2";
+    const ask = (signal: AbortSignal) => Promise.all(addresses.map((address) => page(address, 80, signal)));
+    t.diagnostic(`outage: ${Math.round(await outageOf(ask, () => lab.do("kill", bearer, "--power")))} ms`);
+  });
+});

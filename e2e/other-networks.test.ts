@@ -127,7 +127,15 @@ describe("a network that is partly somebody else's", { skip }, () => {
     "without the service proxy pods run and reach the outside, and kube-proxy's ports are free",
     { skip: skipUnlessLong },
     async () => {
-      const { kubectl } = await up("--service-proxy", "none");
+      const { kubectl } = await up(
+        "--service-proxy",
+        "none",
+        "--api-address",
+        "10.66.0.100",
+        "--load-balancer-pool",
+        "10.66.0.200",
+      );
+      assert.match(await shell("cat /var/lib/.kube/config"), /server: https:\/\/10\.66\.0\.100:16443/);
       await kubectl.apply(webPod("web", "n1"), balanced("web", 80));
       await kubectl.ok(["wait", "--for=condition=Ready", "pod/web", "--timeout=180s"]);
       await kubectl.ok(["exec", "web", "--", "ping", "-c", "1", lab.machineAddress]);
@@ -136,6 +144,10 @@ describe("a network that is partly somebody else's", { skip }, () => {
         await shell("nft list table ip trivet-services; ss -ltn"),
         /dnat ip to|reject|:10256|:10249/,
       );
+
+      await waitFor("the pool's address", async () => (await shell("ip addr")).includes("10.66.0.200"));
+      await lab.must("n1", [launcher, "reset", "--yes"], options);
+      assert.doesNotMatch(await shell("ip addr; nft list tables"), /10\.66\.0\.[12]00|trivet/);
     },
   );
 });

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { parseIp } from "#kinds/ip.ts";
+import { tunnel } from "#wireguard/tunnel.ts";
 
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED, IFA_F_DEPRECATED and IFA_F_TENTATIVE */
 const unsteady = 0x01 | 0x08 | 0x20 | 0x40;
@@ -30,7 +31,9 @@ export function defaultAddress(family: IpFamily, beside?: string): string | unde
 
 /** All addresses that the machine has now. */
 export function machineAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((each) => (each ?? []).map(({ address }) => address));
+  // The tunnel bears the node's address also when the machine has lost it.
+  const { [tunnel.device]: _, ...devices } = networkInterfaces();
+  return Object.values(devices).flatMap((each) => (each ?? []).map(({ address }) => address));
 }
 
 function defaultRouteDevices(family: IpFamily): string[] {

@@ -10,12 +10,12 @@ import { startMesh } from "#wireguard/mesh.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
 
 export async function startNodeMesh(dataDir: string, identity: NodeIdentity, logger: Logger): Promise<Mesh> {
-  const { name, role, address, settings, endpoints } = identity;
+  const { name, role, address, secondAddress, settings, endpoints } = identity;
   if (role === "control-plane") await ensureNodePki(dataDir, identity, clock.nowMs());
   const endpoint = readNodeSettings(dataDir).wireguardEndpoint;
   return startMesh({
     dataDir,
-    self: { name, role, addresses: [address], ...(endpoint && { endpoint }) },
+    self: { name, role, addresses: [address].concat(secondAddress ?? []), ...(endpoint && { endpoint }) },
     joinHost: endpoints[0] && splitHostPort(endpoints[0]).host,
     blocks: [settings.clusterCidr, settings.serviceCidr].flatMap(blocksIn),
     listenHost: anyAddress(settings.serviceCidr),

@@ -17,7 +17,7 @@ import { resources } from "../objects.ts";
 import type { Node } from "../objects.ts";
 import { startProxy } from "../proxy.ts";
 import type { Network, NetworkOptions } from "../start.ts";
-import { loadBridgeFilter, setSysctls } from "../sysctls.ts";
+import { loadBridgeFilter, routeLocalnet, setSysctls } from "../sysctls.ts";
 
 /** It is ready when the rules of Services stand: the plugin's own pods call the API by its Service. */
 export type ForeignNetwork = Omit<Network, "ready"> & { readonly ready: Promise<void> };
@@ -29,6 +29,8 @@ export async function startForeignNetwork(options: NetworkOptions): Promise<Fore
   const { client, clock, logger, nodeName, nodeIP, secondIP, ownServiceIPs = [] } = options;
   const families = familiesIn(options.clusterCidr);
   await loadBridgeFilter(run, logger);
+  const localhostNodePorts = options.localhostNodePorts === true && !options.leavesServices;
+  if (!localhostNodePorts) routeLocalnet(false);
   setSysctls(families);
   // Not on a device of its own, which a plugin that looks for the node's address might choose.
   for (const ip of ownServiceIPs)
@@ -52,6 +54,7 @@ export async function startForeignNetwork(options: NetworkOptions): Promise<Fore
     clusterCidr: options.clusterCidr,
     serviceCidr: options.serviceCidr,
     ownServiceIPs,
+    localhostNodePorts,
   };
   const ranges = new AddedRanges({ client, clock, logger, node, nodes });
   const proxy = options.leavesServices ? undefined : startProxy({ ...options, run, node, nodes, ranges });
@@ -72,7 +75,7 @@ export async function startForeignNetwork(options: NetworkOptions): Promise<Fore
     if (addresses(now) !== addresses(old)) follower.trigger();
   });
   return {
-    ready: proxy?.ready ?? Promise.resolve(),
+    ready: Promise.resolve(proxy?.ready).then(() => routeLocalnet(localhostNodePorts)),
     // Host firewalls are the plugin's and the administrator's.
     serveAlso() {},
     async close() {
