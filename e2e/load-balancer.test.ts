@@ -130,8 +130,16 @@ describe("addresses in a cluster of three", { skip }, () => {
     const ask = (signal: AbortSignal) => page("10.66.0.200", 80, signal);
     t.diagnostic(`outage: ${Math.round(await outageOf(ask, () => lab.do("kill", dead, "--power")))} ms`);
     assert.notEqual(await bearerOf("10.66.0.200"), dead);
-    await lab.do("start", dead);
-    await trivet(dead, "status", "--wait-ready");
+  });
+
+  test("the machine comes back, and one node has the address", { skip: skipUnlessLong }, async () => {
+    for (const { name } of lab.nodes) await lab.do("start", name);
+    for (const { name } of lab.nodes) await trivet(name, "status", "--wait-ready");
+    await waitFor("one bearer", async () => {
+      const shown = await Promise.all(lab.nodes.map(({ name }) => lab.do("exec", name, "--", "ip", "addr")));
+      return shown.filter((each) => each.includes("10.66.0.200/")).length === 1;
+    });
+    await waitFor("the page", () => page("10.66.0.200", 80));
   });
 
   for (const [fault, mend, ...flags] of [
