@@ -60,6 +60,7 @@ export const httpRouteScenarios: Scenarios = {
       ["/", "v3", { headers: { x_id: "aa" } }],
       ["/?animal=whale&animal=dolphin", "v1"],
       ["/?ANIMAL=whale", 404],
+      ["/match/", "v2", { method: "PUT" }],
     );
   },
 

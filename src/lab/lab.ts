@@ -41,7 +41,7 @@ export interface PartitionOptions {
 export interface KillOptions {
   /** Cut the cable first: peers get silence instead of closed connections, as when a machine loses power. */
   power?: boolean;
-  /** Kill what runs beside the containers, but leave those and their shims running. */
+  /** Kill what runs beside the containers, but leave those, their shims and the ingress's proxy running. */
   keepPods?: boolean;
 }
 
@@ -407,7 +407,8 @@ export class Lab {
     // The host's own: the process that reaps, what it sleeps in, and the one that made the namespaces.
     const sleepers = childrenOf(host.init!.pid).filter(({ pid }) => programName(pid) === "sleep");
     const own = new Set([host.init!.pid, ...sleepers.map(({ pid }) => pid)]);
-    const spared = (pid: number) => own.has(pid) || /^(containerd-shim|unshare$)/.test(programName(pid));
+    const spared = (pid: number) =>
+      own.has(pid) || /^(containerd-shim|unshare$|nginx)/.test(programName(pid));
     for (const pid of processesOutsideContainers(this.#state.id, host.name)) {
       const found = identify(pid);
       if (found !== undefined && !spared(pid)) signal(found, "SIGKILL");

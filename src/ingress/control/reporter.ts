@@ -1,5 +1,6 @@
 /** Runs where the replica leads: writes what the latest plan says into statuses, events and the add-on's Service. */
 import { StatusError } from "#base/errors.ts";
+import { equalJson } from "#base/json.ts";
 import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
 import { Reconciler } from "#client/reconciler.ts";
@@ -27,13 +28,16 @@ export class Reporter {
   /** Of each of the add-on's objects: the text that was applied, and the version that this left. */
   readonly #applied = new Map<string, string>();
 
+  /** The status with which a version of an object was found to agree. */
+  readonly #agreed = new WeakMap<KubeObject, Report["status"]>();
+
   constructor(ports: Ports, watched: Watched, term: number) {
     this.#ports = ports;
     this.#watched = watched;
     this.#options = { fieldManager, fenceTerm: term };
     this.events = createEventRecorder({ ...ports, component: fieldManager });
     const name = "reporting on Ingresses and routes";
-    this.#reconciler = new Reconciler({ ...ports, name, gatherMs: 20, resyncMs: repeatMs }, () =>
+    this.#reconciler = new Reconciler({ ...ports, name, gatherMs: 100, resyncMs: repeatMs }, () =>
       this.#report(),
     );
   }
@@ -58,8 +62,14 @@ export class Reporter {
     const failures: unknown[] = [];
     const note = (error: unknown): void => void failures.push(error);
     for (const object of plan.objects) await this.#apply(object).catch(note);
-    for (const report of plan.reports) if (this.#plan !== undefined) await this.#write(report).catch(note);
+    for (const report of plan.reports)
+      if (this.#plan !== undefined && !this.#agrees(report)) await this.#write(report).catch(note);
     if (failures.length > 0) throw failures[0];
+  }
+
+  #agrees({ kind, object, status }: Report): boolean {
+    const live = this.#watched.informerOf(kind)?.get(keyOf(object));
+    return live === undefined || equalJson(this.#agreed.get(live), status);
   }
 
   async #write(report: Report): Promise<void> {
@@ -69,12 +79,9 @@ export class Reporter {
     if (!informer || !resource || !live) return;
     if (live.metadata.uid !== object.metadata.uid || live.metadata.generation !== object.metadata.generation)
       return;
-    const status = nextStatus(
-      report,
-      live,
-      new Date(this.#ports.clock.nowMs()).toISOString().replace(/\.\d+/, ""),
-    );
-    if (status === undefined) return;
+    const now = new Date(this.#ports.clock.nowMs()).toISOString().replace(/\.\d+/, "");
+    const status = nextStatus(report, live, now);
+    if (status === undefined) return void this.#agreed.set(live, report.status);
     const { namespace, name = "", resourceVersion } = live.metadata;
     const patch = { metadata: { resourceVersion }, status: mergePatchOf(status) };
     const options = { ...this.#options, subresource: "status" };

@@ -126,7 +126,8 @@ function serve(
       ...(others.length > 0 && { except: others }),
       ...(boundTo.length > 0 && { addresses: boundTo }),
     };
+    const isLimited = others.length + boundTo.length > 0;
     for (const candidate of compiled.candidates)
-      draft.addCandidate(spec.port, hostname, { ...candidate, ...limits });
+      draft.addCandidate(spec.port, hostname, isLimited ? { ...candidate, ...limits } : candidate);
   }
 }

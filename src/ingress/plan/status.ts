@@ -28,9 +28,11 @@ const ownTypes = ["Accepted", "Programmed", "ResolvedRefs", "SupportedVersion"];
 /** These are true when something is wrong. */
 const negativeTypes = ["Conflicted", "PartiallyInvalid"];
 
+/** Nearly all conditions are one of these, and are then compared by identity. */
+const holding = new Map(ownTypes.map((type) => [type, { type, status: "True", reason: type, message: "" }]));
+
 export function holdsUnless(type: string, problem: Problem | undefined): Condition {
-  const { reason = type, message = "" } = problem ?? {};
-  return { type, status: problem ? "False" : "True", reason, message };
+  return problem ? { ...holdsFor(type, problem), status: "False" } : holding.get(type)!;
 }
 
 export function holdsFor(type: string, { reason, message }: Problem): Condition {
@@ -44,12 +46,12 @@ export function problemsIn({
   parents = [],
   ancestors = [],
 }: Status): Problem[] {
-  return [{ conditions }, ...listeners, ...parents, ...ancestors]
-    .flatMap((each) => each.conditions)
-    .filter(
-      ({ type, status }) => type !== "Programmed" && negativeTypes.includes(type) === (status === "True"),
-    )
-    .map(({ reason = "", message = "" }) => new Problem(reason, message));
+  const problems: Problem[] = [];
+  for (const part of [{ conditions }, ...listeners, ...parents, ...ancestors])
+    for (const { type, status, reason = "", message = "" } of part.conditions)
+      if (type !== "Programmed" && negativeTypes.includes(type) === (status === "True"))
+        problems.push(new Problem(reason, message));
+  return problems;
 }
 
 /** The whole new status, or undefined if `live` says it already. `now` is in RFC 3339. */

@@ -62,9 +62,16 @@ export function namespaceOf(object: KubeObject): string {
   return object.metadata.namespace ?? "";
 }
 
-export function oldestFirst(a: KubeObject, b: KubeObject): number {
-  const [left, right] = [a.metadata.creationTimestamp ?? "", b.metadata.creationTimestamp ?? ""];
-  return (left === right ? keyOf(a) < keyOf(b) : left < right) ? -1 : 1;
+export function oldestFirst({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
+  return (
+    order(a.creationTimestamp, b.creationTimestamp) ||
+    order(a.namespace, b.namespace) ||
+    order(a.name, b.name)
+  );
+}
+
+function order(a: string | null | undefined, b: string | null | undefined): number {
+  return a === b ? 0 : (a ?? "") < (b ?? "") ? -1 : 1;
 }
 
 /** Why something can't be served, with one of the specification's reasons. */

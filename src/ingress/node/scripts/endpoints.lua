@@ -55,18 +55,18 @@ end
 
 local function next_of(all)
   local count = #all
-  local turn = all.turn or math.random(count)
+  all.turn = (all.turn or math.random(count)) % count + 1
+  if is_usable(all[all.turn]) then return all[all.turn] end
   for _ = 1, count do
-    turn = turn % count + 1
-    if is_usable(all[turn]) then break end
+    all.turn = all.turn % count + 1
+    if is_usable(all[all.turn]) then break end
   end
-  all.turn = turn
-  return all[turn]
+  return all[all.turn]
 end
 
 -- For each attempt, in nginx's balancer. Returns the endpoint.
-function endpoints.connect(all, preferred)
-  if balancer.get_last_failure() then
+function endpoints.connect(all, has_failed, preferred)
+  if has_failed then
     rest_last(all)
     preferred = nil
   end

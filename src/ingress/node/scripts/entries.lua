@@ -32,11 +32,14 @@ function entries.announce()
   shared:incr("generation", 1, 0)
 end
 
+-- Returns a number that changes with the table.
 function entries.refresh()
   local present = shared:get("generation") or 0
-  if present == generation then return end
-  generation = present
-  read()
+  if present ~= generation then
+    generation = present
+    read()
+  end
+  return present
 end
 
 function entries.get(key)

@@ -88,10 +88,11 @@ function exchanges.balance()
     return milliseconds < math.huge and math.max(milliseconds, 1) / 1000 or nil
   end
   balancer.set_timeouts(seconds(timeouts.connectMs or 3000), seconds(timeouts.sendMs), seconds(timeouts.readMs))
-  if balancer.get_last_failure() then exchange.retriesLeft = exchange.retriesLeft - 1 end
+  local has_failed = balancer.get_last_failure()
+  if has_failed then exchange.retriesLeft = exchange.retriesLeft - 1 end
   if exchange.retriesLeft > 0 and limit > 1 then balancer.set_more_tries(1) end
   exchange.hasTried = true
-  exchange.endpoint = endpoints.connect(exchange.endpoints, exchange.resumed)
+  exchange.endpoint = endpoints.connect(exchange.endpoints, has_failed, exchange.resumed)
 end
 
 function exchanges.respond()

@@ -44,23 +44,30 @@ local function is_excepted(hostnames, hostname)
   return false
 end
 
-local function fits(candidate, hostname, path, labels)
-  return path_fits(candidate.path, path)
-    and not (candidate.isOneLabel and labels ~= 1)
-    and not (candidate.except and is_excepted(candidate.except, hostname))
-    and (not candidate.method or candidate.method == ngx.req.get_method())
+local function takes_host(candidate, hostname, labels)
+  return not (candidate.isOneLabel and labels ~= 1) and not (candidate.except and is_excepted(candidate.except, hostname))
+end
+
+local function takes_request(candidate)
+  return (not candidate.method or candidate.method == ngx.req.get_method())
     and (not candidate.headers or all_fit(candidate.headers, ngx.req.get_headers(0), joined))
     and (not candidate.query or all_fit(candidate.query, ngx.req.get_uri_args(0), first))
     and (not candidate.addresses or has(candidate.addresses, var.proxy_protocol_server_addr or var.server_addr))
 end
 
--- `sites` is "site PORT ". What no site of a name takes goes on to those of its wildcards.
+-- `sites` is "site PORT ". What no site of a name takes goes on to those of its wildcards. Also returns all that has
+-- decided: the "host", its "path" too, or more of the "request".
 function match.candidate(sites, hostname, path)
-  local name, labels = hostname, 0
+  local name, labels, reason = hostname, 0, "host"
   while name do
     local candidates = entries.get(sites .. name)
     for index = 1, candidates and #candidates or 0 do
-      if fits(candidates[index], hostname, path, labels) then return candidates[index] end
+      local each = candidates[index]
+      if reason == "host" and (each.path.type ~= "prefix" or each.path.value ~= "") then reason = "path" end
+      if path_fits(each.path, path) and takes_host(each, hostname, labels) then
+        if each.method or each.headers or each.query or each.addresses then reason = "request" end
+        if takes_request(each) then return each, reason end
+      end
     end
     name, labels = entries.wider(name), labels + 1
   end

@@ -5,6 +5,7 @@ local ssl = require("ngx.ssl")
 local endpoints = require("endpoints")
 local entries = require("entries")
 local exchanges = require("exchange")
+local hosts = require("hosts")
 local match = require("match")
 local var = ngx.var
 
@@ -12,21 +13,12 @@ local var = ngx.var
 local pending
 local proxy = {}
 
--- From the header that the backend gets, so that it can't be told of another host than the one that was routed.
-local function hostname_of(header)
-  if not header then return var.server_addr end
-  local colon = header:find(":", header:byte(1) == 91 and header:find("]", 1, true) or 1, true)
-  local hostname = (colon and header:sub(1, colon - 1) or header):lower()
-  return hostname:byte(-1) == 46 and hostname:sub(1, -2) or hostname
-end
-
 -- Returns the backend's key, or "detour".
 function proxy.route(port, sites, names)
-  entries.refresh()
-  local header, path = var.http_host, var.uri
-  local hostname = hostname_of(header)
-  local is_misdirected = names and match.is_misdirected(names, hostname)
-  local candidate = not is_misdirected and match.candidate(sites, hostname, path)
+  local header = var.http_host
+  local host = hosts.of(sites, header)
+  local is_misdirected = names and match.is_misdirected(names, host.name)
+  local candidate = not is_misdirected and hosts.candidate(host)
   if not candidate then
     pending = { status = is_misdirected and 421 or 404 }
     return "detour"
@@ -35,7 +27,7 @@ function proxy.route(port, sites, names)
   local target = endpoints.weighted(rule.targets)
   local is_plain = header and not (target.filters or rule.timeouts or rule.retry or rule.session)
   if is_plain and endpoints.of(target.backend) then return target.backend end
-  pending = { port = port, hostname = hostname, path = path, candidate = candidate, target = target }
+  pending = { port = port, hostname = host.name, path = var.uri, candidate = candidate, target = target }
   return "detour"
 end
 
@@ -46,8 +38,9 @@ end
 function proxy.balance()
   local all = endpoints.of(var.trivet_way)
   if not all then return ngx.exit(ngx.ERROR) end
-  if not balancer.get_last_failure() then balancer.set_more_tries(2) end
-  endpoints.connect(all)
+  local has_failed = balancer.get_last_failure()
+  if not has_failed then balancer.set_more_tries(2) end
+  endpoints.connect(all, has_failed)
 end
 
 -- A name without a certificate gets the placeholder.
