@@ -38,7 +38,7 @@ export async function listenAsKubelet(
 }
 
 /** What a node, its containerd 2 (for NRI) and their plugins have left, unless another program listens there. */
-export async function removePluginSockets(kubeletDir: string): Promise<void> {
+export async function removeKubeletSockets(kubeletDir: string): Promise<void> {
   for (const path of [
     ...socketDirectories.map((name) => join(kubeletDir, name, socketName)),
     "/run/nri/nri.sock",

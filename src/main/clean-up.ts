@@ -15,7 +15,7 @@ import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths, machineKubeletDir } from "#agent/paths.ts";
 import { removeBalancer } from "#balancer/start.ts";
 import { attempt } from "#cli/progress.ts";
-import { removePluginSockets } from "#hardware/sockets.ts";
+import { removeKubeletSockets } from "#hardware/sockets.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
 import { removeAttachments } from "#network/cni-state.ts";
 import { takePluginsBack } from "#network/foreign/plugins.ts";
@@ -78,7 +78,7 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
 
 async function tidySharedDirectories(): Promise<void> {
   await removeAttachments();
-  await removePluginSockets(machineKubeletDir);
+  await removeKubeletSockets(machineKubeletDir);
   for (const path of sharedDirectories)
     await rmdir(path).catch(ignoring("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }
