@@ -80,6 +80,7 @@ export class Site {
     await this.client.create(nodes, {
       metadata: { name, labels: { "kubernetes.io/hostname": name } },
       status: {
+        daemonEndpoints: { kubeletEndpoint: { Port: 10250 } },
         allocatable: { pods: "100", cpu: "1", memory: "1Gi" },
         conditions: [{ type: "Ready", status: "True", lastHeartbeatTime: new Date().toISOString() }],
       },

@@ -66,14 +66,19 @@ export const capacityController: Controller = {
     for (const each of published)
       if (!classes.some((one) => keyOf(one) === each.storageClassName))
         yield* remove(storageCapacities, each);
-    if (!isNodeReady(node)) return;
+    // One that only pretends, as in tests of scale, has no agent to ask.
+    if (!isNodeReady(node) || !node.status.daemonEndpoints?.kubeletEndpoint?.Port) return;
     for (const storageClass of classes) {
       const placement = placementOf(storageClass.parameters);
       if (typeof placement === "string") continue;
       const className = keyOf(storageClass);
       const outcome = yield* ask(view, name, "room", { placement });
       if (outcome.state === "working") continue;
-      if (outcome.state === "unreachable") tryLater(outcome.message);
+      if (outcome.state === "unreachable") {
+        // The next claim has it asked again.
+        if (unboundClaims(view).some((claim) => localClassOf(view, claim))) tryLater(outcome.message);
+        return;
+      }
       const roomBytes = outcome.state === "done" ? outcome.result : null;
       const old = published.find((each) => each.storageClassName === className);
       yield* publish(node, className, roomBytes, old);
