@@ -11,7 +11,7 @@ import { until } from "#base/until.test-suite.ts";
 import { createClient } from "#client/client.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
-import { events, nodes, persistentVolumeClaims, pods } from "#controllers/kubernetes.ts";
+import { events, leases, nodes, persistentVolumeClaims, pods } from "#controllers/kubernetes.ts";
 import type { Event, PersistentVolumeClaim, Resource } from "#controllers/kubernetes.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { startManager } from "#manager/manager.ts";
@@ -29,6 +29,8 @@ export class Site {
   readonly #directory = mkdtempSync(join(tmpdir(), "trivet-storage-"));
   readonly #backend = new MemoryBackend();
   readonly #server = testServer({ backend: this.#backend });
+  /** On a slow machine the nodes would else be taken for dead before the tests end. */
+  readonly #heartbeats = setInterval(() => void this.#renewLeases(), 2000);
   #manager: { close(): Promise<void> } | undefined;
 
   constructor() {
@@ -61,7 +63,17 @@ export class Site {
     });
   }
 
+  async #renewLeases(): Promise<void> {
+    const spec = { renewTime: new Date().toISOString().replace("Z", "000Z") };
+    const renewals = [...this.stores.keys()].map((name) => {
+      const lease = { apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata: { name }, spec };
+      return this.client.patch(leases, "kube-node-lease", name, "apply", lease, { fieldManager: "test" });
+    });
+    await Promise.allSettled(renewals);
+  }
+
   async close(): Promise<void> {
+    clearInterval(this.#heartbeats);
     await this.#manager?.close();
     await this.#server.close();
     await this.#backend.close();
