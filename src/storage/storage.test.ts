@@ -176,7 +176,7 @@ test("a class with a mistake says so in its claims", async () => {
   });
   await site.claim("absent", "1Mi", { storageClassName: "absent" });
   assert.match(
-    await site.told("absent", "ProvisioningFailed"),
+    await site.told("absent", "StorageUnavailable"),
     /node ".": there is no directory \/no\/such\/disk/,
   );
 });

@@ -90,7 +90,7 @@ export const capacityController: Controller = {
       // That some nodes lack a class's disk is no news.
       const isNowhere = !view.list(storageCapacities).some((each) => each.storageClassName === className);
       if (outcome.state === "failed" && isNowhere)
-        for (const claim of unserved) yield* record(claim, "Warning", "ProvisioningFailed", outcome.message);
+        for (const claim of unserved) yield* record(claim, "Warning", "StorageUnavailable", outcome.message);
     }
   },
 };
