@@ -44,13 +44,33 @@ const usual = [
   "takeover",
   "upgrade",
 ];
-const all = [...usual, "dashboard", "ingress", "addresses", "agent", "survival", "busy", "install"];
+const all = [
+  ...usual,
+  "dashboard",
+  "ingress",
+  "addresses",
+  "agent",
+  "services",
+  "survival",
+  "busy",
+  "install",
+];
 const aliases = new Map([
   ["datastore", datastore],
   ["idle-disk", ["idle"]],
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
-const onOwnHost = ["ingress", "idle", "upgrade", "addresses", "agent", "survival", "busy", "install"];
+const onOwnHost = [
+  "ingress",
+  "idle",
+  "upgrade",
+  "addresses",
+  "agent",
+  "services",
+  "survival",
+  "busy",
+  "install",
+];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {

@@ -9,7 +9,7 @@ import { after, before, test } from "node:test";
 import { createLab, openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { waitUntil } from "#lab/processes.ts";
-import { patienceMs } from "./harness.ts";
+import { patienceMs, python } from "./harness.ts";
 import { iptablesFirewall, nftablesFirewall } from "./network/firewalls.ts";
 
 const dir = "/tmp/trivet-network-e2e";
@@ -89,7 +89,7 @@ test("a NodePort answers on every node, and keeps the source where the policy sa
 });
 
 test("a NodePort answers at 127.0.0.1 where that is wanted, and no neighbour gets there", async () => {
-  assert.match(await askFromHost("n2", "127.0.0.1", 30080), /^(a1|a2|c1) /);
+  await eventually(async () => assert.match(await askFromHost("n2", "127.0.0.1", 30080), /^(a1|a2|c1) /));
   assert.match((await lab.run("n2", client("127.0.0.1", 30080, "udp"))).stdout, /^(a1|a2|c1) /);
   assert.equal(await askFromHost("n1", "127.0.0.1", 30080), "");
   const server = ["busybox", "nc", "-ll", "-p", "2223", "-e", "echo", "host"];
@@ -99,6 +99,17 @@ test("a NodePort answers at 127.0.0.1 where that is wanted, and no neighbour get
     echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet; ip route add 127.0.0.9 via 10.42.2.1`;
   assert.equal((await inPod("b1", ["sh", "-ec", detour])).code, 0);
   assert.equal(await ask("b1", "127.0.0.9", 2223), "");
+});
+
+test("SCTP reaches a Service's endpoint on another node", async () => {
+  const sctp = [python, `${source}/network/sctp.py`];
+  await eventually(async () => {
+    const [received] = await Promise.all([
+      inPod("b1", ["timeout", "3", ...sctp, "receive"]),
+      inPod("a1", [...sctp, "send", "10.43.0.102", "80"]),
+    ]);
+    assert.equal(received.stdout, `${ip("a1")} 8080\n`);
+  });
 });
 
 test("a load balancer's address needs no node port, may be a node's own, and admits its source ranges alone", async () => {
@@ -555,7 +566,7 @@ async function publish({
     ],
   };
   function service(name: string, clusterIP: string, spec: object, nodePort?: number) {
-    const ports = ["TCP", "UDP"].map((protocol) => ({
+    const ports = ["TCP", "UDP", "SCTP"].map((protocol) => ({
       name: protocol.toLowerCase(),
       protocol,
       port: 80,
@@ -578,7 +589,11 @@ async function publish({
     return {
       metadata: { name, namespace: "default", labels: { "kubernetes.io/service-name": name } },
       addressType: "IPv4",
-      ports: ["TCP", "UDP"].map((protocol) => ({ name: protocol.toLowerCase(), protocol, port: 8080 })),
+      ports: ["TCP", "UDP", "SCTP"].map((protocol) => ({
+        name: protocol.toLowerCase(),
+        protocol,
+        port: 8080,
+      })),
       endpoints: present.map((pod) => ({
         addresses: [pod.ip],
         nodeName: pod.host,

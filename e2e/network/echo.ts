@@ -2,11 +2,11 @@
 import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
 
-const [name, port] = [process.argv[2]!, Number(process.argv[3])];
+const [name, port, address = "0.0.0.0"] = [process.argv[2]!, Number(process.argv[3]), process.argv[4]];
 createServer((socket) => {
   socket.on("error", () => {});
   socket.end(`${name} ${socket.remoteAddress!.replace("::ffff:", "")}\n`);
-}).listen(port, "0.0.0.0");
+}).listen(port, address);
 const udp = createSocket("udp4");
 udp.on("message", (_message, client) => udp.send(`${name} ${client.address}\n`, client.port, client.address));
-udp.bind(port);
+udp.bind(port, address);

@@ -51,6 +51,16 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
   const upstreams = measure("proxy_request_duration_seconds", "Waits for upstream servers.", secondsBounds);
   const failures = count("proxy_healthcheck_failures", "Questions that an upstream server did not answer.");
   const lookups = count("cache_requests", "Forwarded questions that the cache was asked.")({ server });
+  // To find a series by its labels costs more than to count in it.
+  const overall = durations({ server, zone });
+  const byRcode = memoized((rcode: number) => responses({ rcode: rcodeName(rcode), server, zone }));
+  const byWay = memoized((proto: string) => ({
+    requestSize: requestSizes({ proto, server, zone }),
+    responseSize: responseSizes({ proto, server, zone }),
+    byFamily: memoized((family: string) =>
+      memoized((type: string) => requests({ family, proto, server, type, zone })),
+    ),
+  }));
   const tally = (name: string, help: string, labels = {}) => {
     const counter = count(name, help)(labels);
     return () => void counter.value++;
@@ -70,13 +80,13 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
       );
     },
     answered({ question: { type }, dnssec }, { proto, client }, request, response, seconds) {
-      const family = client.includes(":") ? "2" : "1";
-      requests({ family, proto, server, type: types.has(type) ? type : "other", zone }).value++;
+      const { requestSize, responseSize, byFamily } = byWay(proto);
+      byFamily(client.includes(":") ? "2" : "1")(types.has(type) ? type : "other").value++;
       if (dnssec) secure.value++;
-      responses({ rcode: rcodeName(response.readUInt8(3) & 0xf), server, zone }).value++;
-      durations({ server, zone }).observe(seconds);
-      requestSizes({ proto, server, zone }).observe(request.length);
-      responseSizes({ proto, server, zone }).observe(response.length);
+      byRcode(response.readUInt8(3) & 0xf).value++;
+      overall.observe(seconds);
+      requestSize.observe(request.length);
+      responseSize.observe(response.length);
     },
     lookedUp(rcode) {
       lookups.value++;
@@ -93,6 +103,11 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
         }));
       }),
   };
+}
+
+function memoized<Key, Value>(make: (key: Key) => Value): (key: Key) => Value {
+  const known = new Map<Key, Value>();
+  return (key) => known.getOrInsertComputed(key, make);
 }
 
 function cacheType(rcode: number): string {

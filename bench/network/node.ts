@@ -1,0 +1,39 @@
+/** Trivet's service proxy or its DNS server alone, as a client of any API: --part=proxy|dns --kubeconfig=FILE --address=IP. */
+import { parseArgs } from "node:util";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { createInformer } from "#client/informer.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import { Metrics } from "#base/metrics.ts";
+import { startDns } from "#dns/start.ts";
+import { AddedRanges } from "#network/added-ranges.ts";
+import { runCommand as run } from "#network/command.ts";
+import { KnownMachines } from "#network/liveness/known-machines.ts";
+import { type Node, resources } from "#network/objects.ts";
+import { startProxy } from "#network/proxy.ts";
+
+const text = { type: "string", default: "" } as const;
+const { values } = parseArgs({ options: { part: text, kubeconfig: text, address: text } });
+const { handler } = httpsTransport(readKubeconfig(values.kubeconfig).transport);
+const client = createClient({ transport: handler, userAgent: "bench" });
+const logger = { debug() {}, info() {}, warn: console.error, error: console.error };
+const common = { client, clock, logger, metrics: new Metrics() };
+
+if (values.part === "dns")
+  await startDns({
+    ...common,
+    nodeName: "bench",
+    bindAddresses: [values.address],
+    clusterDomain: "cluster.local",
+    dnsServiceIP: "10.96.0.10",
+    upstreams: [],
+    avoids: () => false,
+  });
+else {
+  const nodes = createInformer<Node>({ ...common, resource: resources.nodes });
+  const ranges = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.96.0.0/16" };
+  const node = { name: "bench", nodeIPs: [values.address], ownServiceIPs: [], ...ranges };
+  const machines = new KnownMachines(clock, logger);
+  startProxy({ ...common, run, node, nodes, machines, ranges: new AddedRanges({ ...common, node, nodes }) });
+}

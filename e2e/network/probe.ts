@@ -1,0 +1,50 @@
+/**
+ * Sends three UDP datagrams in a row to each HOST:PORT on standard input (FIRST-SOURCE-PORT ECHO-HOST:PORT ...), and prints
+ * for each what came of them. Silence is told without a time limit: the echoes answer in order, and are asked last.
+ */
+import { type Socket, createSocket } from "node:dgram";
+import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { setImmediate } from "node:timers/promises";
+import { splitHostPort } from "#base/host-port.ts";
+
+const [firstPort, ...echoes] = process.argv.slice(2);
+const targets = JSON.parse(await text(process.stdin)) as string[];
+/** Fits into an echo's receive buffer. */
+const batchSize = 40;
+let sourcePort = Number(firstPort);
+const outcomes: string[] = [];
+for (let at = 0; at < targets.length; at += batchSize)
+  outcomes.push(...(await probe(targets.slice(at, at + batchSize))));
+console.log(JSON.stringify(outcomes));
+
+async function probe(batch: string[]): Promise<string[]> {
+  const seen = batch.map(() => new Set<string>());
+  const sockets: Socket[] = [];
+  for (const [index, target] of batch.entries())
+    for (let attempt = 0; attempt < 3; attempt++) {
+      const socket = await open(target);
+      socket.on("message", (answer) => seen[index]!.add(answer.toString().trim()));
+      socket.on("error", () => seen[index]!.add("refused"));
+      socket.send("?", () => {});
+      sockets.push(socket);
+    }
+  for (const echo of echoes) {
+    const socket = await open(echo);
+    socket.send("?");
+    await once(socket, "message");
+    sockets.push(socket);
+  }
+  await setImmediate();
+  for (const socket of sockets) socket.close();
+  return seen.map((each) => [...each].sort().join(", ") || "silence");
+}
+
+async function open(target: string): Promise<Socket> {
+  const { host, port } = splitHostPort(target);
+  const socket = createSocket("udp4").bind(sourcePort++);
+  await once(socket, "listening");
+  socket.connect(port, host);
+  await once(socket, "connect");
+  return socket;
+}

@@ -1,0 +1,243 @@
+/**
+ * Every combination of traffic policies, hints and endpoint conditions, served first by upstream's kube-proxy and then by
+ * Trivet's rules on the same devices: a pod, the node and a client outside get the same at each kind of address. In both
+ * rulesets the random choice is replaced by a counter, so that three flows show all endpoints.
+ */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import type { EndpointSlice, Service } from "#network/objects.ts";
+import { renderRuleset } from "#network/ruleset.ts";
+import { ServiceTable } from "#network/service-table.ts";
+import { hasUpstream, startUpstreamProgram } from "../scripts/upstream.ts";
+import { must, root, skipUnlessLong, waitFor } from "./harness.ts";
+
+const skip = hasUpstream ? skipUnlessLong : needs.condaForge;
+const [nodeIP, clusterCidr, serviceCidr] = ["198.18.0.1", "10.42.0.0/16", "10.96.0.0/16"];
+/** Each is a network namespace with a cable to the node's. */
+const neighbours = { outside: "198.18.0", pod: "10.42.1", endpoints: "10.42.9" };
+type Place = keyof typeof neighbours | "node";
+const endpoints = [
+  { ip: "10.42.9.2", nodeName: "here", zone: "a" },
+  { ip: "10.42.9.3", nodeName: "near", zone: "a" },
+  { ip: "10.42.9.4", nodeName: "far", zone: "b" },
+];
+const conditions = {
+  ready: { ready: true, serving: true, terminating: false },
+  draining: { ready: false, serving: true, terminating: true },
+  ended: { ready: false, serving: false, terminating: true },
+  unready: { ready: false, serving: true, terminating: false },
+};
+type Endpoint = (typeof endpoints)[number];
+const hints = {
+  none: () => undefined,
+  zones: ({ zone }: Endpoint) => ({ forZones: [{ name: zone }] }),
+  nodes: ({ zone, nodeName }: Endpoint) => ({ forZones: [{ name: zone }], forNodes: [{ name: nodeName }] }),
+  incomplete: (each: Endpoint) => (each.zone === "a" ? hints.nodes(each) : undefined),
+};
+
+test("traffic goes where upstream's kube-proxy sends it, in every combination", { skip }, async (t) => {
+  const directory = mkdtempSync("/tmp/trivet-traffic-");
+  const running: { close(): unknown }[] = [];
+  t.after(async () => {
+    for (const each of running) await each.close();
+    for (const place of ["node", ...Object.keys(neighbours)])
+      await must("ip", ["netns", "delete", `traffic-${place}`]);
+    rmSync(directory, { recursive: true, force: true });
+  });
+  const start = (place: Place, ...args: string[]): void => {
+    const child = spawn("ip", [...within(place), process.execPath, ...args], { stdio: "ignore" });
+    running.push({ close: () => child.kill("SIGKILL") });
+  };
+  await layCables();
+  for (const { ip, nodeName } of endpoints)
+    start("endpoints", join(root, "e2e/network/echo.ts"), nodeName, "8080", ip);
+  start("node", join(root, "scripts/serve-api.ts"), "--dir", directory);
+
+  const cases = combinations();
+  const kubeconfig = join(directory, "kubeconfig.json");
+  await publish(kubeconfig, cases);
+  const flags = {
+    kubeconfig,
+    "hostname-override": "here",
+    "proxy-mode": "nftables",
+    "cluster-cidr": clusterCidr,
+    // Or it would raise nf_conntrack_max, which is the whole machine's.
+    "conntrack-max-per-core": "0",
+  };
+  const proxy = startUpstreamProgram("kube-proxy", directory, flags, ["ip", ...within("node")]);
+  running.push(proxy);
+  const theirs = await waitFor("kube-proxy has written its rules", async () => {
+    const rules = await call("node", ["nft", "list", "table", "ip", "kube-proxy"]);
+    return cases.every(({ service }) => rules.includes(`${service.spec!.clusterIP} . udp . 80`)) && rules;
+  });
+  await proxy.close();
+
+  const expected = await outcomesUnder(theirs, cases, 10_000);
+  assert.deepEqual(await outcomesUnder(ownRules(cases), cases, 20_000), expected);
+  const seen = new Set(Object.values(expected));
+  for (const outcome of [
+    "silence",
+    "refused",
+    "here 198.18.0.2",
+    "here 10.42.1.2, near 10.42.1.2",
+    "far 10.42.9.1",
+  ])
+    assert.ok(seen.has(outcome), `no combination ends in "${outcome}"`);
+});
+
+interface Case {
+  title: string;
+  service: Service;
+  slice: EndpointSlice;
+}
+
+function combinations(): Case[] {
+  const [policies, states] = [
+    ["Cluster", "Local"],
+    ["ready", "draining", "ended"],
+  ] as const;
+  const cases: Case[] = [];
+  const triples = states.flatMap((here) =>
+    states.flatMap((near) => ([...states, "unready"] as const).map((far) => [here, near, far] as const)),
+  );
+  for (const internalTrafficPolicy of policies)
+    for (const externalTrafficPolicy of policies)
+      for (const [hinted, hintsOf] of Object.entries(hints))
+        for (const triple of triples) {
+          const number = cases.length;
+          const [name, tail] = [`case-${number}`, `${1 + (number >> 8)}.${number & 255}`];
+          const metadata = { name, namespace: "default", labels: { "kubernetes.io/service-name": name } };
+          const ports = [{ name: "", protocol: "UDP", port: 80, nodePort: 30_000 + number }];
+          const local = externalTrafficPolicy === "Local" && { healthCheckNodePort: 31_000 + number };
+          const spec = {
+            type: "LoadBalancer",
+            clusterIP: `10.96.${tail}`,
+            ports,
+            internalTrafficPolicy,
+            externalTrafficPolicy,
+            ...local,
+          };
+          const status = { loadBalancer: { ingress: [{ ip: `198.19.${tail}` }] } };
+          cases.push({
+            title: `internal ${internalTrafficPolicy}, external ${externalTrafficPolicy}, hints ${hinted}, ${triple.join("/")}`,
+            service: { apiVersion: "v1", kind: "Service", metadata, spec, status },
+            slice: {
+              apiVersion: "discovery.k8s.io/v1",
+              kind: "EndpointSlice",
+              metadata,
+              addressType: "IPv4",
+              ports: [{ name: "", protocol: "UDP", port: 8080 }],
+              endpoints: endpoints.map((each, at) => ({
+                addresses: [each.ip],
+                nodeName: each.nodeName,
+                conditions: conditions[triple[at]!],
+                hints: hintsOf(each),
+              })),
+            } as EndpointSlice,
+          });
+        }
+  return cases;
+}
+
+async function layCables(): Promise<void> {
+  await must("ip", ["netns", "add", "traffic-node"]);
+  for (const [place, subnet] of Object.entries(neighbours)) {
+    await must("ip", ["netns", "add", `traffic-${place}`]);
+    await shell(
+      "node",
+      `ip link add ${place} up type veth peer name eth0 netns traffic-${place}; ip addr add ${subnet}.1/24 dev ${place}`,
+    );
+    await shell(
+      place as Place,
+      `ip link set eth0 up; ip addr add ${subnet}.2/24 dev eth0; ip route add default via ${subnet}.1`,
+    );
+  }
+  for (const { ip } of endpoints.slice(1)) await shell("endpoints", `ip addr add ${ip}/24 dev eth0`);
+  await shell(
+    "node",
+    `ip link set lo up; ip route add default via ${neighbours.outside}.2
+    cd /proc/sys/net/ipv4; echo 1 > ip_forward; echo 0 > icmp_ratemask`,
+  );
+}
+
+async function publish(kubeconfig: string, cases: Case[]): Promise<void> {
+  const kubectl = (verb: string[], items: object[]) =>
+    call(
+      "node",
+      ["kubectl", "--kubeconfig", kubeconfig, ...verb, "--validate=false", "-f", "-"],
+      JSON.stringify({ apiVersion: "v1", kind: "List", items }),
+    );
+  const node = {
+    apiVersion: "v1",
+    kind: "Node",
+    metadata: { name: "here", labels: { "topology.kubernetes.io/zone": "a" } },
+    status: { addresses: [{ type: "InternalIP", address: nodeIP }] },
+  };
+  await waitFor("the API server answers", () => kubectl(["create"], [node]));
+  await kubectl(
+    ["create"],
+    cases.flatMap(({ service, slice }) => [service, slice]),
+  );
+  await kubectl(
+    ["replace", "--subresource=status"],
+    cases.map(({ service }) => service),
+  );
+}
+
+function ownRules(cases: Case[]): string {
+  const table = new ServiceTable("IPv4");
+  const byKey = new Map(cases.map((each) => [`default/${each.service.metadata.name}`, each]));
+  table.update(
+    byKey.keys(),
+    { service: (key) => byKey.get(key)!.service, slicesOf: (key) => [byKey.get(key)!.slice] },
+    { name: "here", zone: "a", family: "IPv4", nodeIP, clusterCidr, serviceCidr, ownServiceIPs: [] },
+  );
+  return renderRuleset(table.parts.takeWhole());
+}
+
+/** By case, client and address: who answers and whom it sees, "refused" or "silence". */
+async function outcomesUnder(
+  rules: string,
+  cases: Case[],
+  firstPort: number,
+): Promise<Record<string, string>> {
+  await call("node", ["nft", "flush ruleset"]);
+  await call("node", ["nft", "-f", "-"], rules.replaceAll("numgen random", "numgen inc"));
+  const targets = cases.flatMap(({ title, service: { spec, status } }) =>
+    Object.entries({
+      "cluster IP": `${spec!.clusterIP}:80`,
+      "node port": `${nodeIP}:${spec!.ports![0]!.nodePort}`,
+      "load balancer": `${status!.loadBalancer!.ingress![0]!.ip}:80`,
+    }).map(([kind, address]) => ({ title: `${title}: ${kind}`, address })),
+  );
+  const probe = [
+    process.execPath,
+    join(root, "e2e/network/probe.ts"),
+    String(firstPort),
+    ...endpoints.map(({ ip }) => `${ip}:8080`),
+  ];
+  const outcomes: Record<string, string> = {};
+  for (const client of ["pod", "node", "outside"] as const) {
+    const answers = JSON.parse(
+      await call(client, probe, JSON.stringify(targets.map(({ address }) => address))),
+    ) as string[];
+    for (const [at, { title }] of targets.entries()) outcomes[`${title} from ${client}`] = answers[at]!;
+  }
+  return outcomes;
+}
+
+function within(place: Place): string[] {
+  return ["netns", "exec", `traffic-${place}`];
+}
+
+function call(place: Place, argv: string[], input = ""): Promise<string> {
+  return must("ip", [...within(place), ...argv], { input, timeoutMs: 300_000 });
+}
+
+function shell(place: Place, script: string): Promise<string> {
+  return call(place, ["sh", "-ec", script]);
+}
