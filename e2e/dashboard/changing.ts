@@ -67,7 +67,8 @@ export function changingCases(scene: Scene): void {
   test("the editor helps, shows the difference, and keeps what others have changed", async () => {
     const { alice } = scene;
     await alice.go("object/configmaps/shop/settings/yaml");
-    await retype(alice, "kind:", "kind: ConfigMap\nimmutible: true");
+    await alice.page.getByRole("textbox", { name: "Manifest" }).press("Control+End");
+    await alice.page.keyboard.type("immutible: true");
     await alice.page.locator(".cm-lintRange-error", { hasText: "immutible" }).waitFor();
     await alice.press("Review changes");
     await alice.sees('unknown field "immutible"');

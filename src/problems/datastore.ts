@@ -44,7 +44,7 @@ export function statusProblems({ highAvailability, backups, warnings = [] }: Clu
         severity: "warning",
         title: `The datastore misses ${name}`,
         cause: `This ${role} does not answer.`,
-        nextStep: `Check its power and network. If it is gone for good: "trivet remove-node ${name}".`,
+        nextStep: "Start it again: it catches up by itself.",
       })),
     ...warnings.map((text) => warning("The cluster needs a hand", text, 'See "trivet status".')),
     ...(backups?.problems ?? []).map((text) => warning("Backups fail", text, 'See "trivet backups".')),

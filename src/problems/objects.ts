@@ -37,7 +37,7 @@ function nodeProblems(node: Node): Problem[] {
   return (node.status?.conditions ?? []).flatMap(({ type, status, reason = "", message = reason }) => {
     const nextStep =
       status === "Unknown"
-        ? 'Check its power and network. If it is gone for good: "trivet remove-node".'
+        ? `Check its power and network. If it is gone for good: "trivet remove-node ${node.metadata?.name}".`
         : 'Run "trivet status" on it.';
     const found =
       type === "Ready"

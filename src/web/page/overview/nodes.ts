@@ -57,7 +57,8 @@ export function Nodes(props: {
             : pill("good", words.ready),
       gauge(texts.curves.cpu, series?.cpu, node.status?.capacity?.["cpu"]),
       gauge(texts.curves.memory, series?.memory, node.status?.capacity?.["memory"]),
-      squares(podsByNode.get(name) ?? []),
+      // A silent node's pods keep the status that it last gave them.
+      squares((podsByNode.get(name) ?? []).map((pod) => (isReady(node) ? pod : { ...pod, tone: "bad" }))),
     );
   });
   return card(
