@@ -44,7 +44,6 @@ export async function openShop(kubectl: Kubectl, replicas: number): Promise<void
   const backend = { service: { name: "web", port: { number: 80 } } };
   await kubectl.apply(
     { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
-    object("v1", "ServiceAccount", "default"),
     object("v1", "ServiceAccount", "alice"),
     object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "alice", {
       roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
