@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { mkdir, readFile, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pods } from "#agent/types.ts";
+import { VolumeLayout } from "#volumes/layout.ts";
 import { isMounted, mountsBelow } from "#volumes/mounts.ts";
 import { must, root, waitFor } from "../harness.ts";
 import { imageBytes, rpcError } from "./driver.ts";
@@ -109,6 +110,28 @@ export const sideBySide: Cases = {
     await waitFor("the volume is not in use", async () => (await scene.inUse()).length === 0);
   },
 
+  async "tokens go among the secrets if the driver asks for that"(scene) {
+    await scene.open({
+      volumeLifecycleModes: ["Ephemeral"],
+      tokenRequests: [{ audience: "vault" }],
+      serviceAccountTokenInSecrets: true,
+    });
+    const driver = await scene.driver();
+    await scene.start("app", { csi: { driver: scene.name } });
+    const { secrets, volumeContext } = driver.calls[0]!.request;
+    assert.match(secrets["csi.storage.k8s.io/serviceAccount.tokens"]!, /^\{"vault":\{"token":"eyJ/);
+    assert.deepEqual(volumeContext, {});
+    await scene.remove("app");
+  },
+
+  async "a driver is asked for the node's limit again and again"(scene) {
+    await scene.open({ nodeAllocatableUpdatePeriodSeconds: 10 });
+    const info = { maxVolumesPerNode: 5 };
+    await scene.driver({ info });
+    info.maxVolumesPerNode = 3;
+    await waitFor("the new limit", async () => (await scene.registration())?.allocatable?.count === 3);
+  },
+
   async "a local device is formatted if it is empty and only then, or given as it is"(scene) {
     await scene.open();
     await mkdir(scene.storeDir, { recursive: true });
@@ -150,11 +173,14 @@ export const sideBySide: Cases = {
     const { name, kubeletDir, storeDir } = scene;
     await mkdir(storeDir, { recursive: true });
     // The machine's files stand in for its image.
-    const shared = ["pods", "plugins", "plugins_registry"].map((each) => join(kubeletDir, each));
+    const staging = `plugins/kubernetes.io/csi/${name}`;
+    const shared = ["pods", staging, `plugins/${name}`, "plugins_registry"].map((each) =>
+      join(kubeletDir, each),
+    );
     const paths = ["/", ...shared, storeDir];
     const volumes = paths.map((path, index) => ({
       name: `v${index}`,
-      hostPath: { path, type: "Directory" },
+      hostPath: { path, type: path.endsWith(name) ? "DirectoryOrCreate" : "Directory" },
     }));
     const volumeMounts = paths.map((path, index) => ({
       name: `v${index}`,
@@ -175,14 +201,17 @@ export const sideBySide: Cases = {
     };
     await scene.create("db", await scene.claim("a"));
     await scene.start("driver", {}, { volumes, hostPID: true, terminationGracePeriodSeconds: 30 }, container);
-    await scene.running("db");
-    await scene.sh("db", "echo through > /data/file");
-    assert.equal(await readFile(join(storeDir, `${name}-a/file`), "utf8"), "through\n");
-    await scene.remove("db");
-    await waitFor(
-      "the volume is unstaged",
-      () => !existsSync(join(kubeletDir, "plugins/kubernetes.io/csi", name)),
-    );
+    // The second finds the driver's directories as the end of their last volume has left them.
+    for (const pod of ["db", "next"]) {
+      await (pod === "db" ? scene.running(pod) : scene.start(pod, `${name}-a`));
+      await scene.sh(pod, `echo ${pod} > /data/file`);
+      assert.equal(await readFile(join(storeDir, `${name}-a/file`), "utf8"), `${pod}\n`);
+      await scene.remove(pod);
+      await waitFor(
+        "the volume is unstaged",
+        async () => (await readdir(join(kubeletDir, staging))).length === 0,
+      );
+    }
     await scene.remove("driver");
     await waitFor("the deregistration", async () => !(await scene.registration()));
   },
@@ -233,11 +262,32 @@ export const alone: Cases = {
     assert.deepEqual(driver.violations, []);
   },
 
+  async "an emptyDir that an agent has half made is finished by the next"(scene) {
+    await scene.open();
+    await scene.node.withoutAgent(async () => {
+      const { metadata } = await scene.create("app", { emptyDir: {} }, { securityContext: { fsGroup: 77 } });
+      const parent = join(
+        scene.node.directory,
+        "agent/pods",
+        metadata.uid!,
+        "volumes/kubernetes.io~empty-dir",
+      );
+      await mkdir(parent, { recursive: true });
+      await mkdir(join(parent, "data"), 0);
+    });
+    await scene.running("app");
+    assert.equal(await scene.sh("app", "stat -c '%g %a' /data"), "77 2777");
+    await scene.remove("app");
+  },
+
   async "nothing is left"({ kubeletDir, node }) {
+    const layout = new VolumeLayout(kubeletDir, node.directory);
     const left = async () => [
       ...(await readdir(join(node.directory, "agent/volumes"))),
       ...(await readdir(join(kubeletDir, "pods"))),
-      ...(await readdir(join(kubeletDir, "plugins"))).filter((name) => name === "kubernetes.io"),
+      ...(await layout.pruneLasting().then(() => readdir(join(kubeletDir, "plugins")))).filter(
+        (name) => name === "kubernetes.io",
+      ),
       ...(await mountsBelow(kubeletDir)).filter((point) => point !== kubeletDir),
     ];
     await waitFor(

@@ -107,6 +107,11 @@ test(
       /^kubelet_volume_stats_capacity_bytes\{.*"data".* [1-9]/m.test(await metrics()),
     );
 
+    assert.match(
+      await metrics(),
+      /^csi_operations_seconds_count(?=.*"OK").*"\/csi.v1.Node\/NodeStageVolume".* 1$/m,
+    );
+
     await kubectl.ok(["uncordon", "n1"]);
     assert.equal((await lab.exec("n1", "enable", "fencing")).code, 0);
     await kubectl.ok(["wait", "node", "--all", "--for=condition=FencingReady", "--timeout=180s"]);

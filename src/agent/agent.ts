@@ -212,6 +212,7 @@ class NodeAgent implements Agent {
       morePlugins: options.volumePlugins,
       token: (pod, request) => tokens.withExpiry(pod, request),
       meter: (operation, plugin) => meter.volumeMount(plugin, operation),
+      meterCall: (driver, method) => meter.csiCall(driver, method),
       onMounted: (uid) => this.#workers.get(uid)?.poke(),
       onRefusal: (uid, failure) => this.#workers.get(uid)?.reject(failure),
     });

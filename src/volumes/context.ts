@@ -25,6 +25,8 @@ export interface VolumeContext {
   ): Promise<{ token: string; expirationTimestamp: string }>;
   /** An operation begins, by upstream's name for it. Call what it returns with the outcome. */
   meter(operation: string, plugin: string): (hasFailed: boolean) => void;
+  /** The same for a call of a CSI driver. The outcome is gRPC's name for it. */
+  meterCall(driver: string, method: string): (code: string) => void;
   /** All volumes of the pod are there now. */
   onMounted(uid: string): void;
   /** The pod can never have its volumes on this node. */

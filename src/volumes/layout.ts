@@ -3,9 +3,13 @@
  * agent knows of them is kept in its own directory, so it never mistakes another program's files for its own.
  */
 import { createHash } from "node:crypto";
-import { rmdir } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { readdir, rmdir } from "node:fs/promises";
+import { dirname, join, relative } from "node:path";
 import { ignoring } from "#files/pinned.ts";
+
+/** Drivers' pods mount these, Longhorn's plugins/kubernetes.io/csi. If one were removed and made anew, they would see nothing in it. */
+const lasting = /^(pods|plugins(\/[^/]+){0,3}|plugins\/.*\/volumeDevices\/(staging|publish))$/;
+const staying = ignoring("ENOENT", "ENOTEMPTY", "EBUSY", "ENOTDIR");
 
 export class VolumeLayout {
   readonly kubeletDir: string;
@@ -39,14 +43,26 @@ export class VolumeLayout {
     return join(this.#agentDir, "pods", uid, "owned-volumes", volume);
   }
 
-  /** Removes the directory if it is empty, and so those above it. */
+  /** Removes the directory if it is empty, and so those above it that were made for one volume or pod. */
   async prune(directory: string): Promise<void> {
-    const isOurs = (path: string) => this.shared.some((top) => path.startsWith(`${top}/`));
+    const isOurs = (path: string) =>
+      this.shared.some((top) => path.startsWith(`${top}/`)) && !lasting.test(relative(this.kubeletDir, path));
     try {
       for (let path = directory; isOurs(path); path = dirname(path))
         await rmdir(path).catch(ignoring("ENOENT"));
     } catch (error) {
-      ignoring("ENOTEMPTY", "EBUSY", "ENOTDIR")(error);
+      staying(error);
+    }
+  }
+
+  /** For when no driver runs: removes the empty directories that `prune` spares. Looks into no volume. */
+  async pruneLasting(directory = join(this.kubeletDir, "plugins")): Promise<void> {
+    for (const entry of (await readdir(directory, { withFileTypes: true }).catch(staying)) ?? []) {
+      const path = join(directory, entry.name);
+      const name = relative(this.kubeletDir, path);
+      if (!entry.isDirectory() || !lasting.test(name)) continue;
+      if (name.startsWith("plugins/kubernetes.io")) await this.pruneLasting(path);
+      await rmdir(path).catch(staying);
     }
   }
 }

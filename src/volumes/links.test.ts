@@ -50,6 +50,23 @@ test("a hostPath is not made behind anybody's link, and a FIFO is not waited for
   await assert.rejects(ensureHostPath(join(inside, "fifo"), "FileOrCreate"), /is not a file/);
 });
 
+test("fsGroup and a new sub-path do without owners where the file system refuses them", async (t) => {
+  const { inside } = await scene(t);
+  await chmod(join(inside, ".."), 0o755);
+  await chmod(inside, 0o777);
+  // What an NFS server makes of root.
+  if (process.getuid!() === 0) process.seteuid!(65534);
+  try {
+    await using made = await ensureInside(inside, "a", "directory");
+    await using volume = await Pinned.trusted(inside);
+    await giveToGroup(volume, 4321);
+    assert.equal((await modeOf(made.path)) & 0o777, 0o777);
+    assert.notEqual((await stat(made.path)).gid, 4321);
+  } finally {
+    process.seteuid!(process.getuid!());
+  }
+});
+
 test("fsGroup reaches all of a volume and nothing beyond; OnRootMismatch looks at the root only", async (t) => {
   const { inside, outside } = await scene(t);
   const file = join(inside, "a/file");

@@ -46,6 +46,17 @@ test("a call without an answer is undone, unless a final error has followed it",
   }
 });
 
+test("a pod that leaves during a call which then fails for good is let go", async (t) => {
+  const { volume, world, want, leave, round } = await setUp(t);
+  want("a");
+  world.failures.set("publish a", new FinalError("no"));
+  world.during = (what) => what === "publish a" && leave("a");
+  assert.deepEqual(await round(), ["stage", "publish a", "unstage", "failed"]);
+  assert.ok(!volume.isGone);
+  assert.deepEqual(await round(), []);
+  assert.ok(volume.isGone);
+});
+
 test("a pod with another label has the volume staged anew", async (t) => {
   const { want, leave, round } = await setUp(t);
   want("a", ["context=a"]);
@@ -75,11 +86,18 @@ async function setUp(t: TestContext) {
     spec: { accessModes: ["ReadWriteMany"] },
     status: { capacity: { storage: "1Ki" } },
   };
-  const world = { nowMs: 0, isRepublished: false, claim, failures: new Map<string, Error>() };
+  const world = {
+    nowMs: 0,
+    isRepublished: false,
+    claim,
+    failures: new Map<string, Error>(),
+    during: (_what: string): unknown => undefined,
+  };
   const diary: string[] = [];
   const note = async (what: string, use?: Use) => {
     await use?.begin();
     diary.push(what);
+    world.during(what);
     const failure = world.failures.get(what);
     world.failures.delete(what);
     if (failure) throw failure;

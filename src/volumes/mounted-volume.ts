@@ -49,10 +49,10 @@ export class MountedVolume {
     this.record = record;
   }
 
-  /** Nothing of it is left, and nobody wants it. */
+  /** Nothing of it is left, and nobody wants it or waits to be rid of it. */
   get isGone(): boolean {
     const { isInUse, mayBeStaged } = this.record;
-    return !this.#hasUsers && !isInUse && !mayBeStaged;
+    return !this.#hasUsers && this.leaving.size === 0 && !isInUse && !mayBeStaged;
   }
 
   get #hasUsers(): boolean {

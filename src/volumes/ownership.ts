@@ -9,6 +9,9 @@ import type { Pinned } from "#files/pinned.ts";
 /** Each level holds a descriptor. No path that the kernel takes has more steps. */
 const depthMax = 2048;
 
+/** For `catch`. An NFS server that squashes root, or a file system without owners, keeps no pod from starting: so upstream. */
+export const unlessRefused = ignoring("EPERM", "EACCES", "EROFS", "EINVAL", "ENOTSUP", "ENOSYS", "EDQUOT");
+
 /** Everything becomes the group's, readable and writable by it, and new files inherit the group. */
 export async function giveToGroup(volume: Pinned, group: number, changePolicy = "Always"): Promise<void> {
   if (changePolicy === "OnRootMismatch" && belongsTo(volume, group)) return;
@@ -25,8 +28,8 @@ export async function giveToGroup(volume: Pinned, group: number, changePolicy = 
       if (entry) await give(entry, depth + 1);
     }
     // A directory after its contents: a root that is right then says that no walk was cut short.
-    await chown(file.path, -1, group);
-    await chmod(file.path, (stats.mode & 0o7777) | groupBits(file));
+    await chown(file.path, -1, group).catch(unlessRefused);
+    await chmod(file.path, (stats.mode & 0o7777) | groupBits(file)).catch(unlessRefused);
   }
 }
 

@@ -34,7 +34,7 @@ export async function detachVolumes(layout: VolumeLayout): Promise<void> {
   }
 }
 
-/** Of plugins that were killed, and the directories that they alone filled. */
+/** Of plugins that were killed, and the directories that are then empty. */
 export async function removePluginSockets(layout: VolumeLayout): Promise<void> {
   const { kubeletDir } = layout;
   const entries = async (path: string) =>
@@ -47,8 +47,8 @@ export async function removePluginSockets(layout: VolumeLayout): Promise<void> {
     for (const entry of await entries(directory))
       if (entry.isSocket() && (await isDead(join(directory, entry.name))))
         await rm(join(directory, entry.name));
-    await layout.prune(directory);
   }
+  await layout.pruneLasting();
 }
 
 /** A kubelet on the same machine may have plugins of its own. */

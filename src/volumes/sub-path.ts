@@ -8,6 +8,7 @@ import { dirname } from "node:path";
 import { Pinned, fileError, ignoring, stepsOf } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 import { bindMount, unmountBelow } from "./mounts.ts";
+import { unlessRefused } from "./ownership.ts";
 
 /** Mounts what was found of a sub-path at `target`. */
 export async function bindSubPath(source: Pinned, target: string, isBidirectional: boolean): Promise<void> {
@@ -52,6 +53,6 @@ export async function findDirectoryInside(volume: string, path: string): Promise
 async function makeLikeParent(parent: Pinned, name: string): Promise<Pinned> {
   const { mode, uid, gid } = parent.stats;
   await using made = await parent.ensureDirectory(name, mode & 0o7777);
-  await chown(made.path, uid, gid);
+  await chown(made.path, uid, gid).catch(unlessRefused);
   return await Pinned.trusted(made.path);
 }

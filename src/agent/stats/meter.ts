@@ -68,6 +68,13 @@ export class AgentMeter {
       this.#series.mounts(labels).observe(seconds());
     };
   }
+
+  /** Call what it returns with gRPC's name for the outcome. */
+  csiCall(driver: string, method: string): (code: string) => void {
+    const seconds = stopwatch(this.#clock);
+    const labels = { driver_name: driver, method_name: method, migrated: "false" };
+    return (code) => this.#series.csiCalls({ ...labels, grpc_status_code: code }).observe(seconds());
+  }
 }
 
 function declare(metrics: Metrics) {
@@ -85,5 +92,6 @@ function declare(metrics: Metrics) {
     collectedImages: metrics.counter("kubelet_image_garbage_collected_total", "Unused images removed."),
     cgroups: time("cgroup_manager_duration", "Work on pods' cgroups."),
     mounts: metrics.histogram("storage_operation_duration_seconds", "Making volumes.", storageBounds),
+    csiCalls: metrics.histogram("csi_operations_seconds", "Waits for CSI drivers.", storageBounds),
   };
 }

@@ -4,13 +4,13 @@
  * Secrets and tokens into running pods.
  */
 import { createHash } from "node:crypto";
-import { chmod, mkdir, readdir, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { chmod, chown, mkdir, readdir, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { PodVolume } from "#volumes/node-volumes.ts";
 import type { PluginVolumes } from "#volumes/on-demand.ts";
 import { needsPlugin } from "#volumes/pod-volumes.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
-import { Pinned, ignoring } from "#files/pinned.ts";
+import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 import { pageBytesOf } from "../hardware/huge-pages.ts";
 import type { AgentPaths } from "../paths.ts";
@@ -26,7 +26,6 @@ import { writeFilesAtomically } from "./atomic-writer.ts";
 import { ensureHostPath } from "#volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
 import { isMountPoint, mount, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
-import { giveToGroup } from "#volumes/ownership.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
 
@@ -168,20 +167,26 @@ export class VolumeManager {
 
   async #emptyDir(pod: Pod, volume: Volume): Promise<string> {
     const directory = this.#options.paths.volume(pod.metadata.uid ?? "", "empty-dir", volume.name);
-    const isMade = (await mkdir(directory, { recursive: true })) !== undefined;
+    // Mode 0 says that it is not finished, also to the next agent.
+    await mkdir(dirname(directory), { recursive: true });
+    await mkdir(directory, 0).catch(ignoring("EEXIST"));
     // After a reboot the directory is there, but its tmpfs is not.
     const { medium = "", sizeLimit } = volume.emptyDir ?? {};
     const needsMount = /^(Memory$|HugePages)/.test(medium) && !(await isMountPoint(directory));
-    if (needsMount && medium === "Memory") await mountTmpfs(directory, quantityBytes(sizeLimit), "0777");
+    if (needsMount && medium === "Memory") await mountTmpfs(directory, quantityBytes(sizeLimit), "0");
     else if (needsMount)
-      await mount(["-t", "hugetlbfs", "-o", `pagesize=${pageBytesOf(pod, medium)}`, "nodev", directory]);
-    if (!isMade && !needsMount) return directory;
-    await chmod(directory, 0o777);
+      await mount([
+        "-t",
+        "hugetlbfs",
+        "-o",
+        `mode=0,pagesize=${pageBytesOf(pod, medium)}`,
+        "nodev",
+        directory,
+      ]);
+    if (((await stat(directory)).mode & 0o777) !== 0) return directory;
     const group = pod.spec.securityContext?.fsGroup;
-    if (group !== undefined) {
-      await using empty = await Pinned.trusted(directory);
-      await giveToGroup(empty, group);
-    }
+    if (group !== undefined) await chown(directory, -1, group);
+    await chmod(directory, group === undefined ? 0o777 : 0o2777);
     return directory;
   }
 

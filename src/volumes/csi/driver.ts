@@ -19,6 +19,8 @@ export interface NodeInfo {
   topology: Record<string, string>;
 }
 
+type Meter = (method: string) => (code: string) => void;
+
 /** Upstream's. */
 const limitMs = 120_000;
 /** After these the driver may still be at work. */
@@ -27,10 +29,12 @@ const uncertainCodes = ["Canceled", "DeadlineExceeded", "Unavailable", "Resource
 export class Driver {
   readonly #endpoint: string;
   readonly #signal: AbortSignal;
+  readonly #meter: Meter;
 
-  constructor(endpoint: string, signal: AbortSignal) {
+  constructor(endpoint: string, signal: AbortSignal, meter: Meter) {
     this.#endpoint = endpoint;
     this.#signal = signal;
+    this.#meter = meter;
   }
 
   /** Rejects with FinalError where the driver has given up for certain. Its cause is the call's error. */
@@ -65,6 +69,12 @@ export class Driver {
   }
 
   #ask<T>(method: string, request: object): Promise<T> {
-    return callOnce<T>(nodeService, this.#endpoint, method, request, { limitMs, signal: this.#signal });
+    const end = this.#meter(`/${nodeService.name}/${method}`);
+    const call = callOnce<T>(nodeService, this.#endpoint, method, request, { limitMs, signal: this.#signal });
+    call.then(
+      () => end("OK"),
+      (error: unknown) => end(codeOf(error) ?? "unknown-non-grpc"),
+    );
+    return call;
   }
 }

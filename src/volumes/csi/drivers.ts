@@ -51,7 +51,9 @@ export class CsiDrivers implements PluginHandler {
   }
 
   async register(plugin: Plugin): Promise<void> {
-    const driver = new Driver(plugin.endpoint, this.#signal);
+    const driver = new Driver(plugin.endpoint, this.#signal, (method) =>
+      this.#context.meterCall(plugin.name, method),
+    );
     const entry = { plugin, driver, info: await driver.nodeInfo() };
     this.#registered.push(entry);
     // Volumes can be taken down without the API.
@@ -126,10 +128,11 @@ export class CsiDrivers implements PluginHandler {
     this.#unannounced.add(name);
     const done = this.#announcing.then(async () => {
       this.#signal.throwIfAborted();
-      await announceDriver(client, nodeName, name, this.#newest(name)?.info);
+      // First: the driver may go while this is written.
       this.#unannounced.delete(name);
+      await announceDriver(client, nodeName, name, this.#newest(name)?.info);
     });
-    this.#announcing = done.catch(() => undefined);
+    this.#announcing = done.catch(() => this.#unannounced.add(name));
     return done;
   }
 

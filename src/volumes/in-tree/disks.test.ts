@@ -10,6 +10,7 @@ import { VolumeLayout } from "../layout.ts";
 import type { Use } from "../plugin.ts";
 import { writeRecord } from "../records.ts";
 import { fibreChannel } from "./fibre-channel.ts";
+import { formatAndMount, growFileSystem } from "./file-systems.ts";
 import { iscsi } from "./iscsi.ts";
 import { ScsiDisks } from "./scsi.ts";
 
@@ -84,6 +85,59 @@ test("a disk with several paths is used by its multipath device, and not by a vo
   await assert.rejects(transport.connect({ targetWWNs: ["50aa"], lun: 20 }, use), /no fc disk found/);
 });
 
+test("a disk that the machine has mounted is not taken from it", async (t) => {
+  const { root, disks, plug, put } = await machine(t);
+  await plug("sda", "by-id/scsi-boot");
+  await put("bin/lsblk", "#!/bin/sh\necho; echo /boot");
+  await fibreChannel(disks).disconnect({ wwids: ["boot"] });
+  assert.equal(await readFile(join(root, "sys/block/sda/device/delete"), "utf8"), "");
+});
+
+test("what would be more than a name in iscsiadm's files does not reach it", async (t) => {
+  const { layout, disks, put, diary } = await machine(t);
+  await put("diary", "");
+  const connect = (more: object, given = use) =>
+    iscsi(layout, disks).connect({ targetPortal: "192.0.2.9", iqn, lun: 1, ...more }, given);
+  for (const more of [
+    { targetPortal: "../a" },
+    { portals: ["-a"] },
+    { iqn: `${iqn}/a` },
+    { iscsiInterface: ".." },
+    { initiatorName: `${iqn}\na` },
+  ])
+    await assert.rejects(connect(more), /is no valid name or address/);
+  const twoLines = { ...use, secret: async () => ({ "node.session.auth.password": "a\nb" }) };
+  await assert.rejects(connect({ secretRef: {} }, twoLines), /has a line break/);
+  assert.deepEqual(await diary(), []);
+});
+
+test("a disk is mounted only as what it is, and grown by the tool for that", async (t) => {
+  const { root, put, diary } = await machine(t);
+  const [device, target] = [join(root, "device"), join(root, "target")];
+  const contains = (type: string) => put("bin/blkid", `#!/bin/sh\necho TYPE=${type}`);
+  for (const tool of ["mount", "resize2fs", "xfs_growfs"])
+    await put(`bin/${tool}`, `#!/bin/sh\necho ${tool} "$*" >> ${root}/diary`);
+  const mountAs = (fsType: string) => formatAndMount({ device, target, fsType, options: [], readOnly: true });
+  await contains("ext3");
+  await assert.rejects(mountAs("proc"), {
+    message: 'failed to mount the volume as "proc", it already contains ext3',
+  });
+  await mountAs("ext4");
+  await growFileSystem(device, target);
+  await contains("xfs");
+  await growFileSystem(device, target);
+  assert.deepEqual(await diary(), [
+    `mount -t ext4 -o ro ${device} ${target}`,
+    `resize2fs ${device}`,
+    `xfs_growfs -d ${target}`,
+  ]);
+  await contains("vfat");
+  await assert.rejects(growFileSystem(device, target), {
+    name: "FinalError",
+    message: /vfat is not supported/,
+  });
+});
+
 /** `refused`: a shell's pattern for the commands that fail. */
 async function machine(t: TestContext, refused = "none") {
   const root = await realpath(await mkdtemp(join(tmpdir(), "disks-")));
@@ -101,6 +155,7 @@ async function machine(t: TestContext, refused = "none") {
     "bin/iscsiadm",
     `#!/bin/sh\nshift; echo "$*" | tee -a ${root}/diary; case "$*" in ${refused}) exit 7; esac`,
   );
+  await put("bin/lsblk", "#!/bin/sh\necho");
   return {
     root,
     put,

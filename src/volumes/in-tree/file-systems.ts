@@ -39,6 +39,9 @@ export async function formatAndMount({
     throw new Error(
       `failed to mount the volume as "${type}", it already contains unknown data, probably partitions`,
     );
+  // A type that needs no disk, such as "proc", would be mounted all the same.
+  else if (!type.startsWith(found.replace(/^ext\d$/, "ext")))
+    throw new Error(`failed to mount the volume as "${type}", it already contains ${found}`);
   else if (!readOnly) await check(device);
   await mkdir(target, { recursive: true, mode: 0o750 });
   await mount(["-t", type, "-o", [...options, readOnly ? "ro" : "defaults"].join(","), device, target]);

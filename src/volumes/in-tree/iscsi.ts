@@ -39,6 +39,7 @@ export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<
     uniqueName: iscsiVolumeName,
     async connect(source, use) {
       const secret = source.secretRef ? await use.secret(source.secretRef) : {};
+      requirePlain(source, secret);
       const settings = await iscsiadm("iface", "-I", source.iscsiInterface || "default", "-o", "show");
       await use.begin();
       gone.delete(iscsiVolumeName(source));
@@ -58,6 +59,18 @@ export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<
         await logOut(source, [...recorded.values()]);
       }),
   };
+}
+
+/** iscsiadm names its files after some of these, and writes all of them into lines there. */
+function requirePlain(source: Source, secret: Record<string, string>): void {
+  const { iqn, iscsiInterface = "", initiatorName = "" } = source;
+  const odd = [...portalsOf(source), iqn, iscsiInterface, initiatorName].find((each) =>
+    /^[-.]|[/\s\p{Cc}]/u.test(each),
+  );
+  if (odd !== undefined) throw new Error(`iscsi: ${JSON.stringify(odd)} is no valid name or address`);
+  for (const [key, value] of Object.entries(secret))
+    if (key.includes(".auth.") && /\p{Cc}/u.test(value.trimEnd()))
+      throw new Error(`iscsi: the secret's key "${key}" has a line break or a control character`);
 }
 
 function iscsiadm(mode: string, ...words: string[]): Promise<string> {

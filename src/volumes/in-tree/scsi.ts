@@ -3,7 +3,7 @@ import { readFile, readdir, realpath } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { ignoring } from "#files/pinned.ts";
-import { explained, runTool } from "../tools.ts";
+import { explained, ignoringStatus, runTool } from "../tools.ts";
 
 /** How long udev and multipathd get. */
 const patienceSeconds = 10;
@@ -48,9 +48,15 @@ export class ScsiDisks {
     return hosts.length > 0;
   }
 
-  /** So that the node keeps no device of a disk that is given to another. */
+  /** So that the node keeps no device of a disk that is given to another. One that the machine itself uses stays. */
   async remove(paths: readonly string[]): Promise<void> {
-    const multipath = await this.#multipath(paths);
+    const [device, multipath] = [await this.device(paths), await this.#multipath(paths)];
+    if (device === undefined) return;
+    // Also of its partitions, and of volume groups on it. A disk that has gone meanwhile has none.
+    const mounts = await runTool("lsblk", ["--noheadings", "--output=MOUNTPOINT", device]).catch(
+      ignoringStatus(32),
+    );
+    if (mounts?.trim()) return;
     const all = multipath ? await this.#list("sys/block", multipath, "slaves") : paths;
     if (multipath)
       await runTool("multipath", ["-f", join(this.#root, "dev", multipath)]).catch(
