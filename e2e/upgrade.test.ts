@@ -13,7 +13,7 @@ import { openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { hasKubectl, Kubectl, launcher, must, patienceMs, run, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
-import { bystanders, startBystanders } from "./upgrade/bystanders.ts";
+import { bystanders, startBystanders, startKeeper } from "./upgrade/bystanders.ts";
 import {
   changedPackage,
   checkOut,
@@ -26,6 +26,7 @@ import { Writer } from "./writer.ts";
 
 const skip = skipUnlessRoot || skipUnlessHistory || (!hasKubectl && needs.debianPackages);
 const clusterIP = "jsonpath={.spec.clusterIP}";
+const claimed = "/var/lib/claimed";
 const names = ["n1", "n2", "n3", "n4"];
 
 describe("upgrades", { skip }, () => {
@@ -61,7 +62,8 @@ describe("upgrades", { skip }, () => {
     next = file;
     lab = await openLab();
     kubectl = new Kubectl(kubeconfig);
-    await startBystanders(kubectl);
+    await lab.must("n3", ["mkdir", "-p", `${claimed}/local`]);
+    await Promise.all([startBystanders(kubectl), startKeeper(kubectl, "n3", claimed)]);
     containers = await bystanders(kubectl);
     await kubectl.ok(["create", "configmap", "old", "--from-literal=by=the last release"]);
     oldAddress = await kubectl.ok(["create", "service", "clusterip", "old", "--tcp=80", "-o", clusterIP]);
@@ -154,7 +156,7 @@ describe("upgrades", { skip }, () => {
   });
 
   test("through all of it no container was restarted and no acknowledged write lost", async () => {
-    assert.equal(containers.length, 3);
+    assert.equal(containers.length, 4);
     assert.deepEqual(await bystanders(kubectl), containers);
     assert.ok(
       await writer?.stopAndVerify({
@@ -162,6 +164,15 @@ describe("upgrades", { skip }, () => {
         endpoint: `${lab.host("n2").address}:16443`,
       }),
     );
+  });
+
+  test("the data of claims outlasts the pod that the last release has started", async () => {
+    await kubectl.ok(["delete", "pod", "keeper"]);
+    assert.equal(
+      await lab.must("n3", ["cat", `${claimed}/local/file`, `${claimed}/hostPath/file`]),
+      "kept\nkept\n",
+    );
+    assert.equal(await lab.must("n3", ["ls", "/var/lib/kubelet/pods"]), "");
   });
 
   test("a node that is away is named", async () => {

@@ -10,6 +10,39 @@ export async function startBystanders(kubectl: Kubectl, name = "bystander"): Pro
   await kubectl.ok(["rollout", "status", `daemonset/${name}`, "--timeout=180s"]);
 }
 
+/** A pod on `nodeName` that has the directories "local" and "hostPath" below `directory` by claims of these kinds, and writes a file to each. */
+export async function startKeeper(kubectl: Kubectl, nodeName: string, directory: string): Promise<void> {
+  const nodeAffinity = {
+    required: {
+      nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/os", operator: "Exists" }] }],
+    },
+  };
+  const [size, shared] = [{ storage: "1Mi" }, { accessModes: ["ReadWriteOnce"], storageClassName: "" }];
+  for (const kind of ["local", "hostPath"]) {
+    const metadata = { name: kind.toLowerCase() };
+    const volume = { ...shared, capacity: size, nodeAffinity, [kind]: { path: `${directory}/${kind}` } };
+    const claim = { ...shared, resources: { requests: size }, volumeName: metadata.name };
+    await kubectl.apply({ apiVersion: "v1", kind: "PersistentVolume", metadata, spec: volume });
+    await kubectl.apply({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec: claim });
+  }
+  const names = ["local", "hostpath"];
+  const container = {
+    name: "keeper",
+    image: demoImage,
+    command: ["sh", "-c", "trap exit TERM; echo kept | tee -a /local/file /hostpath/file; sleep 3600 & wait"],
+    volumeMounts: names.map((name) => ({ name, mountPath: `/${name}` })),
+  };
+  const volumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  const metadata = { name: "keeper", labels: { app: "bystander" } };
+  await kubectl.apply({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata,
+    spec: { nodeName, containers: [container], volumes },
+  });
+  await kubectl.ok(["wait", "--for=condition=Ready", "pod/keeper", "--timeout=180s"]);
+}
+
 /** The ids of their containers. */
 export async function bystanders(kubectl: Kubectl): Promise<string[]> {
   const ids = "jsonpath={.items[*].status.containerStatuses[*].containerID}";
