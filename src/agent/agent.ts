@@ -1,118 +1,43 @@
 /**
  * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
-import { keptFileName, LiveSettings } from "#agentconfig/settings.ts";
-import type { GivenSettings } from "#agentconfig/settings.ts";
-import { Metrics } from "#base/metrics.ts";
+import { keptFileName } from "#agentconfig/settings.ts";
 import { kubernetesVersion } from "#base/version.ts";
-import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock, Logger, Random } from "#base/ports.ts";
-import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
-import { systemClock, systemRandom } from "#client/system-clock.ts";
-import type { Client, Informer } from "#client/types.ts";
-import { familyOf } from "#kinds/ip-families.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Informer } from "#client/types.ts";
 import { PluginRegistry } from "#plugins/registry.ts";
-import type { VolumeContext } from "#volumes/context.ts";
-import { VolumeLayout } from "#volumes/layout.ts";
-import { PluginVolumes } from "#volumes/on-demand.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
-import { Cgroups } from "./cgroups.ts";
 import type { AgentContext } from "./context.ts";
 import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
-import { RuntimeCache } from "./cri/runtime-cache.ts";
-import { RuntimeClient } from "./cri/runtime-client.ts";
-import type { NodeFencing } from "./fencing/node-fencing.ts";
-import { NodeHardware } from "./hardware/node-hardware.ts";
-import { readHostDns } from "./host-dns.ts";
-import { ImageSharing } from "./image-sharing/sharing.ts";
+import type { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine, readMemory } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
-import type { RegistrationOptions } from "./node/registration.ts";
 import { Registration } from "./node/registration.ts";
 import { readNodeStatus } from "./node/status-reader.ts";
 import { AgentPaths } from "./paths.ts";
 import type { Claim } from "./plan/admission.ts";
 import { allocatableOf, requireRoom } from "./plan/allocatable.ts";
 import { isNodeReady, wellKnownLabels } from "./plan/node-status.ts";
-import { Admission } from "./pod/admission.ts";
-import { recordContainerEvent } from "./pod/events.ts";
 import { stopWithin } from "./pod/fencing.ts";
 import { PodWorkers } from "./pod/workers.ts";
 import { PodsKnown } from "./pods-known.ts";
-import { ProbeManager } from "./probes/probe-manager.ts";
-import { nodePuller } from "./pulls/node-puller.ts";
-import type { PullOptions } from "./pulls/node-puller.ts";
-import { References } from "./references.ts";
 import { nodeEvents } from "./plan/node-events.ts";
 import type { NodeEvent } from "./plan/node-events.ts";
-import { Semaphore } from "./semaphore.ts";
 import { followStaticPods } from "./static/when-needed.ts";
 import { Shutdown } from "./shutdown/shutdown.ts";
-import type { ShutdownOptions } from "./shutdown/shutdown.ts";
 import { startAgentServer } from "./stream/server.ts";
-import type { AgentServer, ServingOptions } from "./stream/server.ts";
-import { AgentMeter } from "./stats/meter.ts";
+import type { AgentServer } from "./stream/server.ts";
 import { StorageReader } from "./stats/storage.ts";
-import { Tokens } from "./tokens.ts";
-import { nodes, pods, services } from "./types.ts";
+import { pods, services } from "./types.ts";
 import type { Pod, Service } from "./types.ts";
 import { Upkeep } from "./upkeep/upkeep.ts";
-import { VolumeManager } from "./volumes/volume-manager.ts";
-import type { SharingOptions } from "./image-sharing/context.ts";
-
-export interface AgentOptions extends PullOptions {
-  client: Client;
-  nodeName: string;
-  /** The node's addresses, the main one first. */
-  nodeIPs: readonly string[];
-  /** containerd's socket, which serves CRI. */
-  containerdSocket: string;
-  lookForRuntimes?: AgentContext["lookForRuntimes"];
-  /** The agent's own directory; pods' files are below it. */
-  dataDir: string;
-  /** What plugins know as /var/lib/kubelet. Default: `dataDir`. */
-  kubeletDir?: string;
-  volumePlugins?: VolumeContext["morePlugins"];
-  logger: Logger;
-  clock?: Clock;
-  random?: Random;
-  /** Where it counts its work. */
-  metrics?: Metrics;
-  /** The agent's own directory for pods' logs, or for links to them. */
-  logDir: string;
-  /** The machine's /var/log, where collectors look for pods' logs. Undefined: they stay in `logDir`. */
-  nodeLogDir?: string;
-  /** The cgroup above all pods. Default "/kubepods". */
-  cgroupParent?: string;
-  /** The listener for logs, exec and the like. Undefined: none (then the API can't reach pods' logs). */
-  serving?: ServingOptions;
-  /** Undefined: the node takes no part in sharing imported images. */
-  imageSharing?: SharingOptions;
-  /** Addresses of the cluster's DNS servers. */
-  clusterDns: readonly string[];
-  onSandbox?: AgentContext["onSandbox"];
-  clusterDomain: string;
-  staticLabels?: Readonly<Record<string, string>>;
-  initialMarks?: RegistrationOptions["initialMarks"];
-  /** What holds in place of the defaults. */
-  settings?: GivenSettings;
-  /** A KubeletConfiguration, which is followed. */
-  settingsFile?: string | undefined;
-  version?: string;
-  leaseDurationSeconds: number;
-  leaseRenewMs: number;
-  /** Undefined: this node never promises anything. */
-  fencing?: NodeFencing;
-  shutdown?: ShutdownOptions;
-  statusIntervalMs?: number;
-  /** How often the node looks for shortages. Default 10 s. */
-  upkeepIntervalMs?: number;
-}
+import type { AgentOptions } from "./options.ts";
+import { composeContext } from "./compose-context.ts";
 
 export interface Agent {
   /** The node is registered and was Ready at its last look. */
@@ -171,14 +96,7 @@ class NodeAgent implements Agent {
   constructor(options: AgentOptions, paths: AgentPaths, machine: Machine) {
     this.#options = options;
     this.#machine = machine;
-    const { client, logger } = options;
-    const clock = options.clock ?? systemClock;
-    const settings = new LiveSettings(options.settings);
-    const meter = new AgentMeter(options.metrics ?? new Metrics(), clock);
-    const runtime = new RuntimeClient(options.containerdSocket, meter);
-    const references = new References(client, clock, logger);
-    const tokens = new Tokens(client, clock);
-    const node = () => this.#nodeFacts();
+    const { client, logger, clock = systemClock } = options;
     this.#pods = createInformer<Pod>({
       client,
       resource: pods,
@@ -187,107 +105,17 @@ class NodeAgent implements Agent {
       logger,
     });
     this.#services = createInformer<Service>({ client, resource: services, clock, logger });
-    const recorder = createEventRecorder({
-      client,
-      clock,
-      logger,
-      component: "kubelet",
-      host: options.nodeName,
+    const { context, imageSharing } = composeContext(options, paths, machine, {
+      services: this.#services,
+      workers: () => this.#workers,
+      registration: () => this.#registration,
+      upkeep: () => this.#upkeep,
+      onClaims: (claims) => this.#weigh(claims),
     });
-    const onImage = (name: string) => {
-      this.#context.images.arrived(name);
-      this.#workers.imageArrived(name);
-    };
-    this.#imageSharing =
-      options.imageSharing &&
-      new ImageSharing({ ...options.imageSharing, client, clock, logger, runtime, onImage });
-    const plugins = new PluginVolumes({
-      client,
-      clock,
-      logger,
-      recorder,
-      nodeName: options.nodeName,
-      layout: new VolumeLayout(paths.kubeletDir, paths.dataDir),
-      hasSeLinux: existsSync("/sys/fs/selinux/enforce"),
-      morePlugins: options.volumePlugins,
-      token: (pod, request) => tokens.withExpiry(pod, request),
-      meter: (operation, plugin) => meter.volumeMount(plugin, operation),
-      meterCall: (driver, method) => meter.csiCall(driver, method),
-      onMounted: (uid) => this.#workers.get(uid)?.poke(),
-      onRefusal: (uid, failure) => this.#workers.get(uid)?.reject(failure),
-    });
-    const hardware = new NodeHardware({
-      context: () => this.#context,
-      nodeName: options.nodeName,
-      machine,
-      pods: () => this.#workers.runningPods(),
-      onAmounts: () => this.#registration.hurry(),
-      onHealth: (uid) => this.#workers.get(uid)?.report(),
-      onDriver: () => this.#workers.pokeAll(),
-    });
-    this.#context = {
-      client,
-      clock,
-      logger,
-      recorder,
-      settings,
-      meter,
-      runtime,
-      lookForRuntimes: options.lookForRuntimes,
-      cache: new RuntimeCache(runtime, paths, clock, logger, meter, familyOf(options.nodeIPs[0] ?? "")),
-      hardware,
-      hugePages: machine.hugePages,
-      admission: new Admission({
-        clock,
-        hardware,
-        hasAppArmor: machine.hasAppArmor,
-        get allocatable() {
-          const { milliCpu, memoryBytes } = allocatableOf(machine, settings.current);
-          return { cpu: milliCpu, memory: memoryBytes };
-        },
-        offers: () => ({
-          hasGroupsPolicy: runtime.abilities.features?.supplementalGroupsPolicy === true,
-          unsafeSysctls: settings.current.allowedUnsafeSysctls,
-        }),
-        pressures: () => this.#upkeep.pressures,
-        knownNode: () => this.#registration.node,
-        readNode: () => client.get(nodes, undefined, options.nodeName),
-        ownNode: () => this.#registration.asItWouldBe(),
-        preempt: (uid) => this.#workers.get(uid)?.preempt(),
-        onChange: (claims) => this.#weigh(claims),
-      }),
-      images: nodePuller({ client, clock, paths, runtime, settings, tokens }, this.#imageSharing, options),
-      onImageUse: (id) => this.#upkeep.images.use(id),
-      swapLimitBytes: (pod, container) => this.#upkeep.swapLimitBytes(pod, container),
-      fencing: options.fencing,
-      probes: new ProbeManager({
-        runtime,
-        clock,
-        random: options.random ?? systemRandom,
-        onVerdict: (uid) => this.#workers.get(uid)?.probed(),
-        onWarning: (pod, name, reason, message) =>
-          recordContainerEvent(this.#context, pod, name, { type: "Warning", reason, message }),
-      }),
-      volumes: new VolumeManager({ plugins, runtime, paths, references, tokens, node, meter }),
-      references,
-      tokens,
-      cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
-      paths,
-      onSandbox: options.onSandbox,
-      get clusterDns() {
-        const { clusterDNS = [] } = settings.current;
-        return {
-          servers: clusterDNS.length > 0 ? clusterDNS : options.clusterDns,
-          domain: options.clusterDomain,
-        };
-      },
-      hostDns: () => readHostDns(settings.current.resolvConf),
-      node,
-      memoryCapacityBytes: machine.memoryBytes,
-      services: () => this.#services.list(),
-      servicesSynced: () => this.#services.synced,
-      startLimit: new Semaphore(4),
-    };
+    const { settings, hardware } = context;
+    const { plugins } = context.volumes;
+    this.#context = context;
+    this.#imageSharing = imageSharing;
     this.#workers = new PodWorkers(this.#context);
     this.#plugins = new PluginRegistry({
       directory: join(paths.kubeletDir, "plugins_registry"),
@@ -475,7 +303,7 @@ class NodeAgent implements Agent {
     const { cgroups, logger } = this.#context;
     if (this.#closed) return;
     this.#claims = claims;
-    this.#weighing = cgroups.weigh(this.#nodeFacts().allocatable.cpu, claims).catch((error: unknown) => {
+    this.#weighing = cgroups.weigh(this.#context.node().allocatable.cpu, claims).catch((error: unknown) => {
       logger.warn("the CPU weights of the QoS classes could not be set", { error: String(error) });
     });
   }
@@ -484,19 +312,6 @@ class NodeAgent implements Agent {
   #tell({ type, reason, message }: NodeEvent): void {
     const { nodeName: name } = this.#options;
     this.#context.recorder.event({ apiVersion: "v1", kind: "Node", name, uid: name }, type, reason, message);
-  }
-
-  #nodeFacts() {
-    const { nodeName, nodeIPs } = this.#options;
-    const { milliCpu, memoryBytes, ephemeralBytes } = allocatableOf(
-      this.#machine,
-      this.#context.settings.current,
-    );
-    return {
-      nodeName,
-      hostIps: nodeIPs,
-      allocatable: { cpu: milliCpu / 1000, memory: memoryBytes, "ephemeral-storage": ephemeralBytes },
-    };
   }
 
   async #status(old: NodeStatus | undefined): Promise<NodeStatus> {
