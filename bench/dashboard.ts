@@ -177,10 +177,9 @@ async function changeMs({ page }: Visitor, round: number): Promise<number> {
 }
 
 async function scrollFrames(visitor: Visitor): Promise<number[]> {
+  await visitor.page.getByRole("combobox", { name: "Namespace" }).selectOption("default");
   await visitor.go("list/configmaps");
-  await visitor.page.waitForFunction(
-    `Number(document.querySelector("table")?.ariaRowCount) > ${size.listed}`,
-  );
+  await visitor.page.locator(`table[aria-rowcount="${size.listed + 1}"]`).waitFor();
   return visitor.page.evaluate(`(async () => {
     const [table, frames] = [document.querySelector(".table"), []];
     for (let last = await new Promise(requestAnimationFrame); frames.length < 200;) {
