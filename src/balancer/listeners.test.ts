@@ -26,6 +26,8 @@ test("a port is a program's where it waits at any address or at the node's", () 
     `00000000000000000000000001000000:0143 ${none}:0000 07`,
   );
   assert.deepEqual(listenersIn(udp, "UDP", ["2001:db8::7"]), ["123/UDP", "53/UDP"]);
+  const mapped = table(`0000000000000000FFFF0000070200C0:1F90 ${none}:0000 0A`);
+  assert.deepEqual(listenersIn(mapped, "TCP", ["192.0.2.7"]), ["8080/TCP"]);
 });
 
 test("a port stays a program's for a while after it has ended, also across a restart of the node", async () => {

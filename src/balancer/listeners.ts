@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 
+import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { portName } from "#kinds/core/load-balancing.ts";
 import { addressText } from "#network/kernel/addresses.ts";
 
@@ -42,7 +43,8 @@ async function readListeners(addresses: readonly string[]): Promise<string[]> {
 export function listenersIn(table: string, protocol: "TCP" | "UDP", addresses: readonly string[]): string[] {
   const waiting = new RegExp(`^ *\\d+: (\\w+):(\\w{4}) \\S+ ${waitingStates[protocol]} `, "gm");
   return [...table.matchAll(waiting)].flatMap(([, words, port]) => {
-    const address = addressText(Buffer.from(words!, "hex").swap32());
+    // Java, for one, listens at an IPv4 address as ::ffff:192.0.2.7.
+    const address = canonicalAddress(addressText(Buffer.from(words!, "hex").swap32()));
     const isReached = ["0.0.0.0", "::", ...addresses].includes(address);
     return isReached ? portName({ port: Number.parseInt(port!, 16), protocol }) : [];
   });

@@ -12,11 +12,15 @@ const probing = { rounds: 3, waitMs: 100, addressesAtOnce: 128 };
 const answersPerTake = 4096;
 /** IPV6_MULTICAST_HOPS of IPPROTO_IPV6: neighbours believe only what no router can have passed on. */
 const hopLimit = { level: 41, option: 18, value: Buffer.from(Int32Array.of(255).buffer) };
+/** SO_BINDTOIFINDEX: the sender of an advertisement does not say by which device it came. */
+const bindToDevice = 62;
 
 export class Neighbours implements Disposable {
   readonly #clock: Clock;
   /** Opened on first use: a machine may lack IPv6. */
-  readonly #sockets = new Map<"arp" | "icmp6", KernelSocket>();
+  #arp: KernelSocket | undefined;
+  /** By the index of their link. */
+  readonly #icmp6 = new Map<number, KernelSocket>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,7 +33,10 @@ export class Neighbours implements Disposable {
     else for (const packet of packets.arpAnnouncements(owner)) this.#broadcast(link, packet);
   }
 
-  /** All who answer. Addresses that are on none of the links are not asked for. One question at a time. */
+  /**
+   * All who answer on an address's own link: what pods or another network say of it does not count. Addresses that are on
+   * none of the links are not asked for. One question at a time.
+   */
   async ask(links: readonly Link[], addresses: readonly string[]): Promise<Owner[]> {
     const owners = new Map<string, Owner>();
     const asked = addresses.filter((address) => linkOf(links, address) !== undefined);
@@ -40,16 +47,18 @@ export class Neighbours implements Disposable {
       for (let round = 0; round < probing.rounds; round++) {
         for (const address of some) this.#probe(linkOf(links, address)!, address);
         await new Promise<void>((resolve) => this.#clock.setTimer(probing.waitMs, resolve));
-        for (const owner of this.#takeAnswers())
-          if (some.includes(owner.address)) owners.set(`${owner.address} ${owner.mac}`, owner);
+        for (const [index, owner] of this.#takeAnswers())
+          if (owner && some.includes(owner.address) && index === linkOf(links, owner.address)!.index)
+            owners.set(`${owner.address} ${owner.mac}`, owner);
       }
     }
     return [...owners.values()];
   }
 
   [Symbol.dispose](): void {
-    for (const socket of this.#sockets.values()) socket[Symbol.dispose]();
-    this.#sockets.clear();
+    for (const socket of [this.#arp, ...this.#icmp6.values()]) socket?.[Symbol.dispose]();
+    this.#arp = undefined;
+    this.#icmp6.clear();
   }
 
   #probe(link: Link, address: string): void {
@@ -57,13 +66,17 @@ export class Neighbours implements Disposable {
     this.#multicast(link, packets.neighbourSolicitation(link.mac, address), packets.solicitedGroup(address));
   }
 
-  #takeAnswers(): Owner[] {
-    const owners: (Owner | undefined)[] = [];
+  /** Each with the index of the device that it came by. */
+  #takeAnswers(): [number, Owner | undefined][] {
+    const answers: [number, Owner | undefined][] = [];
     const [packet, sender] = [Buffer.from(new ArrayBuffer(32)), Buffer.from(new ArrayBuffer(28))];
-    for (const [kind, socket] of this.#sockets)
+    const drain = (socket: KernelSocket, read: () => (typeof answers)[0]): void => {
       for (let taken = 0; taken < answersPerTake && socket.take(packet.fill(0), sender); taken++)
-        owners.push(kind === "arp" ? packets.arpSender(packet) : packets.advertisedOwner(packet));
-    return owners.filter((owner) => owner !== undefined);
+        answers.push(read());
+    };
+    if (this.#arp) drain(this.#arp, () => [sender.readUInt32LE(4), packets.arpSender(packet)]);
+    for (const [index, socket] of this.#icmp6) drain(socket, () => [index, packets.advertisedOwner(packet)]);
+    return answers;
   }
 
   #broadcast({ index }: Link, packet: Buffer): void {
@@ -72,7 +85,7 @@ export class Neighbours implements Disposable {
     to.set([17, 0, 0x08, 0x06]);
     to.writeUInt32LE(index, 4);
     to[11] = 6;
-    this.#socket("arp").offer(packet, to);
+    (this.#arp ??= new KernelSocket("arp")).offer(packet, to);
   }
 
   #multicast({ index }: Link, packet: Buffer, group: Buffer): void {
@@ -81,14 +94,15 @@ export class Neighbours implements Disposable {
     to.writeUInt16LE(10);
     to.set(group, 8);
     to.writeUInt32LE(index, 24);
-    this.#socket("icmp6").offer(packet, to);
+    this.#icmp6On(index).offer(packet, to);
   }
 
-  #socket(kind: "arp" | "icmp6"): KernelSocket {
-    let socket = this.#sockets.get(kind);
+  #icmp6On(index: number): KernelSocket {
+    let socket = this.#icmp6.get(index);
     if (socket === undefined) {
-      this.#sockets.set(kind, (socket = new KernelSocket(kind)));
-      if (kind === "icmp6") socket.setOption(hopLimit.option, hopLimit.value, hopLimit.level);
+      this.#icmp6.set(index, (socket = new KernelSocket("icmp6")));
+      socket.setOption(hopLimit.option, hopLimit.value, hopLimit.level);
+      socket.setOption(bindToDevice, Buffer.from(Int32Array.of(index).buffer));
     }
     return socket;
   }
