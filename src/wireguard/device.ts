@@ -27,7 +27,11 @@ export async function missingPackages(): Promise<string[]> {
 
 /** Makes the device where it is missing. */
 export async function readDevice(): Promise<DeviceState> {
-  const dump = () => runCommand(findProgram("wg") ?? "wg", ["show", tunnel.device, "dump"]);
+  const dump = () =>
+    runCommand(findProgram("wg") ?? "wg", ["show", tunnel.device, "dump"]).catch(({ cause }: Error) => {
+      // The error itself may quote the output, which begins with the private key.
+      throw cause as Error;
+    });
   return parseDump(await dump().catch(() => makeDevice().then(dump)));
 }
 

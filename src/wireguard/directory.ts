@@ -33,7 +33,16 @@ export interface Entry extends Report {
 export const emptyDirectory: Directory = { version: 0, nodes: [] };
 
 const missesMax = 1000;
-const unroutable = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/8", "ff00::/8"];
+/** The link-local ones are those of each machine's own routers, and of its cloud's services. */
+const unroutable = [
+  "0.0.0.0/8",
+  "127.0.0.0/8",
+  "169.254.0.0/16",
+  "224.0.0.0/3",
+  "::/8",
+  "fe80::/10",
+  "ff00::/8",
+];
 
 export function entryOf(directory: Directory, name: string): Entry | undefined {
   return directory.nodes.find((each) => each.name === name);

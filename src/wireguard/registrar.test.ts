@@ -34,6 +34,8 @@ test("only an admitted node is entered, and not with another's address or key, o
     registrar.report("b", { ...report, addresses: ["10.42.1.5"] }),
     /it is in 10.42.0.0\/16/,
   );
+  for (const address of ["169.254.7.7", "fe80::7"])
+    await assert.rejects(registrar.report("b", { ...report, addresses: [address] }), /can't be a node's/);
   assert.deepEqual(new KnownDirectory(dir, quiet).directory.nodes[0], {
     name: "a",
     role: "worker",
