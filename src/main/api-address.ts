@@ -2,9 +2,7 @@
  * Has a control-plane node follow where the API is served: the other nodes, for its kubeconfig, and the one address,
  * which it bears in its turn once its certificate names it.
  */
-import { isIP } from "node:net";
 import type { ApiBearer } from "#balancer/api-bearer.ts";
-import { apiAddressKey } from "#base/api-address.ts";
 import { splitHostPort } from "#base/host-port.ts";
 import { equalJson } from "#base/json.ts";
 import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
@@ -15,6 +13,7 @@ import { systemClock as clock } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
 import { readApiServers, writeApiServers } from "#cluster/api-servers.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
+import { apiAddressIn } from "#kinds/core/load-balancing.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { ReplicaHandle, ReplicaStatus } from "#replica/types.ts";
 import type { Running } from "./serve.ts";
@@ -47,8 +46,7 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
     { name: "following the API's addresses", clock, logger, gatherMs: 0, resyncMs: 86_400_000 },
     async () => {
       if (status === undefined) return;
-      const set = settings.list()[0]?.data?.[apiAddressKey] ?? "";
-      const address = settings.synced ? (isIP(set) === 0 ? undefined : set) : applied.address;
+      const address = settings.synced ? apiAddressIn(settings.list()[0]?.data) : applied.address;
       const serving = status.members.filter(({ apiAddress }) => apiAddress !== "");
       const nodes = Object.fromEntries(serving.map(({ name, apiAddress }) => [name, apiAddress]));
       const wanted = { ...(address !== undefined && { address }), nodes };

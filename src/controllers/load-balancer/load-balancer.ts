@@ -2,7 +2,6 @@
  * Gives Services of type LoadBalancer their addresses, while the add-on is enabled. Addresses and ports are the whole
  * cluster's, so there is one key for all Services. Their status is the only record of who has what.
  */
-import { apiAddressKey } from "#base/api-address.ts";
 import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import * as balancing from "#kinds/core/load-balancing.ts";
 import { parseRanges } from "#kinds/ip-ranges.ts";
@@ -88,7 +87,7 @@ function grantAll(view: View, requests: Request[], others: Service[]): Map<Reque
   }
   const reserved = new Map(
     others.flatMap((other) => addressesIn(other).map((address) => [address, `Service ${keyOf(other)}`])),
-  ).set(settings[apiAddressKey] ?? "", "the API");
+  ).set(balancing.apiAddressIn(settings) ?? "", "the API");
   return grantPoolAddresses(requests, { pool, nodes: bearers, reserved });
 }
 

@@ -34,3 +34,12 @@ test("whatever a node writes in place of an offer harms nobody", () => {
     foreignAddresses: [],
   });
 });
+
+test("the API's address has one spelling, and what is no address reaches no certificate", () => {
+  assert.deepEqual(
+    ["2001:DB8:0::7", "192.0.2.7", "fe80::7%eth0", ""].map((apiAddress) =>
+      balancing.apiAddressIn({ apiAddress }),
+    ),
+    ["2001:db8::7", "192.0.2.7", undefined, undefined],
+  );
+});

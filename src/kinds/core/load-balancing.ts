@@ -3,8 +3,10 @@
  * with a condition, and nodes act on these alone; each node answers by an annotation with what it can offer.
  */
 import type { Service } from "kubernetes-types/core/v1.d.ts";
+import { apiAddressKey } from "#base/api-address.ts";
 import { isObject } from "#base/json.ts";
 import { familyOf } from "../ip-families.ts";
+import { formatIp, parseIp } from "../ip.ts";
 import type { KubeObject } from "../object.ts";
 
 export const balancerAddonName = "loadbalancer";
@@ -36,6 +38,12 @@ export function balancerReasonOf({ status }: Pick<Service, "status">): BalancerR
   return status?.conditions?.find(({ type }) => type === balancerCondition)?.reason as
     | BalancerReason
     | undefined;
+}
+
+/** In its usual spelling, also where the cluster's settings were edited by hand. Undefined for what is no address. */
+export function apiAddressIn(settings: Readonly<Record<string, string>> = {}): string | undefined {
+  const ip = parseIp(settings[apiAddressKey] ?? "");
+  return ip && formatIp(ip);
 }
 
 export function portName({ port, protocol = "TCP" }: { port: number; protocol?: string }): string {
