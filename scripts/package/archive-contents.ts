@@ -43,6 +43,7 @@ export const contents: Record<string, Content> = {
     license: "GPL-2.0-only",
     fallback: ["usr/bin/flock", "usr/bin/nsenter", "usr/bin/setpriv", "usr/bin/unshare"],
   },
+  "wireguard-tools": { license: "GPL-2.0-only", fallback: ["usr/bin/wg"] },
   findutils: { license: "GPL-3.0-or-later", fallback: ["usr/bin/find"] },
   hostname: { license: "GPL-2.0-only", fallback: ["bin/hostname"] },
 
