@@ -46,3 +46,13 @@ test("servers that can't be read stay as they were, and go with their key", () =
   assert.deepEqual(after({ stubDomains: "{", upstreamNameservers: "2001:db8::1" }), before);
   assert.deepEqual(after({}), noSettings);
 });
+
+test("a ConfigMap full of names at one address does not hold the node up, and a repeated line counts once", () => {
+  const names = Array.from({ length: 60_000 }, (_, number) => `a${number}.example`);
+  const hosts = [...names, names[0]].map((name) => `0.0.0.0 ${name}`).join("\n");
+  const before = process.threadCpuUsage();
+  const { settings } = readSettings({ hosts }, noSettings, "cluster.local");
+  assert.ok(process.threadCpuUsage(before).user < 3_000_000);
+  assert.equal(settings.hosts.namesOf.get("0.0.0.0")?.length, names.length);
+  assert.deepEqual(settings.hosts.addressesOf.get("a0.example"), ["0.0.0.0"]);
+});

@@ -103,9 +103,11 @@ function readHosts(text: string, complain: Complain): Hosts {
   const hosts = { addressesOf: new Map<string, string[]>(), namesOf: new Map<string, string[]>() };
   const add = (map: Map<string, string[]>, key: string, value: string): void => {
     const values = map.get(key) ?? [];
-    if (!values.includes(value)) values.push(value);
+    values.push(value);
     map.set(key, values);
   };
+  // A list of blocked names has tens of thousands at one address.
+  const pairs = new Set<string>();
   for (const [index, line] of text.split("\n").entries()) {
     const [address = "", ...written] = line.replace(/#.*/, "").trim().split(/\s+/);
     if (address === "") continue;
@@ -114,9 +116,12 @@ function readHosts(text: string, complain: Complain): Hosts {
       complain(`line ${index + 1} is not an IP address followed by names`);
       continue;
     }
+    const ip = canonicalAddress(address);
     for (const name of names) {
-      add(hosts.addressesOf, name, canonicalAddress(address));
-      add(hosts.namesOf, canonicalAddress(address), name);
+      if (pairs.has(`${ip} ${name}`)) continue;
+      pairs.add(`${ip} ${name}`);
+      add(hosts.addressesOf, name, ip);
+      add(hosts.namesOf, ip, name);
     }
   }
   return hosts;

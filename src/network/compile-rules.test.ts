@@ -104,8 +104,8 @@ test("another affinity timeout makes new sets", () => {
       [{ name: "http", port: 80 }],
     );
   const text = change([sticky(60)], [webSlice], [sticky(90)], [webSlice]);
-  assert.match(text, /add set ip trivet-services clients\/.*\/90 \{ .*timeout 90s; \}/);
-  assert.match(text, /delete set ip trivet-services clients\/.*\/60$/m);
+  assert.match(text, /add set ip trivet-services seen\/.*\/90 \{ .*timeout 90s; \}/);
+  assert.match(text, /delete set ip trivet-services seen\/.*\/60$/m);
 });
 
 test("the order of the objects doesn't matter", () => {
@@ -190,6 +190,18 @@ test("the table of IPv6 has that family's half of each Service", () => {
     serviceCidr: "fd43::/112",
   } as const;
   expectGolden("services-ipv6.nft", renderRuleset(compileRules(services, slices, view)));
+});
+
+test("the longest names that the API takes make no name that the kernel would refuse with the whole table", () => {
+  const name = "x".repeat(63);
+  const ports = [{ name, port: 65_535, protocol: "SCTP" }];
+  const longest = service(name, "fd43::65", { sessionAffinity: "ClientIP" }, ports);
+  const endpoints = slice(name, ports, [[Array(8).fill("fd42").join(":"), "n1"]]);
+  longest.metadata.namespace = endpoints.metadata.namespace = name;
+  const view = { ...node, family: "IPv6", clusterCidr: "fd42::/16", serviceCidr: "fd43::/112" } as const;
+  const { chains, collections } = compileRules([longest], [endpoints], view);
+  const length = Math.max(...[...chains.keys(), ...collections.keys()].map((each) => each.length));
+  assert.ok(length > 240 && length <= 255, String(length));
 });
 
 test("hints keep traffic in the zone, if every endpoint has one", () => {
@@ -282,7 +294,7 @@ function update(
   slices: EndpointSlice[],
   view: ProxyNode,
 ): void {
-  const keyOf = ({ metadata }: Service) => `default/${metadata.name}`;
+  const keyOf = ({ metadata }: Service) => `${metadata.namespace}/${metadata.name}`;
   const source = {
     service: (key: string) => services.find((each) => keyOf(each) === key),
     slicesOf: (key: string) => slices.filter((each) => serviceKeysOf(each).includes(key)),

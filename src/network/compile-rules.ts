@@ -150,8 +150,8 @@ function pickByAffinity(
   const names = endpoints.map((endpoint) => {
     // A name can have no colon.
     const id = `${port.id}/${endpoint.ip.replaceAll(":", "-")}/${endpoint.port}`;
-    // The timeout is part of the name: a set's declaration can't change.
-    const [clients, chain] = [`clients/${id}/${timeoutSeconds}`, `endpoint/${id}`];
+    // The timeout is part of the name: a set's declaration can't change. The kernel takes names of 255 bytes.
+    const [clients, chain] = [`seen/${id}/${timeoutSeconds}`, `endpoint/${id}`];
     ruleset.collections.set(clients, {
       type: "set",
       declaration: `type ${addressType}; flags dynamic,timeout; timeout ${timeoutSeconds}s;`,
