@@ -33,7 +33,7 @@ export async function startKeeper(kubectl: Kubectl, nodeName: string, directory:
     volumeMounts: names.map((name) => ({ name, mountPath: `/${name}` })),
   };
   const volumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
-  const metadata = { name: "keeper", labels: { app: "bystander" } };
+  const metadata = { name: "keeper", labels: { app: "keeper" } };
   await kubectl.apply({
     apiVersion: "v1",
     kind: "Pod",
@@ -46,5 +46,5 @@ export async function startKeeper(kubectl: Kubectl, nodeName: string, directory:
 /** The ids of their containers. */
 export async function bystanders(kubectl: Kubectl): Promise<string[]> {
   const ids = "jsonpath={.items[*].status.containerStatuses[*].containerID}";
-  return (await kubectl.ok(["get", "pods", "-l", "app=bystander", "-o", ids])).split(" ");
+  return (await kubectl.ok(["get", "pods", "-l", "app in (bystander,keeper)", "-o", ids])).split(" ");
 }
