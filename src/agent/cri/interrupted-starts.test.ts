@@ -10,6 +10,9 @@ test("only a start that was given up before the program could run is undone", ()
     "failed to create containerd task: failed to get task pid: context canceled: unknown": true,
     'failed to start containerd task "b3ef": context canceled: unknown': false,
     'failed to create containerd task: exec: "x": executable file not found in $PATH: unknown': false,
+    "failed to create containerd task: failed to create shim task: context canceled": true,
+    'failed to create containerd task: exec: "context canceled": executable file not found in $PATH: unknown': false,
+    "failed to create containerd task: mkdir /bin/sh/start shim: signal: killed: not a directory: unknown": false,
   };
   for (const [message, verdict] of Object.entries(verdicts)) {
     assert.equal(isInterrupted({ phase: "exited", reason: "StartError", message }), verdict, message);

@@ -24,7 +24,9 @@ export function isInterrupted({
   reason,
   message,
 }: Pick<ContainerView, "phase" | "reason" | "message">): boolean {
-  const givenUp = /^failed to (?!start containerd task).*(?:context canceled|start shim: .*signal: killed)/s;
+  // The cause comes last. Before it may stand the pod's own words: its command, its paths.
+  const givenUp =
+    /^failed to (?!start containerd task).*(?:context canceled|start shim: .*signal: killed)(?:: unknown)?$/s;
   return phase === "created" || (reason === "StartError" && givenUp.test(message));
 }
 

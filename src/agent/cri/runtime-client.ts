@@ -370,8 +370,7 @@ export function isNotFound(error: unknown): boolean {
   return (error as { code?: number } | undefined)?.code === grpc.status.NOT_FOUND;
 }
 
-/** True when the runtime can't be reached: it is down or restarting. */
-/** Also while containerd listens, but has not yet found its containers again. */
+/** True when the runtime is down, or listens but has not yet found its containers again. */
 export function isUnavailable(error: unknown): boolean {
   const { code, details } = (error ?? {}) as { code?: number; details?: string };
   return code === grpc.status.UNAVAILABLE || details === "server is not initialized yet";
