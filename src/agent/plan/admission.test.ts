@@ -66,6 +66,13 @@ test("a critical pod displaces as little as it must, and nothing for a port", ()
   assert.deepEqual([victims(cpu("2")), victims(port()), victims({}, 1e9)], [undefined, undefined, undefined]);
 });
 
+test("a static pod displaces others, and is displaced by none", () => {
+  const annotations = { "kubernetes.io/config.source": "file" };
+  const fromFile = podOf({ containers: [container("main", cpu("1"))] }, { uid: "static", annotations });
+  assert.equal(victimsFor(fromFile, hostOf([podWith(cpu("1"))]))?.length, 1);
+  assert.equal(victimsFor(podWith(cpu("1"), { priority: 2_000_001_000 }), hostOf([fromFile])), undefined);
+});
+
 test("only sysctls of the pod's own namespaces can be allowed", () => {
   const why = (name: string, allowed: string, spec: Partial<PodSpec> = {}) =>
     forbiddenSysctl(podOf({ ...spec, securityContext: { sysctls: [{ name, value: "1" }] } }).spec, allowed);

@@ -65,7 +65,8 @@ export function claimOf(pod: Pod): Claim {
   // These come from devices of a claim, not from what the node has by their names.
   for (const { resourceName } of pod.status?.extendedResourceClaimStatus?.requestMappings ?? [])
     amounts.delete(resourceName);
-  const priority = priorityOf(pod);
+  // No controller would replace a static pod that has made room for another.
+  const priority = isStatic(pod) ? Infinity : priorityOf(pod);
   return { uid: pod.metadata.uid ?? "", priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod.spec) };
 }
 
