@@ -33,6 +33,8 @@ const cleanUpWaitMs = 30_000;
 export class Evictor {
   readonly #context: AgentContext;
   readonly #options: EvictorOptions;
+  /** The eviction whose pod is in its grace period. */
+  #graceful: { hasEnded: boolean; untilMs: number } | undefined;
 
   constructor(context: AgentContext, options: EvictorOptions) {
     this.#context = context;
@@ -44,7 +46,8 @@ export class Evictor {
     const { storage, switches, workers } = this.#options;
     const { localStorageCapacityIsolation } = this.#context.settings.current;
     const pods = localStorageCapacityIsolation ? workers.runningPods().filter(hasStorageLimits) : [];
-    if (pods.length === 0) return false;
+    // Asking the cluster costs less than measuring in vain.
+    if (pods.length === 0 || !(switches.evicts || (await switches.read()).evicts)) return false;
     const stored = await storage.ofPods(pods, storage.forScrape());
     const evictions = pods.flatMap((pod) => storageEvictionOf(pod, stored.get(pod.metadata.uid)!) ?? []);
     if (evictions.length === 0 || !(await switches.read()).evicts) return false;
@@ -56,7 +59,8 @@ export class Evictor {
   async relieve(due: readonly Shortage[]): Promise<boolean> {
     const { gauge, storage, workers } = this.#options;
     for (let shortage of due) {
-      const { signal } = shortage.rule;
+      const { signal, graceMs } = shortage.rule;
+      if (graceMs > 0 && this.#awaitsRoom) continue;
       this.#options.warn("EvictionThresholdMet", `Attempting to reclaim ${resourceOf(signal)}`);
       if (pressureOf(signal) === "DiskPressure") {
         await this.#freeDisk().catch((error: unknown) => {
@@ -80,6 +84,11 @@ export class Evictor {
     return false;
   }
 
+  /** A pod has been told to go, and its end may well be enough. */
+  get #awaitsRoom(): boolean {
+    return this.#graceful?.hasEnded === false && this.#context.clock.monotonicMs() < this.#graceful.untilMs;
+  }
+
   /** The containers of pods that are over, with their logs, and then the images that only they held. */
   async #freeDisk(): Promise<void> {
     for (const pod of this.#options.workers.pods()) {
@@ -94,7 +103,11 @@ export class Evictor {
     const worker = this.#options.workers.get(eviction.pod.metadata.uid ?? "");
     if (!worker?.isRunning || this.#options.signal.aborted) return;
     this.#context.meter.podEvicted(eviction.signal);
+    const untilMs = this.#context.clock.monotonicMs() + eviction.graceSeconds * 1000 + cleanUpWaitMs;
+    const progress = { hasEnded: false, untilMs };
+    if (eviction.graceSeconds > 0) this.#graceful = progress;
+    const ended = worker.evict(eviction).finally(() => (progress.hasEnded = true));
     // A soft eviction may take long, and a hard one become due meanwhile.
-    await unlessAborted(worker.evict(eviction), AbortSignal.timeout(cleanUpWaitMs)).catch(() => undefined);
+    await unlessAborted(ended, AbortSignal.timeout(cleanUpWaitMs)).catch(() => undefined);
   }
 }

@@ -61,7 +61,8 @@ export class PressureGauge {
       await this.#options.switches.read();
       step = await next();
     }
-    this.#strain = step();
+    // The mere warnings of a node that does not evict, or not know it yet, must not outlast that and turn pods away.
+    this.#strain = { ...step(), ...(!this.#options.switches.evicts && { pressedAtMs: {} }) };
     return dueShortages(this.#strain, clock.monotonicMs());
   }
 
