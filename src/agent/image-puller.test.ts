@@ -1,9 +1,14 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { beforeEach, describe, test } from "node:test";
+import { defaultSettings } from "#agentconfig/settings.ts";
 import { until } from "#base/until.test-suite.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
 import { ImageError, ImagePuller } from "./image-puller.ts";
 import { container, podOf } from "./plan/pod-fixture.test-suite.ts";
+import { PullRecords } from "./pulls/pull-records.ts";
 
 /** A registry and a node's images, as much of them as a pull sees. */
 class FakeImages {
@@ -83,6 +88,35 @@ describe("an image", () => {
     images.present.add("app:1");
     puller.arrived("docker.io/library/app:1");
     assert.equal((await ensured).id, "sha256:1");
+  });
+
+  test("whose pull hangs is kept from other pods, unless the one that is there is an import", async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), "puller-"));
+    t.after(() => rmSync(directory, { recursive: true }));
+    const settings = () => defaultSettings;
+    let imported: { node: string } | undefined = undefined;
+    const records = new PullRecords({
+      directory,
+      settings: () => ({}),
+      isDefault: async () => true,
+      imageIds: async () => [],
+    });
+    puller = new ImagePuller(
+      images,
+      { nowMs: () => 0, monotonicMs: () => 0 },
+      { bring: async () => false, standIn: async (_name, always) => (always ? imported : undefined) },
+      undefined,
+      { settings, records },
+    );
+    images.gate = new Promise(() => undefined);
+    let isUsed = false;
+    void ensure("app:1").then(() => (isUsed = true));
+    await until(() => images.pulls === 1, "the pull");
+    images.present.add("app:1");
+    await assert.rejects(ensure("app:1", "Never", "u-2"), reason("ErrImageNeverPull"));
+    imported = { node: "n1" };
+    puller.arrived("docker.io/library/app:1");
+    await until(() => isUsed, "the import's use");
   });
 
   test("that is there is not pulled", async () => {

@@ -229,7 +229,8 @@ export class ImagePuller {
 
   async #mayUse(request: ImageRequest, image: string, present: RuntimeImage): Promise<boolean> {
     const proofs = async () => (await this.#logins(request, image)).flatMap((each) => each.proofs);
-    return (await this.#options.records?.admits(image, present, proofs)) ?? true;
+    const isImport = async () => (await this.#shared?.standIn(fullImageName(image), true)) !== undefined;
+    return (await this.#options.records?.admits(image, present, proofs, isImport)) ?? true;
   }
 }
 

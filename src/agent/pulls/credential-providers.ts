@@ -1,7 +1,8 @@
 /** Asks the kubelet's credential provider plugins for logins, and keeps their answers for as long as they say. */
 import { execFile } from "node:child_process";
 import { hash } from "node:crypto";
-import { join } from "node:path";
+import { stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { isObject } from "#base/json.ts";
 import { parseDuration } from "#kinds/time.ts";
@@ -103,7 +104,9 @@ export class CredentialProviders {
   ): Promise<unknown> {
     const { apiVersion, defaultCacheDuration, tokenAttributes } = provider;
     const request = { kind: "CredentialProviderRequest", apiVersion, image, ...asker.request };
-    const answer = await run(join(this.#directory, "bin", provider.name), provider, request);
+    const program = join(this.#directory, "bin", provider.name);
+    for (const path of [this.#directory, dirname(program), program]) await requireClosed(path);
+    const answer = await run(program, provider, request);
     if (answer["kind"] !== "CredentialProviderResponse" || answer["apiVersion"] !== apiVersion)
       throw new Error(`the answer is no CredentialProviderResponse of ${apiVersion}`);
     const { auth, cacheKeyType: type, cacheDuration: duration } = answer;
@@ -122,6 +125,12 @@ export class CredentialProviders {
 function matches(image: string, patterns: readonly string[]): boolean {
   const anybody = { username: "", password: "" };
   return credentialsIn(image, Object.fromEntries(patterns.map((each) => [each, anybody]))).length > 0;
+}
+
+/** The program runs as root. */
+async function requireClosed(path: string): Promise<void> {
+  if (((await stat(path)).mode & 0o002) !== 0)
+    throw new Error(`every user may change ${path}: run "chmod o-w ${path}"`);
 }
 
 /** No error quotes the output, which has passwords, or the arguments. */

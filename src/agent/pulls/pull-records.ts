@@ -40,11 +40,19 @@ export class PullRecords {
     this.#options = options;
   }
 
-  /** Whether a pod may use the image without asking the registry. `proofs`: the pod's, asked for only where it matters. */
-  async admits(name: string, image: RuntimeImage, proofs: () => Promise<string[]>): Promise<boolean> {
+  /**
+   * Whether a pod may use the image without asking the registry. Asked only where they matter: the pod's `proofs`, and
+   * `isImport`, which says that the image has not come by a pull of its name that hangs or was cut short.
+   */
+  async admits(
+    name: string,
+    image: RuntimeImage,
+    proofs: () => Promise<string[]>,
+    isImport?: () => Promise<boolean>,
+  ): Promise<boolean> {
     const { imagePullCredentialsVerificationPolicy: policy } = this.#options.settings();
     if (policy === "NeverVerify") return true;
-    const accepted = await this.#accepted(name, image);
+    const accepted = await this.#accepted(name, image, isImport);
     if (accepted.includes(ofNode)) return true;
     if ((await proofs()).some((each) => accepted.includes(each))) return true;
     return policy === undefined && !(await this.#options.isDefault());
@@ -73,7 +81,7 @@ export class PullRecords {
     }
   }
 
-  async #accepted(name: string, image: RuntimeImage): Promise<string[]> {
+  async #accepted(name: string, image: RuntimeImage, isImport?: () => Promise<boolean>): Promise<string[]> {
     const repository = repositoryOf(name);
     const names = [...image.repoTags, ...image.repoDigests];
     // The runtime also finds an image by its id.
@@ -86,7 +94,7 @@ export class PullRecords {
     const record = await this.#read(image.id);
     const known = meant.map(repositoryOf).filter((each) => Object.hasOwn(record, each));
     if (known.length > 0) return known.flatMap((each) => record[each]!);
-    return !isInDoubt && this.#trustsPreloaded(repository) ? [ofNode] : [];
+    return this.#trustsPreloaded(repository) && (!isInDoubt || (await isImport?.())) ? [ofNode] : [];
   }
 
   #trustsPreloaded(repository: string): boolean {

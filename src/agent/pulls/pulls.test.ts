@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -155,6 +155,15 @@ test("a provider is asked once for as long as its answer holds, with the pod's t
   );
   await clock.runUntil(clock.monotonicMs() + 60_000, () => 0);
   await ask("a.r.test/y:1");
+  assert.equal(asked().length, 2);
+
+  await clock.runUntil(clock.monotonicMs() + 60_000, () => 0);
+  for (const path of [directory, join(directory, "bin"), join(directory, "bin/good")]) {
+    chmodSync(path, 0o757);
+    assert.deepEqual(await ask("a.r.test/y:1"), []);
+    assert.ok(problems.pop()?.endsWith(`run "chmod o-w ${path}"`));
+    chmodSync(path, 0o755);
+  }
   assert.equal(asked().length, 2);
 
   await ask("bad.test/x:1");
