@@ -24,13 +24,12 @@ export interface SummarySources extends NodeView {
   containerdSocket: string;
 }
 
-/** All that `only_cpu_and_memory` leaves out. */
+/** All that `only_cpu_and_memory` leaves out, but the network. It walks through pods' volumes. */
 interface Details {
   nodeDisk: DiskUsage;
   imageDisk: DiskUsage;
   stored: ReadonlyMap<string | undefined, PodStorage>;
   claims: readonly ClaimUsage[];
-  networks: readonly PodNetwork[];
 }
 
 interface Survey {
@@ -38,17 +37,21 @@ interface Survey {
   usage: UsageReader;
   time: string;
   details: Details | undefined;
+  networks: readonly PodNetwork[] | undefined;
 }
 
+/** `withNetwork` is Trivet's own: for who wants traffic beside processor and memory, and no disks. */
 export async function statsSummary(
   context: AgentContext,
   sources: SummarySources,
   onlyCpuAndMemory: boolean,
+  withNetwork = false,
 ): Promise<unknown> {
   const { usage } = sources;
   const byPod = Map.groupBy(await usage.containers(), ({ pod }) => pod);
   const details = onlyCpuAndMemory ? undefined : await readDetails(context, sources, [...byPod.keys()]);
-  const survey = { context, usage, details, time: timestamp(context.clock.nowMs()) };
+  const networks = details || withNetwork ? await usage.network() : undefined;
+  const survey = { context, usage, details, networks, time: timestamp(context.clock.nowMs()) };
   const pods = [];
   for (const [pod, containers] of byPod) pods.push(await podSummary(survey, pod, containers));
   return { node: await nodeSummary(survey, sources), pods };
@@ -56,18 +59,17 @@ export async function statsSummary(
 
 async function readDetails(
   { paths }: AgentContext,
-  { storage, usage }: SummarySources,
+  { storage }: SummarySources,
   pods: readonly Pod[],
 ): Promise<Details> {
   const freshness = storage.forScrape();
-  const [nodeDisk, imageDisk, stored, claims, networks] = await Promise.all([
+  const [nodeDisk, imageDisk, stored, claims] = await Promise.all([
     diskUsage(paths.dataDir),
     storage.imageDirectory().then(diskUsage),
     storage.ofPods(pods, freshness),
     storage.ofClaims(freshness),
-    usage.network(),
   ]);
-  return { nodeDisk, imageDisk, stored, claims, networks };
+  return { nodeDisk, imageDisk, stored, claims };
 }
 
 async function nodeSummary(survey: Survey, { nodeName, containerdSocket }: SummarySources): Promise<object> {
@@ -90,6 +92,7 @@ async function nodeSummary(survey: Survey, { nodeName, containerdSocket }: Summa
     systemContainers,
     ...used,
     swap: { ...used.swap, swapAvailableBytes: machine.freeSwapBytes },
+    ...(survey.networks && { network: networkOf(await networkUsage(process.pid), time) }),
   };
   if (!details) return summary;
   const { usedBytes, inodesUsed } = await runtime.imageFilesystem();
@@ -97,7 +100,6 @@ async function nodeSummary(survey: Survey, { nodeName, containerdSocket }: Summa
   const tasks = await readTasks();
   return {
     ...summary,
-    network: networkOf(await networkUsage(process.pid), time),
     fs: { time, ...details.nodeDisk },
     runtime: { imageFs, containerFs: imageFs },
     rlimit: { time, maxpid: tasks.capacity, curproc: tasks.capacity - tasks.available },
@@ -111,14 +113,15 @@ async function podSummary(survey: Survey, pod: Pod, running: readonly ContainerU
   const containers = [];
   for (const each of running) containers.push(await containerSummary(survey, each));
   const used = await usage.cgroup(path, Date.parse(pod.status?.startTime ?? "") || undefined);
+  const network = survey.networks?.find((each) => each.pod.metadata.uid === uid);
   const summary = {
     podRef: { name, namespace, uid },
     containers,
     ...(used && (await useOf(survey, used, podLimits(pod.spec).memoryLimitBytes, path))),
+    ...(network && { network: networkOf(network.devices, time) }),
   };
   const stored = details?.stored.get(uid);
   if (!details || !stored) return summary;
-  const network = details.networks.find((each) => each.pod.metadata.uid === uid);
   const volume = [
     ...Array.from(stored.volumes, ([volumeName, own]) => ({
       time,
@@ -132,7 +135,6 @@ async function podSummary(survey: Survey, pod: Pod, running: readonly ContainerU
   ];
   return {
     ...summary,
-    ...(network && { network: networkOf(network.devices, time) }),
     ...(volume.length > 0 && { volume }),
     "ephemeral-storage": { time, ...details.nodeDisk, ...sumOf([stored.ofNode, stored.ofRuntime]) },
     process_stats: { process_count: await processCount(context, running) },

@@ -81,8 +81,10 @@ async function facts(context: AgentContext, sources: Sources, url: URL): Promise
       return podList(runningPods(context));
     case "/configz":
       return { kubeletconfig: (await import("./configz.ts")).configuration(context, sources) };
-    case "/stats/summary":
-      return statsSummary(context, sources, url.searchParams.get("only_cpu_and_memory") === "true");
+    case "/stats/summary": {
+      const isSet = (name: string) => url.searchParams.get(name) === "true";
+      return statsSummary(context, sources, isSet("only_cpu_and_memory"), isSet("with_network"));
+    }
     default:
       return undefined;
   }

@@ -25,6 +25,8 @@ interface Summary {
   pods?: (Stats & { podRef?: { namespace?: string; name?: string } })[];
 }
 
+/** The whole summary would have every node walk through its pods' volumes, also while nobody looks. */
+const countersOnly = "only_cpu_and_memory=true&with_network=true";
 const intervalMs = 30_000;
 /** A rate needs two readings, and a curve two rates: the first ones come soon. */
 const firstIntervalsMs = [2_000, 3_000, 10_000];
@@ -63,7 +65,7 @@ export class Sampler {
     const names = await this.#readyNodes().catch(missed);
     await forEachAtOnce(names ?? [], (name) =>
       client
-        .getPath(`/api/v1/nodes/${encodeURIComponent(name)}/proxy/stats/summary`)
+        .getPath(`/api/v1/nodes/${encodeURIComponent(name)}/proxy/stats/summary`, { query: countersOnly })
         .then((answer) => {
           const { node = {}, pods = [] } = answer as Summary;
           note(`node/${name}`, readingOf(node));
