@@ -18,8 +18,6 @@ import { SignIn } from "./sign-in.ts";
 
 const { div, h1, main, p } = tags;
 const discoveryMs = 120_000;
-/** The overview's own requests go first. */
-const laterMs = 400;
 
 export function App(): View | null {
   const name = useStore(user);
@@ -45,13 +43,13 @@ function Frame(): View {
   const [isMenuOpen, setMenuOpen] = useState(false);
   const [isSettled, setSettled] = useState(false);
   const content = useRef<HTMLElement>(null);
+  // The overview has the wire to itself until it is shown.
   const needsLater = isSettled || isSearching || parts[0] !== "";
   const later = useLoaded(async () => (needsLater ? import("../later.ts") : undefined), [needsLater]);
   const discovery = useLoaded(discover, [useStore(server), isExpired], discoveryMs);
   const known = useStore(kinds);
   const place = parts.slice(0, 4).join("/");
   useWork(keepBeating, []);
-  useEffect(() => void setTimeout(() => setSettled(true), laterMs), []);
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => onShortcut(event, () => setSearching(true));
     addEventListener("keydown", onKey);
@@ -69,7 +67,11 @@ function Frame(): View {
 
   const waiting = failure(later.error ?? discovery.error) ?? empty(texts.loading);
   const page =
-    parts[0] === "" ? h(Overview, {}) : later.value && known ? pageOf(later.value, parts) : waiting;
+    parts[0] === ""
+      ? h(Overview, { onShown: () => setSettled(true) })
+      : later.value && known
+        ? pageOf(later.value, parts)
+        : waiting;
   return div(
     isMenuOpen ? ".frame.menu-open" : ".frame",
     h(TopBar, {

@@ -3,7 +3,7 @@ import type { Deployment } from "kubernetes-types/apps/v1.d.ts";
 import type { Node, PersistentVolumeClaim } from "kubernetes-types/core/v1.d.ts";
 import type { StorageClass } from "kubernetes-types/storage/v1.d.ts";
 import { h } from "preact";
-import { useMemo } from "preact/hooks";
+import { useEffect, useMemo } from "preact/hooks";
 import { formatAge } from "#kinds/time.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
 import { statusProblems } from "#problems/datastore.ts";
@@ -27,7 +27,7 @@ import { ProblemList, Risks } from "./problem-list.ts";
 const { a, div, li, ol, span, strong, time } = tags;
 const changesMax = 6;
 
-export function Overview(): View {
+export function Overview({ onShown }: { onShown: () => void }): View {
   const scope = useStore(namespace);
   const status = useStore(clusterStatus);
   const nowMs = useNow(5_000);
@@ -51,6 +51,8 @@ export function Overview(): View {
     ...objectProblems(objects, nowMs),
   ]);
   const sources = [pods, nodes, deployments, claims];
+  const isKnown = sources.every(({ items, error }) => (items ?? error) !== undefined);
+  useEffect(() => void (isKnown && onShown()), [isKnown]);
   const running = useMemo(() => pods.items?.filter(({ tone }) => tone !== "idle"), [pods.items]);
   const { overview } = texts;
   return div(
@@ -73,7 +75,7 @@ export function Overview(): View {
       ),
     ),
     failure(sources.map(({ error }) => error).find((error) => error && !hasCode(error, 403))),
-    sources.every(({ items, error }) => (items ?? error) !== undefined) &&
+    isKnown &&
       h(ProblemList, {
         problems,
         isPartial: status === undefined || sources.some(({ error }) => error !== undefined),
