@@ -15,15 +15,13 @@ export const isLost = new Store(false);
 /** The hosts of the last move, until it is dismissed. */
 export const lastMove = new Store<{ from: string; to: string } | undefined>(undefined);
 
-const origins = document.querySelector<HTMLMetaElement>("meta[name=trivet-origins]")?.content ?? "";
-/** `kubectl proxy` knows one node, and holds the credentials. */
-const others =
-  location.protocol === "https:"
-    ? origins
-        .split(" ")
-        .filter(Boolean)
-        .map((origin) => `${origin}/`)
-    : [];
+const named = document.querySelector<HTMLMetaElement>("meta[name=trivet-origins]")?.content ?? "";
+const origins = named.split(" ").filter(Boolean);
+/** `kubectl proxy` knows one node and holds the credentials, and no other node takes calls from a page at 127.0.0.1. */
+const canMove =
+  origins.includes(location.origin) ||
+  (location.protocol === "https:" && !/^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname));
+const others = canMove ? origins.map((origin) => `${origin}/`) : [];
 
 export async function keepBeating(signal: AbortSignal): Promise<void> {
   let maySee = true;
