@@ -83,6 +83,15 @@ export function lookingCases(scene: Scene): void {
     await alice.inspect("list");
   });
 
+  test("a node that is slow to answer is said to be, and the page recovers without a complaint", async () => {
+    const { alice } = scene;
+    await alice.page.route("**/trivet/v1/status", (route) => route.abort("timedout"));
+    await alice.sees("No node answers");
+    await alice.inspect("lost");
+    await alice.page.unrouteAll();
+    await alice.sees("Live from");
+  });
+
   test("the search finds kinds, names, labels and addresses, by keyboard alone", async () => {
     const { page } = scene.alice;
     const address = await scene.shop("get service web -o jsonpath={.spec.clusterIP}");
@@ -109,7 +118,14 @@ export function lookingCases(scene: Scene): void {
     await alice.go("curves");
     await chart(/^Processor\. .+ now/);
     await chart(/^API requests .*answered: [\d.]+\/s now/);
+    await chart(/^Network, received\. .+ now/);
     await alice.inspect("curves");
+    const node = await scene.shop("get nodes -o jsonpath={.items[0].metadata.name}");
+    const sampled = await scene.shop(
+      `get --raw /api/v1/nodes/${node}/proxy/stats/summary?only_cpu_and_memory=true&with_network=true`,
+    );
+    assert.match(sampled, /"podRef".*"rxBytes"/s);
+    assert.doesNotMatch(sampled, /usedBytes/, "no disk is measured for curves");
 
     // Prometheus is played at the browser's door.
     await alice.page.route(/prometheus:9090\/proxy\/api\/v1\/query/, (route) => {
@@ -120,12 +136,24 @@ export function lookingCases(scene: Scene): void {
         .startsWith('sum(container_memory_working_set_bytes{namespace="shop",pod="web-');
       return route.fulfill({ json: { data: { result: isMemory ? [{ values }] : [] } } });
     });
-    const metadata = { name: "prometheus", namespace: "default", labels: { app: "prometheus" } };
-    await kubectl.apply({ apiVersion: "v1", kind: "Service", metadata, spec: { ports: [{ port: 9090 }] } });
+    // Whoever may make a Service can be taken for one, and must neither end the session nor steer its requests.
+    await alice.page.route(/locked:9090/, (route) => route.fulfill({ status: 401 }));
+    await alice.page.route(/moved:9090/, (route) =>
+      route.fulfill({ status: 307, headers: { location: "/version" } }),
+    );
+    await kubectl.apply(
+      ...["locked", "moved", "prometheus"].map((name) => ({
+        apiVersion: "v1",
+        kind: "Service",
+        metadata: { name, namespace: "default", labels: { app: "prometheus" } },
+        spec: { ports: [{ port: 9090 }] },
+      })),
+    );
     await alice.go(`object/pods/shop/${await scene.webPod()}/curves`);
     await chart(/^Memory\. used: .* requested: 8 MiB/);
     await alice.page.getByLabel("How far back").selectOption("24");
     await chart(/^Memory\. used: 7 MiB now/);
+    assert.equal(await alice.page.getByText("Your session has ended").count(), 0);
     await alice.page.unrouteAll();
   });
 

@@ -2,8 +2,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { Past } from "#web/protocol.ts";
+import { shellPath } from "#web/protocol.ts";
 import { kubectlPath, skipUnlessLong } from "../harness.ts";
 import { Visitor } from "./browser.ts";
 import { retype } from "./changing.ts";
@@ -94,10 +99,7 @@ export function rightsCases(scene: Scene): void {
   });
 
   test("nor does kubectl proxy, through which a page has more streams than connections", async (t) => {
-    const proxy = spawn(kubectlPath(), ["--kubeconfig", scene.kubectl.kubeconfig, "proxy", "--port=0"]);
-    t.after(() => proxy.kill());
-    const [address] = /127\.0\.0\.1:\d+/.exec(String(await once(proxy.stdout, "data")))!;
-    const owner = await Visitor.of(scene.browser, `http://${address}`);
+    const owner = await Visitor.of(scene.browser, await proxy(t));
     await owner.go("object/deployments.apps/shop/web");
     await owner.page.getByRole("link", { name: /^Ingress shop/ }).waitFor();
     await scene.shop("label deployment web seen=live");
@@ -106,4 +108,89 @@ export function rightsCases(scene: Scene): void {
     await owner.sees("<b>ok</b>");
     await owner.close();
   });
+
+  test("kubectl proxy refuses shells until its user says otherwise", async (t) => {
+    async function startShell(server: string): Promise<Visitor> {
+      const owner = await Visitor.of(scene.browser, server);
+      await owner.go(`object/pods/shop/${await scene.webPod()}/shell`);
+      await owner.press("Start a shell");
+      return owner;
+    }
+    const refused = await startShell(await proxy(t));
+    await refused.sees("kubectl proxy refuses shells");
+    const [, paths] = /--reject-paths='(.+)'/.exec(await refused.page.getByRole("alert").innerText())!;
+    await refused.close();
+    const server = await proxy(t, `--reject-paths=${paths}`);
+    const allowed = await startShell(server);
+    await allowed.page.locator(".xterm-rows", { hasText: /[#$]\s/ }).waitFor();
+    await allowed.close();
+    const exec = await fetch(`${server}/api/v1/namespaces/shop/pods/${await scene.webPod()}/exec`);
+    assert.equal(await exec.text(), "Forbidden\n");
+  });
+
+  test("another origin's page writes nothing and opens no socket through kubectl proxy", async (t) => {
+    const server = await proxy(t);
+    const site = createServer((_, response) => response.end("elsewhere")).listen(0, "127.0.0.1");
+    t.after(() => site.close());
+    await once(site, "listening");
+    const page = await scene.browser.newPage();
+    t.after(() => page.close());
+    // Browsers resolve such names to loopback by themselves.
+    await page.goto(`http://elsewhere.localhost:${(site.address() as AddressInfo).port}`);
+    const url = `${server}/api/v1/namespaces/shop/configmaps`;
+    const socket = await page.evaluate(`(async () => {
+      const body = new Blob(['{"metadata":{"name":"from-elsewhere"}}']);
+      await fetch("${url}", { method: "POST", mode: "no-cors", body }).catch(() => {});
+      const socket = new WebSocket("${url.replace("http", "ws")}?watch=true");
+      return new Promise((resolve) => (socket.onopen = socket.onerror = ({ type }) => resolve(type)));
+    })()`);
+    assert.equal(socket, "error");
+    assert.equal(await scene.shop("get configmap from-elsewhere --ignore-not-found"), "");
+  });
+
+  test("shells, curves and the past are for those who have the right", async () => {
+    await scene.shop("create serviceaccount mallory");
+    const [alice, mallory] = [await tokenOf(scene.kubectl, "alice"), await tokenOf(scene.kubectl, "mallory")];
+    const ask = (token: string, method: string, path: string, data?: object) =>
+      scene.alice.page.request.fetch(scene.server + path, {
+        method,
+        headers: token === "" ? {} : { authorization: `Bearer ${token}` },
+        ...(data && { data }),
+      });
+    const pod = await scene.webPod();
+    const shells = shellPath({ namespace: "shop", pod, way: "exec" });
+    const shell = `${shells}?id=${String(await (await ask(alice, "POST", shells, { container: "main" })).json())}`;
+    const own = "/trivet/dashboard/api";
+    for (const [code, method, path, data] of [
+      [403, "POST", shells, { container: "main" }],
+      [404, "GET", shell],
+      [404, "POST", shell, { input: "id\n" }],
+      [200, "DELETE", shell],
+      [403, "GET", `${own}/curves?of=pod/shop/${pod}`],
+      [403, "GET", `${own}/curves?of=api`],
+      [403, "GET", `${own}/load`],
+    ] as const) {
+      const codes = [await ask(mallory, method, path, data), await ask("", method, path, data)];
+      assert.deepEqual(
+        codes.map((each) => each.status()),
+        [code, 401],
+        `${method} ${path}`,
+      );
+    }
+    assert.equal((await ask(alice, "GET", shell.replace("/shop/", "/default/"))).status(), 404);
+    assert.equal((await ask(alice, "GET", shell)).status(), 200);
+    assert.deepEqual(((await (await ask(mallory, "GET", `${own}/past`)).json()) as Past).changes, []);
+  });
+
+  async function proxy(t: TestContext, ...flags: string[]): Promise<string> {
+    const child = spawn(kubectlPath(), [
+      "--kubeconfig",
+      scene.kubectl.kubeconfig,
+      "proxy",
+      "--port=0",
+      ...flags,
+    ]);
+    t.after(() => child.kill());
+    return `http://${/127\.0\.0\.1:\d+/.exec(String(await once(child.stdout, "data")))![0]}`;
+  }
 }

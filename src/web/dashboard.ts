@@ -1,6 +1,7 @@
 /** The dashboard of one control-plane node while it is enabled: puts the parts of `server/` together and owns their lifetimes. */
 import { StatusError } from "#base/errors.ts";
 import type { HttpFilter, HttpHandler, HttpRoute } from "#base/http.ts";
+import { shellsMount } from "./protocol.ts";
 import { mount, refusal } from "./server/answers.ts";
 import type { Errands } from "./server/errands.ts";
 import { Files } from "./server/files.ts";
@@ -10,6 +11,7 @@ import type { Services } from "./server/routes.ts";
 import { routesOf } from "./server/routes.ts";
 import type { SamplerOptions } from "./server/sampler.ts";
 import { Sampler } from "./server/sampler.ts";
+import { shellRoute } from "./server/shell-route.ts";
 import { Shells } from "./server/shells.ts";
 
 export interface DashboardOptions extends Omit<SamplerOptions, "requestTotals">, Pick<Services, "issuers"> {
@@ -55,17 +57,19 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
   };
 
   api.setFilter(guard(isMember, links));
-  const removeRoute = api.addRoute({
-    prefix: mount,
-    handler: (request) =>
-      serve(request).catch((error: unknown) => {
-        if (!(error instanceof StatusError)) throw error;
-        return refusal(error);
-      }),
-  });
+  const addRoute = (prefix: string, handler: HttpHandler) =>
+    api.addRoute({
+      prefix,
+      handler: (request) =>
+        handler(request).catch((error: unknown) => {
+          if (!(error instanceof StatusError)) throw error;
+          return refusal(error);
+        }),
+    });
+  const removals = [addRoute(mount, serve), addRoute(shellsMount, shellRoute(api.upgrade, shells))];
   return {
     close() {
-      removeRoute();
+      for (const remove of removals) remove();
       api.setFilter(undefined);
       for (const each of [sampler, shells, errands]) each.close();
     },

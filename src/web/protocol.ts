@@ -10,12 +10,21 @@ export interface Curves {
 /** In cores, bytes, bytes per second, per second, and seconds. */
 export type SeriesName = "cpu" | "memory" | "received" | "sent" | "requests" | "failures" | "latency";
 
-export interface ShellRequest {
+/**
+ * All about a shell goes to SHELLS/namespaces/N/pods/P/exec or /attach, and not below the dashboard's own path:
+ * `kubectl proxy` refuses paths of this form unless its user says otherwise, and no shell may get around that.
+ */
+export const shellsMount = "/api/trivet/shells";
+
+export interface ShellPlace {
   namespace: string;
   pod: string;
-  container: string;
-  /** Joins the container's own process instead of starting a shell. */
-  attach: boolean;
+  /** "attach" joins the container's own process instead of starting a shell. */
+  way: "exec" | "attach";
+}
+
+export function shellPath({ namespace, pod, way }: ShellPlace): string {
+  return `${shellsMount}/namespaces/${namespace}/pods/${pod}/${way}`;
 }
 
 export interface ShellOutput {

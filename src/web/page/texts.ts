@@ -36,7 +36,7 @@ export const texts = {
     through: (node: string) => `Live from ${node}`,
     none: "Not connected",
     noAnswer: "The node does not answer.",
-    lost: "No node answers, so this is the last that was heard. The page keeps trying. To go on with another node, the browser must trust the cluster's CA.",
+    lost: "No node answers, so this is the last that was heard. The page keeps trying. To go on with another node, the browser must trust the cluster's CA, and this page's address must be a node's.",
     moved: (from: string, to: string) => `${from} has stopped serving. The dashboard goes on with ${to}.`,
     partMissing: "A part of the dashboard can't be loaded. If the node has been upgraded, reload the page.",
   },
@@ -293,6 +293,8 @@ export const texts = {
     end: "End the shell",
     reset: "Reset the screen",
     keys: (container: string) => `In ${container}. Shift Tab leaves the terminal.`,
+    proxyRefuses:
+      "kubectl proxy refuses shells. To allow them to all who reach its port, start it with --reject-paths='^/api/v1/.*/(exec|attach|portForward|run)(/|$)'",
     nothingRuns: "No container runs.",
     debug: "Add a debug container",
     debugVerb: "Debug",

@@ -1,6 +1,6 @@
 /** What the dashboard's routes share: bodies in and out, and the rights of who asks. */
 import { StatusError } from "#base/errors.ts";
-import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import type { HttpRequest, HttpResponse, HttpUser } from "#base/http.ts";
 import { isObject } from "#base/json.ts";
 import type { Client } from "#client/types.ts";
 
@@ -64,4 +64,14 @@ export async function may(client: Client, access: Access): Promise<boolean> {
     },
   );
   return status.allowed;
+}
+
+/** Of a route that is not for everybody. */
+export function userOf({ user, headers }: HttpRequest): HttpUser {
+  if (user === undefined || user.groups.includes("system:unauthenticated"))
+    throw new StatusError("Unauthorized", "Unauthorized");
+  // These routes would act as the real user, with more rights than were asked for.
+  if ("impersonate-user" in headers)
+    throw new StatusError("Forbidden", "curves, shells and history are not available under impersonation");
+  return user;
 }

@@ -27,13 +27,46 @@ test("a browser's certificate works for the cluster's own dashboards alone", () 
     !("status" in filter.before(request(path, { ...browser, ...headers }), true));
   for (const origin of ["https://192.0.2.1:16443", member]) assert.ok(passes("/api", { origin }), origin);
   for (const origin of ["null", "https://example.com"]) assert.ok(!passes("/api", { origin }), origin);
-  assert.ok(passes(`${page}form`, { origin: "null" }));
+  assert.ok(passes(`${page}font`, { origin: "null" }));
   assert.ok(!passes("/api/v1/nodes/n1/proxy/exec", { origin: "null" }));
   assert.ok(
     passes("/api", { origin: "http://127.0.0.1:8001", "x-forwarded-for": "127.0.0.1" }),
     "kubectl proxy",
   );
   assert.ok(passes("/api", { origin: "http://localhost", "user-agent": "python" }));
+});
+
+test("other sites' pages get nothing through kubectl proxy, whatever credentials it has", () => {
+  const passes = (headers: object) =>
+    !(
+      "status" in
+      filter.before(request("/api", { ...browser, "x-forwarded-for": "127.0.0.1", ...headers }), false)
+    );
+  const [own, site] = ["http://localhost:8001", "https://example.com"];
+  assert.ok(passes({ origin: own, "sec-fetch-site": "same-origin" }));
+  assert.ok(passes({ origin: own, upgrade: "websocket" }));
+  assert.ok(!passes({ origin: "http://localhost:8080", "sec-fetch-site": "same-site" }));
+  assert.ok(!passes({ origin: site, "sec-fetch-site": "cross-site" }));
+  assert.ok(!passes({ origin: site, upgrade: "websocket" }));
+  assert.ok(
+    passes({ origin: site, upgrade: "websocket", "x-forwarded-for": "192.0.2.9" }),
+    "another console",
+  );
+});
+
+test("a sandboxed page writes only to a port that was opened, and no other site uses the link", () => {
+  const opening = request("", { "content-type": "application/json" }, "POST", JSON.stringify({ path: page }));
+  const [cookie = ""] = String(links.create(opening).headers["set-cookie"]).split(";");
+  const passes = (path: string, method: string, headers: object, hasCertificate = true) =>
+    !(
+      "status" in
+      filter.before(request(path, { ...browser, origin: "null", ...headers }, method), hasCertificate)
+    );
+  assert.ok(passes(page, "POST", { cookie }));
+  assert.ok(!passes(page, "POST", {}));
+  assert.ok(!passes(page, "GET", { upgrade: "websocket" }));
+  assert.ok(!passes(page.replace("web", "database"), "POST", { cookie }));
+  assert.ok(!passes(page, "POST", { cookie, origin: "https://example.com" }, false));
 });
 
 test("only members may read across origins", () => {
@@ -73,5 +106,6 @@ test("a link's cookie stands for its token below its path, for an hour or until 
   const second = create(page);
   links.end(request("", signedIn));
   assert.deepEqual(seen(page, second), { cookie: "theirs=1" });
-  assert.throws(() => create("/api/"), /a link leads to the proxy/);
+  for (const path of ["/api/", page.replace("web", "w".repeat(1 << 20))])
+    assert.throws(() => create(path), /a link leads to the proxy/);
 });

@@ -1,7 +1,8 @@
 /**
  * What an API server needs once browsers hold credentials for it. Pods' pages come from the dashboard's own origin,
- * so they are put into a sandbox without any; no other site's page gets to use the browser's certificate; and the
- * dashboards of the cluster's other nodes may call this one, which is how they outlive their own.
+ * so they are put into a sandbox without any; no other site's page gets to use what is sent for the user unasked
+ * (a certificate, a link's cookie, the credentials of `kubectl proxy`); and the dashboards of the cluster's other nodes
+ * may call this one, which is how they outlive their own.
  */
 import { StatusError } from "#base/errors.ts";
 import type { HttpFilter, HttpRequest, HttpResponse } from "#base/http.ts";
@@ -23,7 +24,8 @@ export function guard(isMember: (origin: string) => boolean, links: Links): Http
         return request.method === "OPTIONS" && "access-control-request-method" in request.headers
           ? preflight()
           : links.admit(request);
-      if (!isForeign(request, origin, hasCertificate)) return links.admit(request);
+      if (!isForeign(request, origin, hasCertificate, links.find(request) !== undefined))
+        return links.admit(request);
       return refusal(new StatusError("Forbidden", "pages of pods and of other sites may not call the API"));
     },
     after({ path, headers: { origin, "user-agent": agent } }, response) {
@@ -44,12 +46,26 @@ export function guard(isMember: (origin: string) => boolean, links: Links): Http
   };
 }
 
-function isForeign({ path, headers }: HttpRequest, origin: string, hasCertificate: boolean): boolean {
-  // A sandboxed page, which may go on talking to pods.
-  if (origin === "null") return proxyPrefixOf(path) === undefined;
-  // Other clients' WebSockets name any origin, and behind `kubectl proxy` the page's is not this server's.
-  if (!hasCertificate || !isBrowser(headers["user-agent"]) || "x-forwarded-for" in headers) return false;
-  return headers["sec-fetch-site"] !== "same-origin" && origin !== `https://${headers["host"]}`;
+function isForeign(request: HttpRequest, origin: string, hasCertificate: boolean, hasLink: boolean): boolean {
+  const { method, path, headers } = request;
+  if (origin === "null") {
+    // A pod's page, but any site can put one of its own into a sandbox too: it writes only to a port that the user has opened.
+    const isReading = (method === "GET" || method === "HEAD") && !("upgrade" in headers);
+    return !hasLink && !(isReading && proxyPrefixOf(path) !== undefined);
+  }
+  // Other clients' WebSockets name any origin, and desktop applications have schemes of their own.
+  if (!isBrowser(headers["user-agent"]) || !/^https?:/.test(origin)) return false;
+  const { "x-forwarded-for": forwardedFor, "sec-fetch-site": site } = headers;
+  const isProxyLocal = forwardedFor !== undefined && isLoopback(forwardedFor);
+  if (!hasCertificate && !hasLink && !isProxyLocal) return false;
+  if (site !== undefined) return site !== "same-origin";
+  // Chromium's WebSockets don't say that, and a proxy does not say under which address it was asked.
+  if (forwardedFor === undefined) return origin !== `https://${headers["host"]}`;
+  return isProxyLocal && !isLoopback(URL.parse(origin)?.hostname ?? "");
+}
+
+function isLoopback(host: string): boolean {
+  return /^(localhost|127(\.\d+){3}|::1|\[::1\])$/.test(host);
 }
 
 function isBrowser(agent = ""): boolean {

@@ -1,15 +1,14 @@
 /** What the page needs and the Kubernetes API lacks, by "METHOD name" below /trivet/dashboard/api/. */
 import { StatusError } from "#base/errors.ts";
-import type { HttpHandler, HttpRequest, HttpResponse, HttpUser } from "#base/http.ts";
+import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import { createClient } from "#client/client.ts";
 import type { Errand } from "../protocol.ts";
 import type { Access } from "./answers.ts";
-import { fieldsOf, json, may } from "./answers.ts";
+import { fieldsOf, json, may, userOf } from "./answers.ts";
 import type { CurveRing } from "./curve-ring.ts";
 import type { Errands } from "./errands.ts";
 import type { Links } from "./links.ts";
 import type { Upgrade } from "./shell.ts";
-import { openShell } from "./shell.ts";
 import type { Shells } from "./shells.ts";
 import type { ConfiguredIssuer } from "./sign-on.ts";
 import { authorizationEndpoint, redeem } from "./sign-on.ts";
@@ -25,8 +24,8 @@ export interface Services {
 
 type Route = (request: HttpRequest, query: URLSearchParams) => Promise<HttpResponse>;
 
-/** Below the time after which proxies give a silent request up. */
-const outputWaitMs = 25_000;
+/** Anyone can start one, and each holds a connection to the issuer. */
+const signOnsMax = 16;
 /** Of all nodes at once, a quarter of an hour. */
 const sparkPoints = 30;
 
@@ -35,7 +34,6 @@ export function routesOf(services: Services): Map<string, Route> {
     Object.entries({
       ...signOnRoutes(services),
       ...curveRoutes(services),
-      ...shellRoutes(services),
       ...errandRoutes(services),
       async "POST links"(request: HttpRequest) {
         userOf(request);
@@ -52,15 +50,19 @@ export function routesOf(services: Services): Map<string, Route> {
 
 /** For anyone: they come before a sign-in. */
 function signOnRoutes({ issuers }: Services): Record<string, Route> {
-  async function issuerAt(url: string | null): Promise<ConfiguredIssuer> {
+  let underWay = 0;
+  async function ask(url: string | null, question: (issuer: ConfiguredIssuer) => Promise<string>) {
     const issuer = (await issuers()).find((each) => each.url === url);
     if (issuer === undefined) throw new StatusError("NotFound", "the cluster does not know that issuer");
-    return issuer;
+    if (underWay >= signOnsMax)
+      throw new StatusError("TooManyRequests", "too many are signing in: try again");
+    underWay += 1;
+    return json(await question(issuer).finally(() => (underWay -= 1)));
   }
   return {
     "GET issuers": async () =>
       json((await issuers()).map(({ url, clientId, scope }) => ({ url, clientId, scope }))),
-    "GET sign-on": async (_, query) => json(await authorizationEndpoint(await issuerAt(query.get("issuer")))),
+    "GET sign-on": (_, query) => ask(query.get("issuer"), authorizationEndpoint),
     async "POST sign-on"(request) {
       const grant = fieldsOf(request, {
         issuer: "string",
@@ -68,7 +70,7 @@ function signOnRoutes({ issuers }: Services): Record<string, Route> {
         verifier: "string",
         redirect: "string",
       });
-      return json(await redeem(await issuerAt(grant.issuer), grant));
+      return ask(grant.issuer, (issuer) => redeem(issuer, grant));
     },
   };
 }
@@ -105,42 +107,6 @@ function curveRoutes({ api, ring }: Services): Record<string, Route> {
   };
 }
 
-function shellRoutes({ api, shells }: Services): Record<string, Route> {
-  const shellOf = (request: HttpRequest, query: URLSearchParams) =>
-    shells.use(userOf(request), query.get("id") ?? "");
-  return {
-    async "POST shells"(request) {
-      const user = userOf(request);
-      const wanted = fieldsOf(request, {
-        namespace: "string",
-        pod: "string",
-        container: "string",
-        attach: "boolean",
-      });
-      return json(await shells.add(user, () => openShell(api.upgrade, user, wanted)));
-    },
-    async "GET shell"(request, query) {
-      const signal = AbortSignal.any([request.signal, AbortSignal.timeout(outputWaitMs)]);
-      return json(await shellOf(request, query).read(Number(query.get("offset")) || 0, signal));
-    },
-    async "POST shell"(request, query) {
-      shellOf(request, query).write(Buffer.from(fieldsOf(request, { input: "string" }).input));
-      return json({});
-    },
-    async "PUT shell"(request, query) {
-      const { columns, rows } = fieldsOf(request, { columns: "number", rows: "number" });
-      if (![columns, rows].every((each) => Number.isInteger(each) && each > 0 && each < 1 << 16))
-        throw new StatusError("BadRequest", "a terminal has 1 to 65535 columns and rows");
-      shellOf(request, query).resize(columns, rows);
-      return json({});
-    },
-    async "DELETE shell"(request, query) {
-      shells.end(userOf(request), query.get("id") ?? "");
-      return json({});
-    },
-  };
-}
-
 function errandRoutes({ errands }: Services): Record<string, Route> {
   const run = async (request: HttpRequest, errand: Errand) =>
     json(await errands.run(errand, userOf(request), request.signal));
@@ -153,13 +119,4 @@ function errandRoutes({ errands }: Services): Record<string, Route> {
       return run(request, { task: "bring-back", object, revision });
     },
   };
-}
-
-function userOf({ user, headers }: HttpRequest): HttpUser {
-  if (user === undefined || user.groups.includes("system:unauthenticated"))
-    throw new StatusError("Unauthorized", "Unauthorized");
-  // These routes would act as the real user, with more rights than were asked for.
-  if ("impersonate-user" in headers)
-    throw new StatusError("Forbidden", "curves, shells and history are not available under impersonation");
-  return user;
 }

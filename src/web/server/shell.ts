@@ -9,7 +9,7 @@ import type { WebSocket } from "ws";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
 import { statusError } from "#client/status-error.ts";
-import type { ShellOutput, ShellRequest } from "../protocol.ts";
+import type { ShellOutput, ShellPlace } from "../protocol.ts";
 
 export type Upgrade = (request: HttpRequest, socket: Socket) => void;
 
@@ -87,17 +87,16 @@ export class Shell {
 }
 
 /** Rejects with the API server's refusal. */
-export async function openShell(upgrade: Upgrade, user: HttpUser, wanted: ShellRequest): Promise<Shell> {
+export async function openShell(
+  upgrade: Upgrade,
+  user: HttpUser,
+  place: ShellPlace,
+  container: string,
+): Promise<Shell> {
   const { WebSocket } = await import("ws");
-  const [namespace, pod] = [wanted.namespace, wanted.pod].map(encodeURIComponent);
-  const path = `/api/v1/namespaces/${namespace}/pods/${pod}/${wanted.attach ? "attach" : "exec"}`;
-  const query = new URLSearchParams({
-    container: wanted.container,
-    stdin: "true",
-    stdout: "true",
-    tty: "true",
-  });
-  if (!wanted.attach) for (const word of ["sh", "-c", bestShell]) query.append("command", word);
+  const path = `/api/v1/namespaces/${place.namespace}/pods/${place.pod}/${place.way}`;
+  const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
+  if (place.way === "exec") for (const word of ["sh", "-c", bestShell]) query.append("command", word);
   const [near, far] = memorySockets();
   const gone = new AbortController();
   const socket = new WebSocket("ws://localhost", "v4.channel.k8s.io", {

@@ -11,6 +11,8 @@ const shellsOfUserMax = 16;
 
 interface Held {
   owner: string;
+  /** Where it was opened, and the only one under which it is used. */
+  path: string;
   shell?: Shell;
   timer?: Timer;
 }
@@ -24,8 +26,8 @@ export class Shells {
   }
 
   /** Resolves with its id. */
-  async add(user: HttpUser, open: () => Promise<Shell>): Promise<string> {
-    const held: Held = { owner: ownerOf(user) };
+  async add(user: HttpUser, path: string, open: () => Promise<Shell>): Promise<string> {
+    const held: Held = { owner: ownerOf(user), path };
     const own = [...this.#held.values()].filter(({ owner }) => owner === held.owner);
     if (this.#held.size >= shellsMax || own.length >= shellsOfUserMax)
       throw new StatusError("TooManyRequests", "too many shells are open on this node: end one first");
@@ -39,13 +41,13 @@ export class Shells {
     }
     // The dashboard may have been disabled meanwhile.
     if (!this.#held.has(id)) held.shell.close();
-    this.use(user, id);
+    this.use(user, path, id);
     return id;
   }
 
-  use(user: HttpUser, id: string): Shell {
+  use(user: HttpUser, path: string, id: string): Shell {
     const held = this.#held.get(id);
-    if (held?.shell === undefined || held.owner !== ownerOf(user))
+    if (held?.shell === undefined || held.owner !== ownerOf(user) || held.path !== path)
       throw new StatusError("NotFound", "this node does not hold that shell any more");
     held.timer?.cancel();
     held.timer = this.#clock.setTimer(forgottenMs, () => this.#end(id));

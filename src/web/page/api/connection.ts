@@ -25,6 +25,8 @@ export const token = new Store<string | undefined>(undefined);
 /** The server has refused the credentials that it took before. */
 export const hasExpired = new Store(false);
 
+const proxied = /^api\/v1\/namespaces\/[^/]+\/(pods|services)\/[^/]+\/proxy\//;
+
 export interface Call {
   method?: string;
   body?: unknown;
@@ -54,11 +56,15 @@ export async function request(path: string, call: Call = {}): Promise<Response> 
       signal: AbortSignal.any(signals),
       credentials: "include",
       cache: "no-store",
+      // A pod behind a proxy could send the request, with its token, to any other path.
+      redirect: "error",
     });
   // A browser drops its connections when its machine's network changes, and reading twice does no harm.
   const response = await (method === "GET" ? send().catch(send) : send()).catch(noAnswer);
   if (response.ok) return response;
-  if (response.status === 401 && call.bearer === undefined && bearer === token.value) hasExpired.set(true);
+  // What a pod answers says nothing about the session.
+  const isOfSession = call.bearer === undefined && bearer === token.value && !proxied.test(path);
+  if (response.status === 401 && isOfSession) hasExpired.set(true);
   throw new ApiError(
     response.status,
     messageOf(await response.text().catch(noAnswer)) || `HTTP ${response.status}`,

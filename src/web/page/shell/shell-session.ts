@@ -1,7 +1,8 @@
 /** The page's end of a shell that a node holds. The tab remembers where that is; the id is of no use to any other user. */
-import type { ShellOutput, ShellRequest } from "#web/protocol.ts";
+import type { ShellOutput, ShellPlace } from "#web/protocol.ts";
+import { shellPath } from "#web/protocol.ts";
 import type { Call } from "../api/connection.ts";
-import { hasCode, hasExpired, own, server, withQuery } from "../api/connection.ts";
+import { hasCode, hasExpired, json, server, withQuery } from "../api/connection.ts";
 import type { Screen } from "../parts/terminal.ts";
 import { pause } from "../state.ts";
 import { texts } from "../texts.ts";
@@ -9,21 +10,22 @@ import { texts } from "../texts.ts";
 export interface HeldShell {
   id: string;
   root: string;
+  path: string;
   container: string;
 }
 
 const retryMs = 1_000;
 const pieceLength = 32_000;
 
-export async function startShell(wanted: ShellRequest): Promise<HeldShell> {
-  const root = server.value;
-  const shell = {
-    id: await own<string>("shells", { root, body: wanted }),
-    root,
-    container: wanted.container,
-  };
+export async function startShell(place: ShellPlace, container: string): Promise<HeldShell> {
+  const [root, path] = [server.value, shellPath(place).slice(1)];
+  const id = await json<string>(path, { root, body: { container } }).catch((error: Error) => {
+    // The API server says who may not do what; this one word is the proxy's.
+    throw hasCode(error, 403) && error.message === "Forbidden" ? new Error(texts.shell.proxyRefuses) : error;
+  });
+  const shell = { id, root, path, container };
   // Its prompt was printed before anybody listened.
-  if (wanted.attach) await call(shell, { body: { input: "\r" } });
+  if (place.way === "attach") await call(shell, { body: { input: "\r" } });
   return shell;
 }
 
@@ -98,6 +100,6 @@ export function typist(
   };
 }
 
-function call<T>({ id, root }: HeldShell, options: Call, offset?: number): Promise<T> {
-  return own(withQuery("shell", { id, offset }), { ...options, root });
+function call<T>({ id, root, path }: HeldShell, options: Call, offset?: number): Promise<T> {
+  return json(withQuery(path, { id, offset }), { ...options, root });
 }

@@ -2,6 +2,7 @@
 import type { Pod } from "kubernetes-types/core/v1.d.ts";
 import { h } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import type { ShellPlace } from "#web/protocol.ts";
 import { useMay } from "../api/rights.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
@@ -48,9 +49,9 @@ export function ShellTab({ subject }: { subject: Subject }): View {
   const task = useTask();
   const may = useMay();
 
-  const start = (name: string, attach: boolean): void =>
+  const start = (name: string, way: ShellPlace["way"]): void =>
     task.run(async () => {
-      const started = await startShell({ namespace, pod, container: name, attach });
+      const started = await startShell({ namespace, pod, way }, name);
       rememberShell(uid, started);
       setEnd(undefined);
       setShell(started);
@@ -79,7 +80,7 @@ export function ShellTab({ subject }: { subject: Subject }): View {
     if (awaited === undefined || !running.includes(awaited)) return;
     setAwaited(undefined);
     setContainer(awaited);
-    start(awaited, true);
+    start(awaited, "attach");
   }, [awaited, running.join()]);
 
   const isOpen = shell !== undefined && end === undefined;
@@ -111,7 +112,7 @@ export function ShellTab({ subject }: { subject: Subject }): View {
               ),
             container === undefined
               ? span(".hint", words.nothingRuns)
-              : action(words.start, () => start(container, false), "primary"),
+              : action(words.start, () => start(container, "exec"), "primary"),
             may("patch", "pods/ephemeralcontainers", namespace, pod) &&
               may("create", "pods/attach", namespace, pod) &&
               action(words.debug, () => setAsking(true)),

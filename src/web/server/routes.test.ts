@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { createServer } from "node:net";
+import { test } from "node:test";
+import type { StatusError } from "#base/errors.ts";
+import type { HttpRequest } from "#base/http.ts";
+import type { Services } from "./routes.ts";
+import { routesOf } from "./routes.ts";
+
+test("sign-ons, which anyone can start, hold only so many connections to the issuer", async (t) => {
+  const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const issuers = async () => [{ url, discoveryUrl: url, clientId: "", scope: "", ca: undefined }];
+  const route = routesOf({ issuers } as Services).get("GET sign-on")!;
+  const ask = () =>
+    route({} as HttpRequest, new URLSearchParams({ issuer: url })).then(
+      ({ status }) => status,
+      ({ code }: StatusError) => code,
+    );
+  const codes = await Promise.all(Array.from({ length: 17 }, ask));
+  assert.deepEqual(codes.slice(-2), [503, 429]);
+  assert.equal(await ask(), 503);
+});
