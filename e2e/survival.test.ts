@@ -221,6 +221,11 @@ describe("three nodes", { skip }, () => {
     await Promise.all(lab.nodes.map((each) => lab.do("kill", each.name, "--keep-pods")));
     await delay(500);
     await Promise.all(lab.nodes.map((each) => lab.do("start", each.name)));
+    // The Nodes still say what they said before, so they don't tell that a server is back.
+    for (const endpoint of lab.endpoints())
+      await waitFor(`${endpoint} serves`, () =>
+        lab.kubectl.ok([`--server=https://${endpoint}`, "get", "--raw", "/readyz"]),
+      );
     await waitFor("all nodes are Ready", async () =>
       (await Promise.all(lab.nodes.map((each) => nodeReady(each.name)))).every((each) => each === "True"),
     );
