@@ -287,7 +287,9 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     });
     await new Promise((resolve) => socket.on("open", resolve));
     socket.send(Buffer.concat([Buffer.from([4]), Buffer.from('{"Width":123,"Height":45}')]));
-    socket.send(Buffer.concat([Buffer.from([0]), Buffer.from("stty size\nexit\n")]));
+    // Size and input reach the terminal on ways of their own, in either order.
+    const typed = "timeout 60 sh -c 'until stty size | grep 123; do sleep 0.1; done'; exit\n";
+    socket.send(Buffer.concat([Buffer.from([0]), Buffer.from(typed)]));
     await new Promise((resolve) => socket.on("close", resolve));
     assert.match(screen, /45 123/);
 
