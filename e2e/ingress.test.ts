@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { readTail } from "#client/file-tail.ts";
 import { expectAnswers, startPod } from "./ingress/clients.ts";
 import { gatewayScenarios } from "./ingress/gateways.ts";
+import { guardScenarios } from "./ingress/guards.ts";
 import { httpRouteScenarios } from "./ingress/http-routes.ts";
 import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
 import { lifeScenarios } from "./ingress/life.ts";
@@ -11,6 +12,7 @@ import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts"
 
 const scenarios = {
   ...ingressScenarios,
+  ...guardScenarios,
   ...gatewayScenarios,
   ...httpRouteScenarios,
   ...otherRouteScenarios,

@@ -1,10 +1,12 @@
 /** What HTTPRoutes do with requests. The names are those of the conformance suite's scenarios. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:http2";
 import { ask, eventually, expectAnswers, startPod, tally } from "./clients.ts";
 import type { Case } from "./clients.ts";
 import { backend, filter, gateway, route, rule } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
-import { service } from "./stage.ts";
+import { addresses, service } from "./stage.ts";
 
 function when(to: string, ...matches: object[]): object {
   return { matches, backendRefs: [backend(to)] };
@@ -240,5 +242,11 @@ export const httpRouteScenarios: Scenarios = {
       ],
       ["/h2c/a%2Fb?q", { pod: "h2c", version: "2.0", url: "/h2c/a%2Fb?q" }],
     );
+    await eventually(200, async () => {
+      const session = connect(`http://${addresses.node}`).on("error", () => undefined);
+      const [headers] = await once(session.request({ ":path": "/h2c" }).resume(), "response").catch(() => []);
+      session.destroy();
+      return headers?.[":status"];
+    });
   },
 };

@@ -6,12 +6,23 @@ import type { Lines } from "./directives.ts";
 /** A body that is sent more than once is kept on the node's disk meanwhile. */
 const keptBodyBytesMax = 256 << 20;
 
+/** What a client must not say. CGI and its heirs read "_" as "-". */
+const withheld = [
+  "Forwarded",
+  "Proxy",
+  "X-Forwarded_For",
+  "X_Forwarded-For",
+  "X_Forwarded_For",
+  "X-Real_IP",
+  "X_Real-IP",
+  "X_Real_IP",
+].map((name) => `${name} ""`);
+
 /** For HTTP/1.1. Any `proxy_set_header` in a location hides all of the server's, so each location has them all. */
 export const hopHeaders = [
   "proxy_set_header Upgrade $trivet_upgrade",
   "proxy_set_header Connection $trivet_connection",
-  'proxy_set_header Forwarded ""',
-  'proxy_set_header Proxy ""',
+  ...withheld.map((each) => `proxy_set_header ${each}`),
 ];
 
 export class Locations {
@@ -83,9 +94,7 @@ export class Locations {
   }
 
   #pass(transport: Transport): Lines {
-    const grpcHeaders = ["Host $trivet_host", 'Forwarded ""', 'Proxy ""'].map(
-      (each) => `grpc_set_header ${each}`,
-    );
+    const grpcHeaders = ["Host $trivet_host", ...withheld].map((each) => `grpc_set_header ${each}`);
     return [
       transport.isHttp2
         ? [grpcHeaders, "client_body_timeout 1h"]
@@ -101,10 +110,18 @@ export class Locations {
   }
 }
 
-/** It closes an idle connection sooner than Node's server does, whose five seconds are among the shortest. */
-export function upstream(name: string, call: string): string {
+/**
+ * It closes an idle connection sooner than Node's server does, whose five seconds are among the shortest. nginx makes an attempt
+ * for each `server`, at the address that the script gives it.
+ */
+export function upstream(name: string, call: string, attempts = 1): string {
   const pool = ["keepalive 512", "keepalive_requests 100000", "keepalive_timeout 4s"];
-  return block(`upstream ${name}`, "server 0.0.0.1", lua("balancer", call), pool);
+  return block(
+    `upstream ${name}`,
+    Array<string>(attempts).fill("server 0.0.0.1"),
+    lua("balancer", call),
+    pool,
+  );
 }
 
 /** For subrequests. No client can ask for a path that begins without "/". */

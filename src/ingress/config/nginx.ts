@@ -50,7 +50,7 @@ export function configurationOf({ ports, profiles }: Frame, machine: Machine): s
       scripts(program),
       clientSide,
       backendSide,
-      upstream("plain", "Proxy.balance()"),
+      upstream("plain", "Proxy.balance()", 3),
       locations.upstreams,
       block(
         "server",

@@ -58,9 +58,9 @@ function byServerName({ port, streams, httpsHostnames }: Port, listen: Lines): L
 
 function streamServer({ endpoints, certificate }: Stream, name: string, socket: string): Lines {
   if (endpoints.length === 0) return [block("server", `listen ${socket} proxy_protocol`, 'return ""')];
-  const servers = endpoints
-    .filter(({ ip }) => /^[\da-f.:]+$/i.test(ip))
-    .map(({ ip, port, weight }) => `server ${ip.includes(":") ? `[${ip}]` : ip}:${port} weight=${weight}`);
+  const servers = endpoints.map(
+    ({ ip, port, weight }) => `server ${ip.includes(":") ? `[${ip}]` : ip}:${port} weight=${weight}`,
+  );
   return [
     block(`upstream ${name}`, servers),
     block(

@@ -15,6 +15,8 @@ export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
     if (privateKey === undefined) return "has no key in tls.key, or one with a passphrase";
     const leaf = new X509Certificate(chain);
     if (!leaf.checkPrivateKey(privateKey)) return "has a certificate that does not fit its key";
+    if (!blocksIn(chain).every((each) => isUsual(new X509Certificate(each))))
+      return "has a certificate of another algorithm than RSA, ECDSA with NIST's curves or EdDSA";
     const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
     try {
       createSecureContext({ cert: chain, key });
@@ -27,11 +29,31 @@ export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
 }
 
 export function certificatesIn(text: string): string | undefined {
-  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g);
   try {
-    return blocks?.map((each) => new X509Certificate(each).toString()).join("");
+    return (
+      blocksIn(text)
+        .map((each) => new X509Certificate(each).toString())
+        .join("") || undefined
+    );
   } catch {
     return undefined;
+  }
+}
+
+function blocksIn(text: string): string[] {
+  return text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+}
+
+/** Node's OpenSSL knows more than nginx's may, and nginx refuses its whole configuration for one certificate that it can't load. */
+function isUsual(certificate: X509Certificate): boolean {
+  try {
+    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = certificate.publicKey;
+    return (
+      /^(rsa|ed25519|ed448|prime256v1|secp384r1|secp521r1)/.test(details?.namedCurve ?? type ?? "") &&
+      /^(sha\d+WithRSA|rsassaPss|ecdsa-with-SHA|ED(25519|448))/i.test(certificate.signatureAlgorithm ?? "")
+    );
+  } catch {
+    return false;
   }
 }
 

@@ -10,6 +10,7 @@ import type { Plan } from "../plan/plan.ts";
 import { nextStatus, problemsIn } from "../plan/status.ts";
 import type { Report } from "../plan/status.ts";
 import { keyOf } from "../plan/view.ts";
+import type { Problem } from "../plan/view.ts";
 import { builtIn, fieldManager } from "./resources.ts";
 import type { Ports, Watched } from "./watched.ts";
 
@@ -30,6 +31,7 @@ export class Reporter {
 
   /** The status with which a version of an object was found to agree. */
   readonly #agreed = new WeakMap<KubeObject, Report["status"]>();
+  readonly #problems = new WeakMap<Report["status"], Problem[]>();
 
   constructor(ports: Ports, watched: Watched, term: number) {
     this.#ports = ports;
@@ -69,7 +71,11 @@ export class Reporter {
 
   #agrees({ kind, object, status }: Report): boolean {
     const live = this.#watched.informerOf(kind)?.get(keyOf(object));
-    return live === undefined || equalJson(this.#agreed.get(live), status);
+    if (live === undefined || this.#agreed.get(live) === status) return true;
+    if (!equalJson(this.#agreed.get(live), status)) return false;
+    // The next plan most likely has this very one.
+    this.#agreed.set(live, status);
+    return true;
   }
 
   async #write(report: Report): Promise<void> {
@@ -108,10 +114,11 @@ export class Reporter {
   #warn({ warnings, reports }: Plan): void {
     const nowMs = this.#ports.clock.monotonicMs();
     const said = new Map<string, number>();
-    const inStatuses = reports.flatMap(({ object, status }) =>
-      problemsIn(status).map((problem) => ({ object, problem })),
-    );
-    for (const { object, problem } of [...warnings, ...inStatuses]) {
+    const all = [...warnings];
+    for (const { object, status } of reports)
+      for (const problem of this.#problems.getOrInsertComputed(status, problemsIn))
+        all.push({ object, problem });
+    for (const { object, problem } of all) {
       const key = `${object.metadata.uid} ${problem.message}`;
       const lastMs = said.get(key) ?? this.#saidMs.get(key) ?? -Infinity;
       const isDue = nowMs - lastMs >= repeatMs;

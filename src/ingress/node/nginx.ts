@@ -85,9 +85,10 @@ export class Nginx {
   async reload(configuration: string): Promise<void> {
     const logged = this.#logFromNow();
     sendSignal(this.#pid, "SIGHUP");
+    // Further on in a line stand clients' words.
     await this.#await(
       configuration,
-      () => /\[emerg\].*/.exec(logged())?.[0] ?? (this.runs ? undefined : "it has ended"),
+      () => /^\S+ \S+ \[emerg\].*/m.exec(logged())?.[0] ?? (this.runs ? undefined : "it has ended"),
     );
   }
 

@@ -24,15 +24,20 @@ export class Annotations {
     this.#values = new Map(own.map(([name, value]) => [name.slice(prefix.length), value.trim()]));
   }
 
-  get isEmpty(): boolean {
-    return this.#values.size === 0;
+  /** Goes on from what this one has read and noted, and leaves it as it is. */
+  fork(): Annotations {
+    const copy = new Annotations({ metadata: {} });
+    copy.problems.push(...this.problems);
+    copy.isUnsafe = this.isUnsafe;
+    for (const [name, value] of this.#values) if (!this.#read.has(name)) copy.#values.set(name, value);
+    return copy;
   }
 
   /** Undefined where it is absent or not of the form, which is noted. By default: what may stand in a header. */
   text(name: string, form = /^[ -~]+$/, expected = "one line of text"): string | undefined {
-    this.#read.add(name);
     const value = this.#values.get(name);
     if (!value) return undefined;
+    this.#read.add(name);
     return form.test(value) ? value : this.refuse(name, `must be ${expected}`);
   }
 

@@ -1,12 +1,12 @@
 /** From a Service's port to its endpoints, and to the protocol that they speak. */
 import type { ServicePort } from "kubernetes-types/core/v1.js";
-import { parseIp } from "#kinds/ip.ts";
+import { formatIp, parseIp } from "#kinds/ip.ts";
 import type { BackendPolicies } from "./backend-tls.ts";
 import type { Backend, Draft } from "./draft.ts";
 import type { Gateway } from "./gateway-api.ts";
 import type { Endpoint, Transport } from "./model.ts";
 import { isProblem, Problem } from "./view.ts";
-import type { View } from "./view.ts";
+import type { Objects, View } from "./view.ts";
 
 export interface BackendWish {
   serviceKey: string;
@@ -17,6 +17,16 @@ export interface BackendWish {
   /** By way of which it is asked, and the file with the certificate that this shows. */
   gateway?: { object: Gateway; certificate: string | Problem | undefined };
 }
+
+interface Member {
+  endpoint: Endpoint;
+  family: string;
+  isReady: boolean;
+  isServing: boolean;
+}
+
+/** By slice and name of the port. */
+const known = new WeakMap<object, Map<string, Member[]>>();
 
 const appProtocols: Record<string, Transport> = {
   "kubernetes.io/h2c": { isHttp2: true },
@@ -79,16 +89,11 @@ function portOf(view: View, serviceKey: string, wanted: number | string): Servic
 
 /** The ready ones, or else those that end and still serve; of a pod with two addresses, that of the Service's first family. */
 function endpointsOf(view: View, serviceKey: string, { name = "" }: ServicePort): Endpoint[] {
-  const all = view.slicesOf(serviceKey).flatMap(({ addressType, endpoints, ports }) => {
-    const port = ports?.find((each) => (each.name ?? "") === name)?.port;
-    if (!port || addressType === "FQDN") return [];
-    return (endpoints ?? []).map(({ addresses: [ip = ""], conditions: { ready, serving } = {} }) => ({
-      endpoint: { ip, port },
-      family: addressType,
-      isReady: ready ?? true,
-      isServing: serving ?? ready ?? true,
-    }));
-  });
+  const all = view
+    .slicesOf(serviceKey)
+    .flatMap((slice) =>
+      known.getOrInsert(slice, new Map()).getOrInsertComputed(name, () => membersOf(slice, name)),
+    );
   const [first = "IPv4"] = view.get("Service", serviceKey)?.spec?.ipFamilies ?? [];
   const usable = orElse(
     all.filter((each) => each.isReady),
@@ -100,6 +105,18 @@ function endpointsOf(view: View, serviceKey: string, { name = "" }: ServicePort)
   );
   const distinct = new Map(chosen.map(({ endpoint }) => [`${endpoint.ip} ${endpoint.port}`, endpoint]));
   return [...distinct].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);
+}
+
+function membersOf({ addressType, endpoints, ports }: Objects["EndpointSlice"], portName: string): Member[] {
+  const port = ports?.find((each) => (each.name ?? "") === portName)?.port;
+  // The API takes any number for a slice's port, and nginx would refuse its whole configuration for one.
+  if (!port || port < 0 || port > 65_535 || addressType === "FQDN") return [];
+  return (endpoints ?? []).flatMap(({ addresses: [address = ""], conditions: { ready, serving } = {} }) => {
+    const ip = parseIp(address);
+    if (ip === undefined) return [];
+    const [isReady, isServing] = [ready ?? true, serving ?? ready ?? true];
+    return { endpoint: { ip: formatIp(ip), port }, family: addressType, isReady, isServing };
+  });
 }
 
 function orElse<T>(preferred: T[], others: T[]): T[] {

@@ -16,9 +16,11 @@ export function serveChallenges(draft: Draft): CertificateWish[] {
   );
   const wishes = [...bySecret.values()].flatMap((group) => {
     const hostnames = [...new Set(group.flatMap((each) => each.hostnames))].sort();
-    if (hostnames.length > 0 && !hostnames.some((each) => each.includes("*")))
-      return [{ ...group[0]!, hostnames }];
     const { owner, secretName } = group[0]!;
+    // The proxies would prove anybody's hostname, and the key would be handed to this namespace.
+    if (!hostnames.every((each) => draft.mayDecide(owner, each))) return [];
+    if (hostnames.length > 0 && !hostnames.some((each) => each.includes("*")))
+      return [{ owner, secretName, hostnames }];
     draft.warn(owner, new Problem("AcmeFailed", `${secretName} needs hostnames, and none with a wildcard`));
     return [];
   });

@@ -3,9 +3,10 @@ import type { KubeObject } from "#kinds/object.ts";
 import { httpPort, httpsPort } from "../names.ts";
 import type { Candidate, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
 import type { Stream, Table, Target, Transport } from "./model.ts";
+import { Owners } from "./owners.ts";
 import { covers } from "./patterns.ts";
 import type { Report } from "./status.ts";
-import { Problem } from "./view.ts";
+import { oldestFirst, Problem } from "./view.ts";
 import type { KeyPair, View } from "./view.ts";
 
 export interface Warning {
@@ -28,14 +29,22 @@ export interface Backend {
 /** Always there, so that the first route of a common sort takes no new configuration. */
 const commonTransports: Transport[] = [false, true].flatMap((isHttp2) => [{ isHttp2 }, { isHttp2, tls: {} }]);
 
+/** nginx refuses a configuration with more sockets than a worker may have, and each profile slows all that follow. */
+export const portsMax = 100;
+const streamsMax = 1000;
+const profilesMax = 1000;
+
 export class Draft {
   readonly view: View;
+  readonly owners = new Owners();
+  readonly troubles = new Set<string>();
   readonly reports: Report[] = [];
   readonly warnings: Warning[] = [];
   readonly wishes: CertificateWish[] = [];
   readonly #entries = new Map<string, unknown>();
   readonly #sites = new Map<string, Candidate[]>();
   readonly #ports = new Map<number, Port>();
+  readonly #streams: { owner: KubeObject; port: number; stream: Stream; isFallback: boolean }[] = [];
   readonly #profiles = new Map<string, Profile>();
 
   constructor(view: View) {
@@ -62,11 +71,16 @@ export class Draft {
     this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push(candidate);
   }
 
-  /** The first for a hostname stays. */
-  addStream(port: number, stream: Stream): void {
-    const { streams } = this.open(port, true);
-    if (!streams.some(({ hostname }) => hostname === stream.hostname))
-      streams.push({ ...stream, id: this.view.digest(stream.hostname) });
+  /** Whether it may decide about the hostname's TLS. If not, it is told. */
+  mayDecide(object: KubeObject, hostname: string): boolean {
+    const objection = this.owners.objectionTo(object, hostname);
+    if (objection) this.warn(object, objection);
+    return objection === undefined;
+  }
+
+  /** `owner` is an Ingress or a Gateway. Of several for a hostname, the oldest's stays, and a fallback only alone. */
+  addStream(owner: KubeObject, port: number, stream: Stream, isFallback = false): void {
+    this.#streams.push({ owner, port, stream, isFallback });
   }
 
   /** The first for a hostname stays. Returns the Secret that is served for it. */
@@ -108,27 +122,48 @@ export class Draft {
     }
     const isPlain = filters.length + retryCodes.length === 0 && !backend.transport.isHttp2;
     if (isPlain && backend.transport.tls === undefined) return { weight, backend: backend.key };
-    return { weight, backend: backend.key, filters, profile: this.#profile(profile) };
+    const name = this.#profile(profile);
+    return name ? { weight, backend: backend.key, filters, profile: name } : answering(weight, 503);
   }
 
+  /** Once, when all has been added. */
   table(): Table {
+    this.#settleStreams();
     const frame: Frame = {
       ports: [...this.#ports.values()].map(settled).sort((a, b) => a.port - b.port),
       profiles: Object.fromEntries([...this.#profiles].sort(([a], [b]) => (a < b ? -1 : 1))),
     };
     const table = new Map([["frame", JSON.stringify(frame)]]);
-    for (const [key, value] of this.#entries) table.set(key, JSON.stringify(value));
-    for (const [key, candidates] of this.#sites)
-      table.set(key, JSON.stringify(candidates.sort(byPrecedence)));
+    for (const [key, value] of this.#entries) table.set(key, textOf(value));
+    for (const [key, candidates] of this.#sites) table.set(key, textOf(candidates.sort(byPrecedence)));
     return table;
   }
 
-  #profile(profile: Profile): string {
+  #settleStreams(): void {
+    const served = new Set<string>();
+    this.#streams.sort(
+      (a, b) => Number(a.isFallback) - Number(b.isFallback) || oldestFirst(a.owner, b.owner),
+    );
+    for (const { owner, port, stream } of this.#streams) {
+      const key = `${port} ${stream.hostname}`;
+      if (!this.mayDecide(owner, stream.hostname) || served.has(key)) continue;
+      if (served.size < streamsMax) {
+        served.add(key);
+        this.open(port, true).streams.push({ ...stream, id: this.view.digest(stream.hostname) });
+      } else this.troubles.add(`TLS is passed on for ${streamsMax} hostnames, and for no newer ones`);
+    }
+  }
+
+  #profile(profile: Profile): string | undefined {
     const text = JSON.stringify(profile);
     // The scripts know it by this name.
     const name = text === '{"transport":{"isHttp2":false}}' ? "http" : this.view.digest(text);
-    this.#profiles.set(name, profile);
-    return name;
+    if (this.#profiles.size < profilesMax) this.#profiles.set(name, profile);
+    if (this.#profiles.has(name)) return name;
+    this.troubles.add(
+      `routes differ in over ${profilesMax} ways in backends' TLS, mirrors, retries and body sizes: some answer 503`,
+    );
+    return undefined;
   }
 }
 
@@ -136,8 +171,16 @@ export function answering(weight: number, status: number, before: Filter[] = [])
   return { weight, filters: [...before, { type: "answer", status }] };
 }
 
+/** Lua's parser refuses half a surrogate pair, and with it the entry that others' routes stand in. */
+function textOf(value: unknown): string {
+  const text = JSON.stringify(value);
+  if (!text.includes("\\ud")) return text;
+  return JSON.stringify(value, (_, each: unknown) => (typeof each === "string" ? each.toWellFormed() : each));
+}
+
 /** Names only those HTTPS hostnames that streams would take, or each new one would change the configuration. */
 function settled(port: Port): Port {
+  if (port.streams.length === 0) return { ...port, httpsHostnames: [] };
   const isShadowed = (name: string): boolean =>
     port.streams.some(({ hostname }) => covers(hostname, name)) &&
     !port.streams.some(({ hostname }) => hostname === name);

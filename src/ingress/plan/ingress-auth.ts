@@ -8,14 +8,20 @@ import type { Problem } from "./view.ts";
 
 /**
  * Finds who serves a URL, among Services and Ingresses. No other address is asked: the proxy is in the node's network,
- * where it reaches what a pod does not.
+ * where it reaches what a pod does not. `asker` is the Ingress's namespace.
  */
-export type FindBackend = (url: {
-  isTls: boolean;
-  hostname: string;
-  port?: number;
-  path: string;
-}) => Backend | Problem;
+export type FindBackend = (
+  url: {
+    isTls: boolean;
+    hostname: string;
+    port?: number;
+    path: string;
+  },
+  asker: string,
+) => Backend | Problem;
+
+/** Beside those that have no cost of their own choosing: bcrypt, SHA-crypt and yescrypt. */
+const quickHash = /^\$((apr)?1|2[abxy]\$(0\d|10)|[56](\$rounds=\d{1,5}|(?!\$rounds=))|y\$j9T)\$|^[^$_]|^$/;
 
 /** For each host of the Ingress, since a URL may have `$host`. What goes wrong is noted in `annotations`. */
 export function loginsOf(
@@ -34,7 +40,10 @@ export function loginsOf(
     const [, secure, named = "", port, uri = "/"] =
       /^http(s?):\/\/([^:/]+)(?::(\d+))?(\/.*)?$/.exec(url) ?? [];
     const hostname = named.replace(/^\$(http_)?host$/, () => host);
-    const backend = find({ isTls: secure === "s", hostname, path: uri, ...(port && { port: Number(port) }) });
+    const backend = find(
+      { isTls: secure === "s", hostname, path: uri, ...(port && { port: Number(port) }) },
+      namespace,
+    );
     if (isProblem(backend))
       return annotations.refuse("auth-url", `can't be asked (${backend.message})`) ?? [];
     const { key, transport } = backend;
@@ -55,8 +64,23 @@ function basicAuthOf(draft: Draft, annotations: Annotations, namespace: string):
   const users = name && draft.view.get("Secret", `${namespace}/${name}`)?.data?.["auth"];
   if (!users)
     return annotations.refuse("auth-secret", `must name a Secret in ${namespace} with the key auth`) ?? [];
+  if (!users.split("\n").every(isQuickToCheck))
+    return (
+      annotations.refuse("auth-secret", "has a hash that is unknown, or slower than bcrypt of cost 10") ?? []
+    );
   // For nginx, the realm "off" means that nobody is asked.
   return [
     { type: "basicAuth", users: draft.addFile(users), realm: !realm || realm === "off" ? "Login" : realm },
   ];
+}
+
+/** A worker checks the password of each request, and serves nobody else meanwhile. */
+function isQuickToCheck(line: string): boolean {
+  return (
+    line.startsWith("#") ||
+    line
+      .split(":")
+      .slice(1, 2)
+      .every((hash) => quickHash.test(hash))
+  );
 }

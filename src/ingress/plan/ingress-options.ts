@@ -143,13 +143,14 @@ function canaryOf(annotations: Annotations): Canary | undefined {
     ["always", "never"].map((word) => ({ header: header(word), isOn: word === "always" }));
   const switches: Canary["switches"] = [];
   if (name && value) switches.push({ header: { name, value }, isOn: true });
-  else if (name && pattern) switches.push({ header: { name, value: pattern, isRegex: true }, isOn: true });
+  else if (name && pattern)
+    switches.push({ header: { name, value: `.*?(?:${pattern})`, isRegex: true }, isOn: true });
   else if (name) switches.push(...both((word) => ({ name, value: word })));
   if (cookie)
     switches.push(
       ...both((word) => ({
         name: "cookie",
-        value: `(^|[;,] *)${escaped(cookie)}=${word}($|[;,])`,
+        value: `(.*[;,] *)?${escaped(cookie)}=${word}($|[;,])`,
         isRegex: true,
       })),
     );

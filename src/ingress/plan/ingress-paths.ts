@@ -98,7 +98,7 @@ function passTls(draft: Draft, backends: Backends, claim: Claim): void {
   const service = serviceOf(claim);
   const found = isProblem(service) || isGuarded ? [] : backends.forStream(service.serviceKey, service.port);
   const endpoints = isProblem(found) ? [] : found.map((each) => ({ ...each, weight: 1 }));
-  draft.addStream(httpsPort, { hostname: claim.host, endpoints });
+  draft.addStream(object, httpsPort, { hostname: claim.host, endpoints });
 }
 
 function serviceOf({

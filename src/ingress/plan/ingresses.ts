@@ -13,19 +13,30 @@ import type { Draft } from "./draft.ts";
 import { loginsOf } from "./ingress-auth.ts";
 import type { FindBackend } from "./ingress-auth.ts";
 import { optionsOf } from "./ingress-options.ts";
+import type { IngressOptions } from "./ingress-options.ts";
 import { backendOf, serveClaim } from "./ingress-paths.ts";
 import type { Claim, ReadIngress } from "./ingress-paths.ts";
 import type { Match } from "./model.ts";
 import { anyHostname, covers, isRegex, literalPath } from "./patterns.ts";
+import type { Status } from "./status.ts";
 import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
 import type { Ingress, View } from "./view.ts";
 
+/** A plan follows every change, and most Ingresses are those of the last. */
+const known = new WeakMap<Ingress, ReturnType<typeof readOptions>>();
+
+/** Before Gateways are judged, which may be newer. */
+export function claimHostnames({ view, owners }: Draft): void {
+  for (const object of ourIngresses(view))
+    for (const { host } of object.spec?.rules ?? []) if (host) owners.claim(host, object);
+}
+
 export function serveIngresses(draft: Draft, backends: Backends, addresses: Addresses): void {
   const claims = new Map<string, Claim>();
-  const find = backendFinder(backends, claims);
+  const find = backendFinder(draft, backends, claims);
   const all = ourIngresses(draft.view).map((object): ReadIngress => {
-    const annotations = new Annotations(object);
-    const options = optionsOf(annotations, keyOf(object));
+    const { read, options } = known.getOrInsertComputed(object, readOptions);
+    const annotations = read.fork();
     const logins = loginsOf(draft, annotations, namespaceOf(object), find);
     annotations.refuseTheRest();
     return { object, annotations, options, logins };
@@ -40,10 +51,18 @@ export function serveIngresses(draft: Draft, backends: Backends, addresses: Addr
   const isSecured = (host: string): boolean =>
     securedHosts.has(host) || securedHosts.has(host.replace(/^[^.]+/, "*"));
   for (const claim of claims.values()) serveClaim(draft, backends, claim, isSecured(claim.host));
+  const [plain, secure] = [[httpPort], [httpPort, httpsPort]].map((ports) => reachOf(addresses, ports));
   for (const { object, annotations } of all) {
     for (const problem of annotations.problems) draft.warn(object, problem);
-    report(draft, object, addresses);
+    const { troubles, status } = object.spec?.tls?.length ? secure! : plain!;
+    for (const trouble of troubles) draft.warn(object, trouble);
+    draft.reports.push({ kind: "Ingress", object, status });
   }
+}
+
+function readOptions(object: Ingress): { read: Annotations; options: IngressOptions } {
+  const read = new Annotations(object);
+  return { read, options: optionsOf(read, keyOf(object)) };
 }
 
 function ourIngresses(view: View): Ingress[] {
@@ -109,8 +128,11 @@ function stake(draft: Draft, claims: Map<string, Claim>, claim: Claim): void {
 function serveCertificates(draft: Draft, { object, options }: ReadIngress): string[] {
   const { tls = [], rules = [] } = object.spec ?? {};
   const ruleHosts = [...rules.flatMap(({ host }) => host ?? []), ...options.aliases];
+  const isOwn = (host: string): boolean => draft.mayDecide(object, host);
   return tls.flatMap(({ hosts = [], secretName }) => {
-    const named = hosts.length > 0 ? hosts : ruleHosts;
+    const wished = hosts.length > 0 ? hosts : ruleHosts;
+    const named = wished.filter(isOwn);
+    if (named.length === 0 && wished.length > 0) return [];
     if (!secretName) return named;
     if (object.metadata.annotations?.[acmeAnnotation] === "true")
       draft.wishes.push({ owner: object, secretName, hostnames: named });
@@ -122,7 +144,8 @@ function serveCertificates(draft: Draft, { object, options }: ReadIngress): stri
       return named;
     }
     const fits = (host: string): boolean => pair.hostnames.some((name) => covers(name, host));
-    const served = hosts.length > 0 ? [...hosts, ...options.aliases.filter(fits)] : ruleHosts.filter(fits);
+    const served =
+      hosts.length > 0 ? [...named, ...options.aliases.filter(fits).filter(isOwn)] : named.filter(fits);
     for (const host of named.length > 0 ? served : [anyHostname]) {
       const winner = draft.addServerName(httpsPort, host, { certificate }, pair);
       if (winner !== certificate) warn("CertificateConflict", `${host} is served with Secret ${winner}`);
@@ -133,17 +156,29 @@ function serveCertificates(draft: Draft, { object, options }: ReadIngress): stri
   });
 }
 
-function backendFinder(backends: Backends, claims: ReadonlyMap<string, Claim>): FindBackend {
-  return ({ isTls, hostname, port, path }) => {
-    const [, name, namespace] = /^([^.]+)\.([^.]+)(?:\.svc(?:\..*)?)?$/.exec(hostname) ?? [];
-    const [claim] = [...claims.values()]
-      .filter(
-        (each) => each.host === hostname && each.path.type !== "regex" && path.startsWith(each.path.value),
-      )
-      .sort((a, b) => b.path.value.length - a.path.value.length);
-    if (claim) return backendOf(backends, claim);
-    if (!name)
-      return new Problem("BackendNotFound", `${hostname} is neither a Service nor the host of an Ingress`);
+/**
+ * Who answers for a login can let anybody in. So no Ingress stands for a Service's name, and of a host's paths only those count
+ * that are of the host's owner or of the namespace that asks. Call what it returns when all claims are staked.
+ */
+function backendFinder(draft: Draft, backends: Backends, claims: ReadonlyMap<string, Claim>): FindBackend {
+  let byHost: Map<string, Claim[]> | undefined;
+  return ({ isTls, hostname, port, path }, asker) => {
+    const [, name, namespace] = /^([^.]+)\.([^.]+)\.svc(?:\.|$)/.exec(hostname) ?? [];
+    if (!name) {
+      byHost ??= Map.groupBy(claims.values(), ({ host }) => host);
+      const [claim] = (byHost.get(hostname) ?? [])
+        .filter((each) => each.path.type !== "regex" && path.startsWith(each.path.value))
+        .filter(
+          ({ ingress: { object } }) =>
+            namespaceOf(object) === asker || !draft.owners.objectionTo(object, hostname),
+        )
+        .sort((a, b) => b.path.value.length - a.path.value.length);
+      if (claim) return backendOf(backends, claim);
+      return new Problem(
+        "BackendNotFound",
+        `${hostname} is neither NAME.NAMESPACE.svc nor the host of an Ingress`,
+      );
+    }
     const transport = { isHttp2: false, ...(isTls && { tls: {} }) };
     return backends.resolve({
       serviceKey: `${namespace}/${name}`,
@@ -153,14 +188,11 @@ function backendFinder(backends: Backends, claims: ReadonlyMap<string, Claim>): 
   };
 }
 
-function report(draft: Draft, object: Ingress, addresses: Addresses): void {
-  const ports = object.spec?.tls?.length ? [httpPort, httpsPort] : [httpPort];
-  for (const trouble of ports.flatMap((port) => addresses.troubleWith(port) ?? []))
-    draft.warn(object, new Problem("PortUnavailable", trouble));
+function reachOf(addresses: Addresses, ports: number[]): { troubles: Problem[]; status: Status } {
+  const troubles = ports.flatMap((port) => addresses.troubleWith(port) ?? []);
   const ingress = addresses.of(ports).map((each) => (parseIp(each) ? { ip: each } : { hostname: each }));
-  draft.reports.push({
-    kind: "Ingress",
-    object,
+  return {
+    troubles: troubles.map((each) => new Problem("PortUnavailable", each)),
     status: { loadBalancer: ingress.length > 0 ? { ingress } : {} },
-  });
+  };
 }

@@ -3,6 +3,7 @@
  * and with Ingresses: the oldest decides whether a port has TLS.
  */
 import { acmeAnnotation } from "../names.ts";
+import { portsMax } from "./draft.ts";
 import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { Gateway, Listener, Reference, Route, RouteKind } from "./gateway-api.ts";
@@ -93,6 +94,8 @@ export class Listeners {
     if (protocol === "HTTPS" && checks?.validation !== undefined)
       return new Problem("UnsupportedValue", "the validation of clients' certificates is not implemented");
     const isTls = this.#draft.ports.get(port)?.isTls;
+    if (isTls === undefined && this.#draft.ports.size >= portsMax)
+      return new Problem("PortUnavailable", `${portsMax} other ports are served, which is the most`);
     if (isTls === (protocol === "HTTP"))
       return new Problem("PortUnavailable", `port ${port} is served ${isTls ? "with" : "without"} TLS`);
     return undefined;
@@ -131,9 +134,12 @@ export class Listeners {
     const { port, protocol } = spec;
     this.#draft.open(port, protocol !== "HTTP");
     this.#served.getOrInsert(`${port} ${spec.hostname}`, { gateway, protocol });
+    this.#draft.owners.claim(hostname, gateway);
     if (protocol !== "HTTPS") return;
-    const add = (name: string, { secretKey, pair }: Certificate): string =>
-      this.#draft.addServerName(port, name, { certificate: secretKey, listener: hostname }, pair);
+    const add = (name: string, { secretKey, pair }: Certificate): void => {
+      if (this.#draft.mayDecide(gateway, name))
+        this.#draft.addServerName(port, name, { certificate: secretKey, listener: hostname }, pair);
+    };
     const fitting = certificates.find(({ pair }) => pair.hostnames.some((name) => covers(name, hostname)));
     add(hostname, fitting ?? certificates[0]!);
     if (certificates.length === 1) return;

@@ -4,14 +4,7 @@ import type { Match, ValueMatch } from "./model.ts";
 import { escaped, isRegex, literalPath, wholly } from "./patterns.ts";
 import { Problem } from "./view.ts";
 
-/** A plan follows every change, and most rules are those of the last. */
-const known = new WeakMap<RouteRule, Match[] | Problem>();
-
-export function matchesOf(rule: RouteRule, isGrpc: boolean): Match[] | Problem {
-  return known.getOrInsertComputed(rule, () => translated(rule, isGrpc));
-}
-
-function translated({ matches = [] }: RouteRule, isGrpc: boolean): Match[] | Problem {
+export function matchesOf({ matches = [] }: RouteRule, isGrpc: boolean): Match[] | Problem {
   const all = (matches.length > 0 ? matches : [{}]).map((each) =>
     isGrpc ? grpcMatch(each as GrpcMatch) : httpMatch(each as HttpMatch),
   );

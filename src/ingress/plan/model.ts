@@ -77,6 +77,7 @@ export interface Match {
 export interface ValueMatch {
   name: string;
   value: string;
+  /** Like all expressions here, it must fit from the text's start on. */
   isRegex?: true;
 }
 

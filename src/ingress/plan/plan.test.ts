@@ -6,6 +6,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { configurationOf } from "../config/nginx.ts";
 import { controllerName, ownObject, portsAnnotation } from "../names.ts";
 import { changesBetween, withChanges } from "../table-changes.ts";
+import { gatewayGroup } from "./gateway-api.ts";
 import type { Frame } from "./model.ts";
 import { plan } from "./plan.ts";
 import type { Plan } from "./plan.ts";
@@ -126,6 +127,108 @@ test("a new host changes its own entries alone, and those bring a node up to dat
     ["site 80 c", "site 443 c", "site 80 b", "site 443 b"],
   );
   assert.deepEqual(withChanges(old, JSON.stringify(changes)), table);
+});
+
+const gatewayClass = { kind: "GatewayClass", metadata: { name: "c" }, spec: { controllerName } };
+
+function gateway(namespace: string, ...listeners: object[]): KubeObject {
+  const usual = { port: 80, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
+  const spec = {
+    gatewayClassName: "c",
+    listeners: listeners.map((each, index) => ({ name: `l${index}`, ...usual, ...each })),
+  };
+  return { kind: "Gateway", metadata: { namespace, name: "gw" }, spec };
+}
+
+function route(kind: string, namespace: string, hostnames: string[]): KubeObject {
+  const parentRefs = [{ group: gatewayGroup, kind: "Gateway", namespace: "a", name: "gw" }];
+  const backendRefs = [{ group: "", kind: "Service", namespace: "a", name: "web", port: 80, weight: 1 }];
+  return {
+    kind,
+    metadata: { namespace, name: "r" },
+    spec: { parentRefs, hostnames, rules: [{ backendRefs }] },
+  };
+}
+
+function frameOf({ table }: Plan): Frame {
+  return JSON.parse(table.get("frame") ?? "") as Frame;
+}
+
+test("a route is translated again when, and only when, something that it depends on has changed", () => {
+  const own = route("HTTPRoute", "b", ["h"]);
+  const from = [{ group: gatewayGroup, kind: "HTTPRoute", namespace: "b" }];
+  const grant = {
+    kind: "ReferenceGrant",
+    metadata: web.metadata,
+    spec: { from, to: [{ group: "", kind: "Service" }] },
+  };
+  const spec = {
+    targetRefs: [{ group: "", kind: "Service", name: "web" }],
+    validation: { hostname: "web", wellKnownCACertificates: "System" },
+  };
+  const policy = { kind: "BackendTLSPolicy", metadata: web.metadata, spec };
+  const choosy = gateway("a", {
+    allowedRoutes: { namespaces: { from: "Selector", selector: { matchLabels: { x: "y" } } } },
+  });
+  const worlds = [
+    [gateway("a", {})],
+    [gateway("a", {}), grant],
+    [gateway("a", {}), grant, slice("fd00::1")],
+    [gateway("a", {}), grant, policy],
+    [gateway("a", { hostname: "other" }, { port: 81 }), grant, policy],
+    [choosy, grant],
+    [choosy, grant, { kind: "Namespace", metadata: { name: "b", labels: { x: "y" } } }],
+    [],
+  ];
+  for (const world of worlds) {
+    const [first, again, fresh] = [own, own, { ...own }].map((each) => planOf(gatewayClass, each, ...world));
+    assert.deepEqual(first, fresh);
+    assert.deepEqual(again, fresh);
+    const [one, other] = [first, again].map((each) => each?.reports.find(({ object }) => object === own));
+    assert.ok(one !== undefined && one === other);
+  }
+});
+
+test("what nginx would refuse stays out of its configuration, and what Lua would out of the table", () => {
+  const passing = ingress("h", { "ssl-passthrough": "true" }, "/\ud800");
+  const odd = planOf(passing, { ...slice("fd00::1"), ports: [{ port: 70_000 }] }, slice("nonsense"));
+  assert.deepEqual(frameOf(odd).ports[1]?.streams[0]?.endpoints, []);
+  assert.match(odd.table.get("site 443 h") ?? "", /"\/\ufffd"/);
+  const numbers = Array.from({ length: 1001 }, (_, index) => index + 1);
+  const many = planOf(
+    gatewayClass,
+    gateway("a", { port: 443, protocol: "TLS" }),
+    gateway("b", ...numbers.slice(0, 120).map((each) => ({ port: 8000 + each }))),
+    route(
+      "TLSRoute",
+      "a",
+      numbers.map((each) => `t${each}`),
+    ),
+    ...numbers.map((each) => ingress(`i${each}`, { "proxy-body-size": String(each) })),
+  );
+  const { ports, profiles } = frameOf(many);
+  assert.deepEqual([ports.length, ports[1]?.streams.length, Object.keys(profiles).length], [100, 1000, 1000]);
+  assert.equal(many.troubles.length, 2);
+});
+
+test("a password whose check would hold up a worker closes its Ingress", () => {
+  const isServed = (hash: string): boolean =>
+    planOf(ingress("h", { "auth-type": "basic", "auth-secret": "web" }), {
+      kind: "Secret",
+      metadata: web.metadata,
+      data: { auth: `# users\nann:{SHA}x\nbob:${hash}\n` },
+    }).warnings.length === 0;
+  const quick = [
+    "$apr1$s$h",
+    "$2y$05$h",
+    "$2a$10$h",
+    "$6$s$h",
+    "$5$rounds=5000$s$h",
+    "$y$j9T$s$h",
+    "abDESdes",
+  ];
+  const slow = ["$2y$31$h", "$6$rounds=999999999$s$h", "$y$jFT$s$h", "$7$CU$h", "_zzzzsalt"];
+  assert.deepEqual([...quick, ...slow].filter(isServed), quick);
 });
 
 test("a condition keeps its time while it holds, and a status that says it all is not written", () => {

@@ -7,7 +7,7 @@ import { serveChallenges } from "./challenges.ts";
 import { Draft } from "./draft.ts";
 import type { CertificateWish, Warning } from "./draft.ts";
 import { judgeGateways, reportGateway } from "./gateways.ts";
-import { serveIngresses } from "./ingresses.ts";
+import { claimHostnames, serveIngresses } from "./ingresses.ts";
 import type { Table } from "./model.ts";
 import { attachRoutes } from "./routes.ts";
 import { serviceObjects } from "./service.ts";
@@ -22,7 +22,7 @@ export interface Plan {
   wishes: CertificateWish[];
   /** The add-on's Service and its EndpointSlices. */
   objects: KubeObject[];
-  /** Of nodes, a line each. */
+  /** Of nodes and of limits, a line each. */
   troubles: string[];
 }
 
@@ -31,6 +31,7 @@ export function plan(view: View, { hasProxies = true } = {}): Plan {
   const addresses = new Addresses(view, hasProxies ? view.list("Node") : []);
   const policies = new BackendPolicies(draft);
   const backends = new Backends(draft, policies);
+  claimHostnames(draft);
   const gateways = judgeGateways(draft, addresses);
   attachRoutes(draft, backends, gateways);
   serveIngresses(draft, backends, addresses);
@@ -42,5 +43,6 @@ export function plan(view: View, { hasProxies = true } = {}): Plan {
   );
   const { reports, warnings } = draft;
   const objects = serviceObjects(view, [...draft.ports.keys()], addresses);
-  return { table: draft.table(), reports, warnings, wishes, objects, troubles };
+  const table = draft.table();
+  return { table, reports, warnings, wishes, objects, troubles: [...troubles, ...draft.troubles] };
 }

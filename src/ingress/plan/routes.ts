@@ -6,20 +6,30 @@ import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { ParentStatus, Reference, Route } from "./gateway-api.ts";
 import type { JudgedGateway } from "./gateways.ts";
+import { Inquiry } from "./inquiry.ts";
+import type { Memory } from "./inquiry.ts";
 import { addKeyPairFile } from "./listeners.ts";
 import type { JudgedListener } from "./listeners.ts";
 import type { Stream } from "./model.ts";
 import { anyHostname, covers, intersection } from "./patterns.ts";
+import { routeQuestions } from "./route-questions.ts";
+import type { AskForRoute } from "./route-questions.ts";
 import { compileRoute } from "./rules.ts";
 import type { CompiledRoute } from "./rules.ts";
 import { holdsFor, holdsUnless } from "./status.ts";
+import type { Report } from "./status.ts";
 import { isProblem, namespaceOf, oldestFirst, Problem } from "./view.ts";
 import type { View } from "./view.ts";
 
+/** A route at one listener. */
 interface Attachment {
-  listener: JudgedListener;
+  gatewayKey: string;
+  listenerIndex: number;
   hostnames: string[];
+  compiled: CompiledRoute;
 }
+
+const memory: Memory<{ report: Report; attachments: Attachment[] }> = new WeakMap();
 
 export function attachRoutes(
   draft: Draft,
@@ -27,99 +37,97 @@ export function attachRoutes(
   gateways: ReadonlyMap<string, JudgedGateway>,
 ): void {
   const { view } = draft;
+  const inquiry = new Inquiry(routeQuestions(draft, backends, gateways));
   const routes = [...view.list("HTTPRoute"), ...view.list("GRPCRoute"), ...view.list("TLSRoute")];
   for (const route of routes.sort(oldestFirst)) {
-    const parents = (route.spec.parentRefs ?? []).flatMap((parentRef) => {
-      const { group, kind, name, namespace = namespaceOf(route) } = parentRef;
-      const gateway = group === gatewayGroup && kind === "Gateway" && gateways.get(`${namespace}/${name}`);
-      return gateway
-        ? [attach(draft, compileRoute(draft, backends, route, gateway), gateway, parentRef)]
-        : [];
-    });
-    draft.reports.push({ kind: route.kind, object: route, status: { parents } });
+    const { report, attachments } = inquiry.translation(memory, route, (ask) => translate(ask, view, route));
+    draft.reports.push(report);
+    for (const attachment of attachments) {
+      const gateway = gateways.get(attachment.gatewayKey)!;
+      const listener = gateway.listeners[attachment.listenerIndex]!;
+      if (listener.isServed && !listener.routes.has(route)) serve(draft, gateway, listener, attachment);
+      listener.routes.add(route);
+    }
   }
   // A name that a TLS listener has, and no route of it, must not reach HTTPS.
-  for (const { listeners } of gateways.values())
+  for (const { object, listeners } of gateways.values())
     for (const { spec, hostname, isServed } of listeners)
       if (isServed && spec.protocol === "TLS" && hostname !== anyHostname)
-        draft.addStream(spec.port, { hostname, endpoints: [] });
+        draft.addStream(object, spec.port, { hostname, endpoints: [] }, true);
 }
 
-function attach(
-  draft: Draft,
-  compiled: CompiledRoute,
-  gateway: JudgedGateway,
-  parentRef: Reference,
-): ParentStatus {
-  const { route, unresolved, dropped, isEmpty } = compiled;
-  const found = attachmentsOf(draft.view, route, gateway, parentRef);
-  const refusal = isProblem(found) ? found : isEmpty ? dropped : undefined;
-  if (!isProblem(found) && !refusal)
-    for (const attachment of found) {
-      const { routes, isServed } = attachment.listener;
-      if (isServed && !routes.has(route)) serve(draft, compiled, gateway, attachment);
-      routes.add(route);
-    }
-  const conditions = [holdsUnless("Accepted", refusal), holdsUnless("ResolvedRefs", unresolved)];
-  if (dropped && !refusal)
-    conditions.push(
-      holdsFor("PartiallyInvalid", new Problem(dropped.reason, `Dropped Rule: ${dropped.message}`)),
-    );
-  return { parentRef, controllerName, conditions };
-}
-
-function attachmentsOf(
+function translate(
+  ask: AskForRoute,
   view: View,
   route: Route,
-  gateway: JudgedGateway,
-  { sectionName, port }: Reference,
-): Attachment[] | Problem {
-  const named = gateway.listeners.filter(
+): { report: Report; attachments: Attachment[] } {
+  const attachments: Attachment[] = [];
+  const parents = (route.spec.parentRefs ?? []).flatMap((parentRef): ParentStatus[] => {
+    const { group, kind, name, namespace = namespaceOf(route) } = parentRef;
+    const gatewayKey = `${namespace}/${name}`;
+    if (group !== gatewayGroup || kind !== "Gateway" || !ask("listeners", gatewayKey)) return [];
+    const compiled = compileRoute(ask, (text) => view.digest(text), route, gatewayKey);
+    const { unresolved, dropped, isEmpty } = compiled;
+    const found = placesOf(ask, route, gatewayKey, parentRef);
+    const refusal = isProblem(found) ? found : isEmpty ? dropped : undefined;
+    if (!isProblem(found) && !refusal)
+      attachments.push(...found.map((each) => ({ ...each, gatewayKey, compiled })));
+    const conditions = [holdsUnless("Accepted", refusal), holdsUnless("ResolvedRefs", unresolved)];
+    if (dropped && !refusal)
+      conditions.push(
+        holdsFor("PartiallyInvalid", new Problem(dropped.reason, `Dropped Rule: ${dropped.message}`)),
+      );
+    return [{ parentRef, controllerName, conditions }];
+  });
+  return { report: { kind: route.kind, object: route, status: { parents } }, attachments };
+}
+
+function placesOf(
+  ask: AskForRoute,
+  route: Route,
+  gatewayKey: string,
+  { sectionName, port, namespace = namespaceOf(route) }: Reference,
+): Pick<Attachment, "listenerIndex" | "hostnames">[] | Problem {
+  const named = (ask("listeners", gatewayKey) ?? []).filter(
     ({ spec }) => spec.name === (sectionName ?? spec.name) && spec.port === (port ?? spec.port),
   );
   if (named.length === 0) return new Problem("NoMatchingParent", "the Gateway has no such listener");
-  const allowing = named.filter((listener) => allows(view, gateway, listener, route));
+  const allowing = named.filter(({ kinds, spec }) => {
+    if (!kinds.includes(route.kind)) return false;
+    const { from, selector } = spec.allowedRoutes.namespaces;
+    if (from === "Same") return namespaceOf(route) === namespace;
+    return from === "All" || matchesLabelSelector(selector, ask("labels", namespaceOf(route)));
+  });
   if (allowing.length === 0)
     return new Problem(
       "NotAllowedByListeners",
       `no listener takes a ${route.kind} from ${namespaceOf(route)}`,
     );
   const wished = route.spec.hostnames?.length ? route.spec.hostnames : [anyHostname];
-  const attachments = allowing
-    .map((listener) => ({
-      listener,
-      hostnames: [...new Set(wished.flatMap((each) => intersection(listener.hostname, each) ?? []))],
+  const places = allowing
+    .map(({ index, hostname }) => ({
+      listenerIndex: index,
+      hostnames: [...new Set(wished.flatMap((each) => intersection(hostname, each) ?? []))],
     }))
     .filter(({ hostnames }) => hostnames.length > 0);
-  if (attachments.length > 0) return attachments;
+  if (places.length > 0) return places;
   return new Problem("NoMatchingListenerHostname", "no listener has one of the route's hostnames");
-}
-
-function allows(view: View, gateway: JudgedGateway, listener: JudgedListener, route: Route): boolean {
-  if (!listener.kinds.includes(route.kind) || listener.conflict) return false;
-  const { from, selector } = listener.spec.allowedRoutes.namespaces;
-  if (from === "Same") return namespaceOf(route) === namespaceOf(gateway.object);
-  return (
-    from === "All" ||
-    matchesLabelSelector(selector, view.get("Namespace", namespaceOf(route))?.metadata.labels)
-  );
 }
 
 function serve(
   draft: Draft,
-  compiled: CompiledRoute,
-  { boundTo }: JudgedGateway,
-  attachment: Attachment,
+  { object, boundTo }: JudgedGateway,
+  { spec, except, certificates }: JudgedListener,
+  { compiled, hostnames }: Attachment,
 ): void {
-  const { spec, except, certificates } = attachment.listener;
-  const { kind } = compiled.route;
-  if (kind === "GRPCRoute" && spec.protocol === "HTTP") draft.open(spec.port, false).takesH2c = true;
-  for (const hostname of attachment.hostnames) {
+  if (compiled.speaksHttp2 && spec.protocol === "HTTP") draft.open(spec.port, false).takesH2c = true;
+  for (const hostname of hostnames) {
     if (except.some((other) => covers(other, hostname))) continue;
-    if (kind === "TLSRoute") {
+    draft.owners.claim(hostname, object);
+    if (spec.protocol === "TLS") {
       const stream: Stream = { hostname, endpoints: compiled.endpoints };
       if (certificates[0]) stream.certificate = addKeyPairFile(draft, certificates[0].pair);
-      draft.addStream(spec.port, stream);
+      draft.addStream(object, spec.port, stream);
     }
     const others = except.filter((other) => covers(hostname, other));
     const limits = {

@@ -1,19 +1,16 @@
 /** The rules of a route, as one Gateway serves them. What can't be resolved answers with an error, and takes its share. */
 import { parseDuration } from "#kinds/time.ts";
-import type { Backends } from "./backends.ts";
 import { answering } from "./draft.ts";
-import type { Backend, Draft } from "./draft.ts";
+import type { Backend } from "./draft.ts";
 import { filterOf } from "./filters.ts";
 import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
-import type { JudgedGateway } from "./gateways.ts";
 import { matchesOf } from "./matches.ts";
 import type { Candidate, Filter, Rule, Session, Stream, Target } from "./model.ts";
-import { followReference } from "./references.ts";
-import { isProblem, keyOf } from "./view.ts";
-import type { Problem } from "./view.ts";
+import type { AskForRoute } from "./route-questions.ts";
+import { isProblem, keyOf, namespaceOf } from "./view.ts";
+import type { Problem, View } from "./view.ts";
 
 export interface CompiledRoute {
-  route: Route;
   candidates: Candidate[];
   /** Of a TLSRoute. */
   endpoints: Stream["endpoints"];
@@ -21,19 +18,21 @@ export interface CompiledRoute {
   /** Why a rule is left out, and whether all are. */
   dropped?: Problem;
   isEmpty: boolean;
+  /** Clients may then begin with HTTP/2 also without TLS. */
+  speaksHttp2: boolean;
 }
 
 /** nginx lets a request change its location ten times. */
 const attemptsMax = 8;
 
 export function compileRoute(
-  draft: Draft,
-  backends: Backends,
+  ask: AskForRoute,
+  digest: View["digest"],
   route: Route,
-  gateway: JudgedGateway,
+  gatewayKey: string,
 ): CompiledRoute {
-  const compiled: CompiledRoute = { route, candidates: [], endpoints: [], isEmpty: false };
   const isGrpc = route.kind === "GRPCRoute";
+  const compiled: CompiledRoute = { candidates: [], endpoints: [], isEmpty: false, speaksHttp2: isGrpc };
   /** gRPC's clients take 503 for UNAVAILABLE, which the specification asks for. */
   const failure = isGrpc ? 503 : 500;
 
@@ -44,13 +43,13 @@ export function compileRoute(
     return undefined;
   }
   function serviceAt(reference: Reference): string | undefined {
-    return noted(followReference(draft.view, route, reference, "Service", "InvalidKind"));
+    return noted(ask("service", { kind: route.kind, namespace: namespaceOf(route), to: reference }));
   }
   function backendAt(reference: Reference): Backend | undefined {
     const serviceKey = serviceAt(reference);
     const transport = isGrpc ? { isHttp2: true } : undefined;
     if (serviceKey === undefined) return undefined;
-    return noted(backends.resolve({ serviceKey, port: reference.port ?? 0, transport, gateway }));
+    return noted(ask("backend", { serviceKey, port: reference.port ?? 0, transport, gatewayKey }));
   }
   function filtersOf(filters: RouteFilter[] = []): Filter[] {
     return filters.flatMap((each) => noted(filterOf(each, backendAt)) ?? { type: "answer", status: failure });
@@ -61,7 +60,8 @@ export function compileRoute(
       const all = [...common, ...filtersOf(reference.filters)];
       const backend = backendAt(reference);
       const { weight } = reference;
-      return backend ? draft.target(weight, backend, all, retry?.codes) : answering(weight, failure, all);
+      compiled.speaksHttp2 ||= backend?.transport.isHttp2 === true;
+      return backend ? ask("target", [weight, backend, all, retry?.codes]) : answering(weight, failure, all);
     });
     const weighted = targets.filter(({ weight }) => weight > 0);
     return weighted.length > 0 ? weighted : [answering(1, failure, common)];
@@ -69,7 +69,7 @@ export function compileRoute(
   function endpointsOf({ backendRefs = [] }: RouteRule): Stream["endpoints"] {
     return backendRefs.flatMap((reference) => {
       const serviceKey = serviceAt(reference);
-      const endpoints = (serviceKey && noted(backends.forStream(serviceKey, reference.port ?? 0))) || [];
+      const endpoints = (serviceKey && noted(ask("stream", { serviceKey, port: reference.port ?? 0 }))) || [];
       const weight = Math.ceil((100 * reference.weight) / endpoints.length);
       return weight > 0 ? endpoints.map((each) => ({ ...each, weight })) : [];
     });
@@ -83,8 +83,7 @@ export function compileRoute(
     const matches = matchesOf(spec, isGrpc);
     if (isProblem(matches)) compiled.dropped ??= matches;
     else {
-      const sessionName = (): string =>
-        `session-${draft.view.digest(`${route.kind} ${keyOf(route)} ${index}`)}`;
+      const sessionName = (): string => `session-${digest(`${route.kind} ${keyOf(route)} ${index}`)}`;
       const rule = ruleOf(spec, targetsOf(spec), sessionName);
       compiled.candidates.push(...matches.map((match) => ({ ...match, rule })));
     }

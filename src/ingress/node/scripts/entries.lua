@@ -3,7 +3,7 @@
 local decode = require("cjson").decode
 local shared = ngx.shared.trivet
 
-local path, generation
+local path, generation, looked_at
 local texts, values = {}, {}
 local entries = {}
 
@@ -27,13 +27,16 @@ function entries.open(name)
   path = ngx.config.prefix() .. name
 end
 
--- Every worker reads the file again before its next request.
+-- Every worker reads the file again, within a millisecond of its next request.
 function entries.announce()
   shared:incr("generation", 1, 0)
 end
 
--- Returns a number that changes with the table.
+-- Returns a number that changes with the table. All workers ask under one lock, so each does so once in a tick of its clock.
 function entries.refresh()
+  local now = ngx.now()
+  if now == looked_at then return generation end
+  looked_at = now
   local present = shared:get("generation") or 0
   if present ~= generation then
     generation = present

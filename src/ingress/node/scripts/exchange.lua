@@ -48,6 +48,7 @@ function exchanges.begin(exchange)
   exchange.profile = "@" .. (target.profile or "http")
   exchange.host = var.http_host or exchange.hostname
   set_forwarded(exchange)
+  if exchange.spelling == "resolved" then req.set_uri(exchange.path, false, true) end
   for _, filter in ipairs(target.filters or none) do
     local status = filters[filter.type](filter, exchange)
     if status then return answer(exchange, status) end
@@ -122,11 +123,15 @@ function exchanges.hear()
   exchange.authStatus, exchange.authHeaders = ngx.status, ngx.resp.get_headers(0)
 end
 
--- A header that the answer lacks is removed, also in the spelling that CGI takes for the same: else a client could say who it is.
+-- A header that the answer lacks is removed, also in the spellings that CGI takes for the same: else a client could say who it is.
 function exchanges.admit()
   local exchange = present()
+  local given = req.get_headers(0)
   for _, name in ipairs(exchange.externalAuth.headers) do
-    req.clear_header((name:gsub("-", "_")))
+    local plain = name:lower():gsub("_", "-")
+    for other in pairs(given) do
+      if #other == #plain and other:gsub("_", "-") == plain then req.clear_header(other) end
+    end
     req.set_header(name, exchange.authHeaders[name:lower()])
   end
 end

@@ -1,5 +1,7 @@
 -- The filters of plan/model.ts. Each takes itself and the exchange. One that returns a status has answered the request.
 local endpoints = require("endpoints")
+local expressions = require("expressions")
+local paths = require("paths")
 local var, req = ngx.var, ngx.req
 
 local usual_ports = { http = "80", https = "443" }
@@ -17,7 +19,7 @@ local function changed_path(change, exchange)
   local path, matched = exchange.path, exchange.candidate.path
   local new = change.full or (change.prefix and change.prefix .. path:sub(#matched.value + 1))
   if not new then
-    local groups = matched.type == "regex" and ngx.re.match(path, matched.value, "jo") or {}
+    local groups = matched.type == "regex" and expressions.groups(path, matched.value) or {}
     new = change.template:gsub("%$(%d)", function(digit) return groups[tonumber(digit)] or "" end)
   end
   return new:sub(1, 1) == "/" and new or "/" .. new
@@ -69,7 +71,11 @@ end
 
 function filters.rewrite(filter, exchange)
   exchange.host = filter.hostname or exchange.host
-  if filter.path then req.set_uri(changed_path(filter.path, exchange), false, true) end
+  if not filter.path then return end
+  local path = changed_path(filter.path, exchange)
+  -- "/files(.*)" has captured "../secret" of "/files../secret".
+  if paths.climbs(path) then return 400 end
+  req.set_uri(path, false, true)
 end
 
 function filters.mirror(filter, exchange)
@@ -81,7 +87,8 @@ function filters.cors(filter, exchange)
   local origin, method = var.http_origin, var.http_access_control_request_method
   local is_preflight = origin and method and req.get_method() == "OPTIONS"
   local headers = {}
-  if origin and ngx.re.find(origin, filter.origins, "jo") then
+  expressions.begin()
+  if origin and expressions.fits(origin, filter.origins) then
     headers = { ["Allow-Origin"] = origin, ["Expose-Headers"] = filter.exposed }
     if filter.credentials then headers["Allow-Credentials"] = "true" end
     if is_preflight then
@@ -121,6 +128,8 @@ function filters.basicAuth(filter, exchange)
 end
 
 function filters.externalAuth(filter, exchange)
+  -- It would be asked about another spelling of the path than the backend gets.
+  if exchange.spelling == "resolved" then return 400 end
   exchange.externalAuth = filter
   exchange.authUri, exchange.authHost = filters.expanded(filter.uri), filters.expanded(filter.hostname)
   exchange.authEndpoints = endpoints.of(filter.backend)

@@ -4,7 +4,7 @@ local entries = require("entries")
 local match = require("match")
 local var = ngx.var
 
--- Clients choose hosts and paths, so both their number and their length are limited.
+-- Clients choose hosts and paths, so their number is limited, and the length of a path.
 local count_max, length_max = 8192, 256
 local generation, count, by_port = nil, 0, {}
 local hosts = {}
@@ -24,7 +24,7 @@ function hosts.of(sites, header)
   local host = known and header and known[header]
   if host then return host end
   host = { sites = sites, name = hostname_of(header), paths = {} }
-  if header and #header <= length_max then
+  if header then
     by_port[sites], count = known or {}, count + 1
     by_port[sites][header] = host
   end

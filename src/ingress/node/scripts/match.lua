@@ -1,6 +1,7 @@
 -- Finds the candidate that takes a request. The table has them in the order of their precedence.
 local entries = require("entries")
-local var, find = ngx.var, ngx.re.find
+local expressions = require("expressions")
+local var, fits = ngx.var, expressions.fits
 
 local slash = 47
 local match = {}
@@ -12,7 +13,7 @@ local function path_fits(wanted, path)
     return (after == nil or after == slash) and path:sub(1, #value) == value
   end
   if wanted.type == "exact" then return path == value end
-  return find(path, value, "jo") ~= nil
+  return fits(path, value)
 end
 
 local function all_fit(wanted, given, one_of)
@@ -20,7 +21,7 @@ local function all_fit(wanted, given, one_of)
     local value = rawget(given, each.name)
     if type(value) == "table" then value = one_of(value) end
     if type(value) ~= "string" then return false end
-    if each.isRegex and not find(value, each.value, "jo") then return false end
+    if each.isRegex and not fits(value, each.value) then return false end
     if not each.isRegex and value ~= each.value then return false end
   end
   return true
@@ -59,6 +60,7 @@ end
 -- decided: the "host", its "path" too, or more of the "request".
 function match.candidate(sites, hostname, path)
   local name, labels, reason = hostname, 0, "host"
+  expressions.begin()
   while name do
     local candidates = entries.get(sites .. name)
     for index = 1, candidates and #candidates or 0 do

@@ -7,27 +7,37 @@ local entries = require("entries")
 local exchanges = require("exchange")
 local hosts = require("hosts")
 local match = require("match")
+local paths = require("paths")
 local var = ngx.var
+
+-- Of a hostname with its port. The search for its wildcards grows with the square of its length.
+local host_length_max = 260
 
 -- From `route` to `detour`, between which nginx serves nobody else.
 local pending
 local proxy = {}
 
+local function refuse(status)
+  pending = { status = status }
+  return "detour"
+end
+
 -- Returns the backend's key, or "detour".
 function proxy.route(port, sites, names)
   local header = var.http_host
+  if header and #header > host_length_max then return refuse(400) end
   local host = hosts.of(sites, header)
-  local is_misdirected = names and match.is_misdirected(names, host.name)
-  local candidate = not is_misdirected and hosts.candidate(host)
-  if not candidate then
-    pending = { status = is_misdirected and 421 or 404 }
-    return "detour"
-  end
+  if names and match.is_misdirected(names, host.name) then return refuse(421) end
+  local candidate = hosts.candidate(host)
+  if not candidate then return refuse(404) end
+  -- Where all paths of a host go the same way, no spelling leads around anything.
+  local spelling = host.only and "clear" or paths.judge()
+  if spelling == "unsafe" then return refuse(400) end
   local rule = candidate.rule
   local target = endpoints.weighted(rule.targets)
-  local is_plain = header and not (target.filters or rule.timeouts or rule.retry or rule.session)
+  local is_plain = header and spelling == "clear" and not (target.filters or rule.timeouts or rule.retry or rule.session)
   if is_plain and endpoints.of(target.backend) then return target.backend end
-  pending = { port = port, hostname = host.name, path = var.uri, candidate = candidate, target = target }
+  pending = { port = port, hostname = host.name, path = var.uri, spelling = spelling, candidate = candidate, target = target }
   return "detour"
 end
 
@@ -38,9 +48,7 @@ end
 function proxy.balance()
   local all = endpoints.of(var.trivet_way)
   if not all then return ngx.exit(ngx.ERROR) end
-  local has_failed = balancer.get_last_failure()
-  if not has_failed then balancer.set_more_tries(2) end
-  endpoints.connect(all, has_failed)
+  endpoints.connect(all, balancer.get_last_failure())
 end
 
 -- A name without a certificate gets the placeholder.

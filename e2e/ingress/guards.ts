@@ -1,0 +1,80 @@
+/** What must not lead around a route's guards, and what one namespace must not do to another's hosts. */
+import assert from "node:assert/strict";
+import { acmeAnnotation } from "#ingress/names.ts";
+import { ask, expectAnswers } from "./clients.ts";
+import { ingress } from "./ingresses.ts";
+import { gateway, https } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { service } from "./stage.ts";
+
+const closed = { "allowlist-source-range": "10.0.0.0/8" };
+
+export const guardScenarios: Scenarios = {
+  async "no spelling of a path or a header leads around a guard"(stage) {
+    const regex = { ...closed, "use-regex": "true" };
+    await stage.apply(
+      ingress("open", ["a.test/*=v1", "whole.test/*=v1"]),
+      ingress("admin", ["a.test/admin*=v1"], closed),
+      ingress("expressions", ["a.test/keys/.*\\.pem$~=v1", "a.test/slow/(a|aa)+$~=v1"], regex),
+      ingress("files", ["a.test/files(.*)~=v1"], { "rewrite-target": "/static/$1" }),
+      ingress("known", ["a.test/known=v1"], {
+        "auth-url": "http://v3.default.svc/check",
+        "auth-response-headers": "X-Auth-User",
+      }),
+    );
+    const forged = { "x-auth_user": "boss", x_forwarded_for: "10.0.0.1", "x-real_ip": "10.0.0.1" };
+    const headers = Object.fromEntries(Object.keys(forged).map((name) => [name, undefined]));
+    await expectAnswers(
+      ["a.test//%61dmin", 403],
+      ["a.test/x/../admin", 403],
+      ["a.test/admin/../x?a=..", { url: "/x?a=.." }],
+      ["a.test/admin/%2e%2E%2Fx", { url: "/x" }],
+      ["a.test/x/..;/admin", 400],
+      ["a.test/x/..%5Cadmin", 400],
+      ["a.test/x#/../admin", 400],
+      ["a.test/a..b%2Fc?d=/../", { url: "/a..b%2Fc?d=/../" }],
+      ["whole.test/x/../y", { url: "/x/../y" }],
+      ["a.test/keys/%0A/a.pem", 403],
+      ["a.test/x/../known", 400],
+      ["a.test/filesa", { url: "/static/a" }],
+      ["a.test/files../admin", 400],
+      ["a.test/known", { pod: "v1", headers }, { headers: forged }],
+      ["/", 400, { headers: { host: "a.".repeat(200) + "test" } }],
+    );
+    assert.equal((await ask(`a.test/slow/${"a".repeat(60)}b`)).status, 500);
+  },
+
+  async "another namespace adds paths to a host, and takes neither its TLS nor its logins"(stage, pods) {
+    const tls = (host: string) => ({ tls: [{ hosts: [host], secretName: "pair" }] });
+    await stage.apply(
+      await stage.tlsSecret("pair", "a.test"),
+      ingress("first", ["a.test/*=v1", "plain.test/*=v1"], {}, tls("a.test")),
+      ingress("by-name", ["b.test/name=v1"], { "auth-url": "http://v3.default.svc/?fail=401" }),
+      ingress("by-host", ["b.test/host=v1"], { "auth-url": "http://plain.test/check" }),
+    );
+    await stage.apply(
+      ...service("other/theirs", [pods.v2.port]),
+      await stage.tlsSecret("other/pair", "theirs", "a.test"),
+      gateway("other/gw", {
+        https: https("a.test", "pair"),
+        tls: { port: 443, protocol: "TLS", hostname: "plain.test", tls: { mode: "Passthrough" } },
+      }),
+      ingress("other/passing", ["a.test/more=theirs"], { "ssl-passthrough": "true" }),
+      ingress("other/ordering", ["plain.test/check=theirs"], { [acmeAnnotation]: "true" }, tls("plain.test")),
+      ingress("other/login", ["v3.default.svc/*=theirs"]),
+    );
+    for (const name of ["gw", "passing", "ordering"])
+      await stage.warning(name, "HostnameConflict", "decided by the older Ingress default/first");
+    await expectAnswers(
+      ["v3.default.svc/", "v2"],
+      ["https://a.test/", { pod: "v1", certificate: "a.test" }],
+      ["https://a.test/more", "v2"],
+      ["plain.test/", "v1"],
+      ["https://plain.test/", { pod: "v1", certificate: "Trivet ingress placeholder" }],
+      ["b.test/name", 401],
+    );
+    const heard = pods.v2.heard.length;
+    assert.equal((await ask("b.test/host")).pod, "v1");
+    assert.equal(pods.v2.heard.length, heard);
+  },
+};
