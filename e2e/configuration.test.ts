@@ -67,7 +67,7 @@ backup-schedule: 6h
 backup-keep: 3
 backup-to: /var/lib/backups
 undo-history: 30d
-audit-log: off
+priority-and-fairness: off
 tls-sans: [old.test]
 pod-failover: 45s
 addons: {dashboard: true, metrics: true, rebalance: false}
@@ -106,8 +106,8 @@ taints: [gpu=a100:NoSchedule]
     assert.partialDeepStrictEqual(await configMap("trivet-settings"), {
       podFailoverSeconds: "45",
       "undo-history": "30d",
-      "audit-log": "off",
-      "priority-and-fairness": "on",
+      "audit-log": "on",
+      "priority-and-fairness": "off",
     });
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
     const { enabled, disabled } = JSON.parse(await trivet("n1", "status", "--format", "json")).addons;
