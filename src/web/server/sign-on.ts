@@ -1,6 +1,6 @@
 /**
  * The node's part in OpenID Connect's code flow with PKCE. It talks to the issuer for the page, since it has the
- * issuer's CA and the page may call nothing outside of the cluster. It keeps nothing and has no client secret.
+ * issuer's CA and the page may call nothing outside of the cluster. It keeps nothing of a user and has no client secret.
  */
 import { Remote } from "#apiconfig/remote.ts";
 import { StatusError } from "#base/errors.ts";
@@ -12,6 +12,8 @@ export interface ConfiguredIssuer extends Issuer {
 }
 
 const timeoutMs = 10_000;
+/** By the issuer's URL. To make one reads all the host's CAs, which is too much work for a request that anyone can send. */
+const remotes = new Map<string, { ca: string | undefined; remote: Remote }>();
 
 export async function authorizationEndpoint(issuer: ConfiguredIssuer): Promise<string> {
   return endpointOf(issuer, "authorization_endpoint");
@@ -42,18 +44,23 @@ async function endpointOf(issuer: ConfiguredIssuer, name: string): Promise<strin
 }
 
 async function ask(issuer: ConfiguredIssuer, url: string, form?: string): Promise<Record<string, unknown>> {
-  const remote = new Remote({ ca: issuer.ca });
   const post =
     form === undefined
       ? {}
       : { body: form, headers: { "content-type": "application/x-www-form-urlencoded" } };
   try {
-    const { text } = await remote.call({ url: new URL(url), timeoutMs, ...post });
+    const { text } = await remoteOf(issuer).call({ url: new URL(url), timeoutMs, ...post });
     return { ...(JSON.parse(text) as object) };
   } catch (cause) {
     const reason = cause instanceof SyntaxError ? "its answer is not JSON" : (cause as Error).message;
     throw new StatusError("ServiceUnavailable", `${issuer.url} can't be asked: ${reason}`, { cause });
-  } finally {
-    remote.close();
   }
+}
+
+function remoteOf({ url, ca }: ConfiguredIssuer): Remote {
+  const known = remotes.get(url);
+  if (known !== undefined && known.ca === ca) return known.remote;
+  const remote = new Remote({ ca });
+  remotes.set(url, { ca, remote });
+  return remote;
 }
