@@ -75,7 +75,8 @@ export function lookingCases(scene: Scene): void {
     await page.keyboard.press("/");
     await page.keyboard.type("ssa");
     await alice.sees("1 of 3");
-    await alice.go("list/pods");
+    const [listed] = await Promise.all([page.waitForResponse(/\/pods\?limit/), alice.go("list/pods")]);
+    assert.doesNotMatch(await listed.text(), /managedFields/, "they would be most of what is sent");
     await page
       .getByRole("row", { name: /web-.* 1\/1 Running/ })
       .first()

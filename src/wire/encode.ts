@@ -154,7 +154,9 @@ function shapeOf(
   const apiVersion = `meta.k8s.io/${as?.version ?? ""}`;
   if (as?.kind === "Table") {
     const include = includeObject(context.query);
-    const options = { apiVersion, include, nowMs: context.nowMs, metadata };
+    // Trivet's own parameter, for the dashboard.
+    const managedFields = context.query.get("managedFields") !== "false";
+    const options = { apiVersion, include, nowMs: context.nowMs, metadata, managedFields };
     return {
       head: tableHead(kind, options),
       field: "rows",

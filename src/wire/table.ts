@@ -15,6 +15,8 @@ export interface TableOptions {
   metadata: object;
   /** False for the later events of a watch: their columns are known. */
   headers?: boolean;
+  /** False leaves them out of the rows' metadata, of which they are most. */
+  managedFields?: boolean;
 }
 
 type TableKind = Pick<AnyKind, "columns" | "cellsWithoutColumns" | "rowConditions" | "versionAnnotations">;
@@ -88,8 +90,11 @@ function rowObject(kind: TableKind, object: KubeObject, options: TableOptions): 
   switch (options.include) {
     case "Object":
       return object;
-    case "Metadata":
-      return partialMetadata(kind, object, options.apiVersion);
+    case "Metadata": {
+      if (options.managedFields !== false) return partialMetadata(kind, object, options.apiVersion);
+      const { managedFields: _managedFields, ...metadata } = object.metadata;
+      return partialMetadata(kind, { metadata }, options.apiVersion);
+    }
     case "None":
       return null;
   }

@@ -133,7 +133,7 @@ class LiveList {
     const items = new Map<string, KubeObject>();
     const isFirst = this.store.value.items === undefined;
     for (let next: string | undefined = ""; next !== undefined;) {
-      const path = withQuery(this.#path, { limit: pageSize, continue: next });
+      const path = withQuery(this.#path, { limit: pageSize, continue: next, managedFields: "false" });
       const page: Page = await json<Page>(path, { ...this.#accept, signal });
       for (const item of itemsOf(page)) items.set(keyOf(item), item);
       this.#columns = page.columnDefinitions ?? this.#columns;
