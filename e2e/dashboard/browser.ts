@@ -68,9 +68,11 @@ export class Visitor {
     await this.page.getByLabel("Token").waitFor({ state: "detached" });
   }
 
-  async sees(text: string | RegExp): Promise<void> {
+  async sees(text: string | RegExp, selector?: string): Promise<void> {
+    const { page } = this;
     try {
-      await this.page.getByText(text).filter({ visible: true }).first().waitFor();
+      const found = selector === undefined ? page.getByText(text) : page.locator(selector, { hasText: text });
+      await found.filter({ visible: true }).first().waitFor();
     } catch (cause) {
       const shown = await this.page.locator("body").innerText();
       throw new Error(`${String(text)} is not in: ${shown} ${this.#complaints.join("\n")}`, { cause });

@@ -9,10 +9,10 @@ import { object, podSpec } from "./shop.ts";
 
 export function containerCases(scene: Scene): void {
   async function run(command: string, output: string | RegExp): Promise<void> {
-    await scene.alice.page.locator(".xterm-rows", { hasText: /[#$]\s/ }).waitFor();
+    await scene.alice.sees(/[#$]\s/, ".xterm-rows");
     await scene.alice.page.getByLabel("Terminal").focus();
     await scene.alice.page.keyboard.type(`${command}\n`);
-    await scene.alice.page.locator(".xterm-rows", { hasText: output }).waitFor();
+    await scene.alice.sees(output, ".xterm-rows");
   }
 
   test("the logs of several pods are followed, searched and downloaded, with earlier runs", async () => {
