@@ -9,6 +9,7 @@ import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
 import { bringEarlierCommits } from "../e2e/upgrade/releases.ts";
 import { clients, commandLines, objectStorage } from "./clients.ts";
+import { installedSystem } from "../e2e/packages/systems.test-suite.ts";
 import { bringContainerd2, ociRuntimes } from "./newer-runtimes.ts";
 import { bringIngressPrograms, hasIngressPrograms } from "./ingress-programs.ts";
 import { canHavePrograms } from "./programs.ts";
@@ -58,6 +59,8 @@ if (process.env["TRIVET_TESTS"] === "long" && canHavePrograms) {
   await bringContainerd2();
 }
 await bringEarlierCommits();
+// It is made by asking dpkg, whose database the tests' hosts don't have.
+if (process.getuid?.() === 0) await installedSystem("fedora-like");
 
 console.log("the programs that Trivet's packages carry:");
 const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];
