@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
+import { skipUnlessLong } from "./harness.ts";
 import { startBoth } from "./upstream/both.ts";
 import type { SurfaceDifference } from "./upstream/surface.ts";
 import { compareMetrics, compareSurface } from "./upstream/surface.ts";
@@ -18,25 +19,29 @@ function seedsUpTo(last: number): number[] {
   return Array.from({ length: last }, (_, index) => index + 1);
 }
 
-test("conversations as with upstream", { skip: !hasUpstream && needs.condaForge }, async () => {
-  const { upstream, trivet, close } = await startBoth();
-  const differences: string[] = [];
-  const both = [upstream, trivet] as const;
-  const onSurface = (each: SurfaceDifference): void => {
-    differences.push(`${each.about}\n  upstream: ${each.upstream}\n  trivet: ${each.trivet}`);
-  };
-  try {
-    await compareSurface(both, /./, onSurface);
-    await compareMetrics(both, onSurface);
-    for (const talk of talks)
-      await converse({
-        upstream,
-        trivet,
-        ...talk,
-        report: (difference) => differences.push(describeDifference(difference)),
-      });
-  } finally {
-    await close();
-  }
-  assert.equal(differences.join("\n\n"), "");
-});
+test(
+  "conversations as with upstream",
+  { skip: skipUnlessLong || (!hasUpstream && needs.condaForge) },
+  async () => {
+    const { upstream, trivet, close } = await startBoth();
+    const differences: string[] = [];
+    const both = [upstream, trivet] as const;
+    const onSurface = (each: SurfaceDifference): void => {
+      differences.push(`${each.about}\n  upstream: ${each.upstream}\n  trivet: ${each.trivet}`);
+    };
+    try {
+      await compareSurface(both, /./, onSurface);
+      await compareMetrics(both, onSurface);
+      for (const talk of talks)
+        await converse({
+          upstream,
+          trivet,
+          ...talk,
+          report: (difference) => differences.push(describeDifference(difference)),
+        });
+    } finally {
+      await close();
+    }
+    assert.equal(differences.join("\n\n"), "");
+  },
+);
