@@ -70,7 +70,9 @@ describe("encrypted links", { skip }, () => {
     await join("n2");
     await join("n3", "--witness");
     await join(home, "--worker");
-    await kubectl.apply(...["n1", "n2", home].map((node) => webPod(`on-${node}`, node)));
+    // A node may be away for longer than pod failover waits.
+    const stays = { tolerations: [{ operator: "Exists" }] };
+    await kubectl.apply(...["n1", "n2", home].map((node) => webPod(`on-${node}`, node, {}, stays)));
     await kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
   });
   after(() => TestLab.down());
@@ -129,6 +131,14 @@ describe("encrypted links", { skip }, () => {
     assert.doesNotMatch(
       await shell(home, "ip link; ip rule; ip route show table all; nft list tables"),
       /trivet|404\d/,
+    );
+  });
+
+  test("a shutdown has the node end its pods in order", async () => {
+    await trivet("n2", "shutdown");
+    assert.match(
+      await shell("n2", "grep -F shutdown /var/lib/trivet/trivet.log || :"),
+      /"count":1,"late":\[\],"msg":"pods ended for the shutdown"/,
     );
   });
 });

@@ -12,7 +12,12 @@ const script = `mkdir -p /tmp/www/cgi-bin && cd /tmp/www
 printf '#!/bin/sh\\nprintf "Content-Type: text/plain\\\\r\\\\n\\\\r\\\\n"; echo "$HOSTNAME $REMOTE_ADDR:0"' > cgi-bin/who && chmod +x cgi-bin/who
 echo ok > index.html && exec httpd -f -p 8080`;
 
-export function webPod(name: string, nodeName: string, labels: Record<string, string> = {}): object {
+export function webPod(
+  name: string,
+  nodeName: string,
+  labels: Record<string, string> = {},
+  spec: object = {},
+): object {
   return {
     apiVersion: "v1",
     kind: "Pod",
@@ -21,6 +26,7 @@ export function webPod(name: string, nodeName: string, labels: Record<string, st
       nodeName,
       terminationGracePeriodSeconds: 0,
       containers: [{ name: "web", image: demoImage, command: ["sh", "-c", script] }],
+      ...spec,
     },
   };
 }

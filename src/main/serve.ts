@@ -109,7 +109,7 @@ async function start(
   const mesh = await (await import("./mesh.ts")).startNodeMesh(options.dataDir, identity, logger);
   process.on(renewalSignal, () => mesh.rotate());
   const role = await startRole(options, identity, components, logger, { fencing, mesh });
-  return { close: () => role.close().finally(() => mesh.close()) };
+  return { ...role, close: () => role.close().finally(() => mesh.close()) };
 }
 
 async function startRole(
