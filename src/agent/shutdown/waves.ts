@@ -20,7 +20,7 @@ export async function endInWaves<T>(
     const seconds = graceSeconds((performance.now() - begunMs) / 1000);
     const wave = Promise.allSettled(members.map((each) => end(each, seconds).then(() => left.delete(each))));
     all.push(wave);
-    await wait(wave, Math.min(seconds, Math.max(...members.map(ownSeconds))) * 1000 + slackMs);
+    await wait(wave, Math.min(seconds, Math.max(0, ...members.map(ownSeconds))) * 1000 + slackMs);
   }
   await wait(Promise.all(all), slackMs);
   return [...left];
