@@ -19,6 +19,11 @@ export function parseFieldSelector(text: string): FieldRequirement[] {
   return requirements;
 }
 
+/** A value as it is written in a selector. The name of a role, for one, may have commas. */
+export function escapeFieldValue(value: string): string {
+  return value.replaceAll(/[\\,=]/g, "\\$&");
+}
+
 /** True where all requirements hold; `valueOf` gives a field's value ("" where it is absent). */
 export function matchesFields(
   requirements: readonly FieldRequirement[],

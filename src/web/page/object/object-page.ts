@@ -1,6 +1,7 @@
 /** One object, live, with the tabs and actions that its kind has and the user may use. */
 import { h } from "preact";
 import { useRef } from "preact/hooks";
+import { escapeFieldValue } from "#kinds/field-selector.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { hasCode, json, withQuery } from "../api/connection.ts";
 import type { Kind } from "../api/kinds.ts";
@@ -108,7 +109,7 @@ function KnownObject({ kind, namespace, name, tab }: Address & { kind: Kind }): 
 }
 
 function useObject(kind: Kind, namespace: string, name: string) {
-  const fieldSelector = `metadata.name=${name.replaceAll(/[\\,=]/g, "\\$&")}`;
+  const fieldSelector = `metadata.name=${escapeFieldValue(name)}`;
   const watched = useObjects(withQuery(pathOf(kind, namespace), { fieldSelector }));
   const isRefused = hasCode(watched.error, 400, 403);
   const read = (signal: AbortSignal): Promise<KubeObject[]> =>

@@ -1,6 +1,7 @@
 /** What an object is, what is around it, and what has happened to it. */
 import type { Event, Node, Pod } from "kubernetes-types/core/v1.d.ts";
 import type { ComponentChildren } from "preact";
+import { escapeFieldValue } from "#kinds/field-selector.ts";
 import { h } from "preact";
 import { formatAge } from "#kinds/time.ts";
 import { objectProblems } from "#problems/objects.ts";
@@ -69,7 +70,7 @@ export function Summary({ subject }: { subject: Subject }): View {
 /** kubectl's wide columns say what matters of any kind. */
 function Facts({ subject: { kind, namespace, name, object } }: { subject: Subject }): View {
   const { items, columns } = useRows(
-    withQuery(pathOf(kind, namespace), { fieldSelector: `metadata.name=${name}` }),
+    withQuery(pathOf(kind, namespace), { fieldSelector: `metadata.name=${escapeFieldValue(name)}` }),
   );
   const { labels = {}, annotations = {}, creationTimestamp } = object.metadata;
   const words = texts.object;
@@ -127,7 +128,7 @@ function Events({
   subject: Subject;
   nowMs: number;
 }): View | undefined {
-  const fieldSelector = `involvedObject.kind=${kind.kind},involvedObject.name=${name}`;
+  const fieldSelector = `involvedObject.kind=${kind.kind},involvedObject.name=${escapeFieldValue(name)}`;
   const { items, error } = useObjects<Event>(
     withQuery(builtInPath("v1", "events", namespace), { fieldSelector }),
   );
