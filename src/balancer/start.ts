@@ -9,6 +9,7 @@ import type { Clock, Logger } from "#base/ports.ts";
 import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
+import { objectKey } from "#client/object-store.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import * as balancing from "#kinds/core/load-balancing.ts";
@@ -16,6 +17,7 @@ import { runCommand } from "#network/command.ts";
 import { resources } from "#network/objects.ts";
 import type { EndpointSlice, Node, Service } from "#network/objects.ts";
 import { removeTable } from "#network/ruleset-applier.ts";
+import { serviceKeysOf } from "#network/service-port.ts";
 import { isBorrowed, readAddresses, readLinks, returnAddress } from "./link/devices.ts";
 import { Listeners } from "./listeners.ts";
 import { PoolBearer } from "./pool-bearer.ts";
@@ -94,19 +96,19 @@ export function startBalancer(options: BalancerOptions): Balancer {
     const addresses = poolAddresses(options.services());
     if ([...addresses.values()].some(({ services }) => services.some(isLocal))) slices ??= watchSlices();
     if (!nodes.synced || slices?.synced === false) return undefined;
-    const servingNodes = ({ metadata }: Service) =>
-      balancing.servingNodes(slices!.byIndex("service", `${metadata.namespace}/${metadata.name}`));
+    const servingNodes = (service: Service) =>
+      balancing.servingNodes(slices!.byIndex("service", objectKey(service)));
     return { addresses, nodes: bearers(), servingNodes };
   }
 
   function watchSlices(): IndexedInformer<EndpointSlice> {
     const resource = resources.endpointSlices;
-    const indexes = { service: (slice: EndpointSlice) => [serviceOf(slice)] };
+    const indexes = { service: serviceKeysOf };
     const informer = createInformer({ client, clock, logger, resource, indexes, transform: slimSlice });
-    const followed = () =>
-      new Set(options.services().map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+    const followed = () => new Set(options.services().map(objectKey));
     informer.onChange((slice, old) => {
-      if (informer.synced && followed().has(serviceOf((slice ?? old)!))) pool.trigger();
+      if (informer.synced && serviceKeysOf((slice ?? old)!).some((key) => followed().has(key)))
+        pool.trigger();
     });
     informer.whenSynced().then(follow, () => {});
     return informer;
@@ -158,10 +160,6 @@ async function makeOffer(
     busyPorts: wanted.filter(isBusy),
     foreignAddresses: strangers.list(),
   };
-}
-
-function serviceOf({ metadata }: EndpointSlice): string {
-  return `${metadata.namespace}/${metadata.labels?.["kubernetes.io/service-name"]}`;
 }
 
 function slimNode({ metadata, status: { conditions = [], addresses = [] } = {} }: Node): Node {
