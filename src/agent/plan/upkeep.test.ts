@@ -191,6 +191,23 @@ test("pods go by whether they exceed their request, then by priority, then by th
   assert.deepEqual(order, ["far over", "slightly over", "important", "within"]);
 });
 
+test("an evicted pod is told which of its containers used more than they requested", () => {
+  const containers = [
+    container("greedy"),
+    container("modest", { resources: { requests: { memory: "1Mi" } } }),
+  ];
+  const uses = new Map([
+    ["greedy", 2000 * 1024],
+    ["modest", 1024],
+  ]);
+  const consumer = { pod: podOf({ containers }), used: 2001 * 1024, containers: uses };
+  assert.equal(
+    evictionOf(shortages("memory.available<1Gi")[0]!, [consumer], 0)?.failure.message,
+    "The node was low on resource: memory. Threshold quantity: 1Gi, available: 200Mi. " +
+      "Container greedy was using 2000Ki, request is 0, has larger consumption of memory. ",
+  );
+});
+
 test("short of memory a node still takes pods that request some or tolerate it; short of disk only critical ones", () => {
   const pods = [{}, { tolerations: [{ operator: "Exists" }] }, asking("1"), { priority: 2e9 }].map((spec) =>
     podOf(spec),
