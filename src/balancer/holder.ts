@@ -42,7 +42,7 @@ export class Holder implements Disposable {
   /** These and no others. True if one is new, and the link should hear of it. */
   hold(claims: readonly Claim[]): boolean {
     const present = readAddresses();
-    const links = readLinks(present);
+    const links = claims.length === 0 ? [] : readLinks(present);
     const placed = claims.flatMap((claim) => {
       const link = linkOf(links, claim.address);
       const isMachines = present.some(

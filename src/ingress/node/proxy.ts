@@ -79,7 +79,8 @@ export class Proxy {
     const directory = this.#directory;
     const tree = await provideProgram(directory.path, this.#stop);
     const build = buildOf(tree);
-    const given = this.#given()?.build === build ? this.#given() : undefined;
+    const running = this.#given();
+    const given = running?.build === build ? running : undefined;
     if (given === undefined) await this.#nginx.stop();
     await directory.prepare();
     const states: PortStates = {};

@@ -108,7 +108,10 @@ function useTables(wanted: readonly Kind[]) {
         signal.aborted || setState({ tables: new Map(tables), isReading, missed });
       const read = async (): Promise<void> => {
         for (let kind; (kind = queue.shift()) !== undefined && !signal.aborted; show(true)) {
-          const path = withQuery(pathOf(kind, namespace.value), { limit: rowsOfKindMax });
+          const path = withQuery(pathOf(kind, namespace.value), {
+            limit: rowsOfKindMax,
+            managedFields: "false",
+          });
           const page = await json<Parameters<typeof itemsOf>[0]>(path, { accept: tableType, signal }).catch(
             () => undefined,
           );
