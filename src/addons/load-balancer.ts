@@ -1,12 +1,10 @@
 /** The add-on `loadbalancer` is a switch alone: the leader's controller follows it, and the nodes follow the Services. */
 import { balancerAddonName } from "#kinds/core/load-balancing.ts";
-import { defineAddon } from "./addon.ts";
+import { defineAddon, nothingToRun } from "./addon.ts";
 
 export const loadBalancerAddon = defineAddon({
+  ...nothingToRun,
   name: balancerAddonName,
   description: "Gives Services of type LoadBalancer the nodes' addresses, or one of a pool",
-  requires: [],
-  objects: [],
   nextSteps: () => ["To try it: kubectl expose deployment NAME --type LoadBalancer --port 80"],
-  start: () => Promise.resolve({ close: () => Promise.resolve() }),
 });

@@ -1,12 +1,6 @@
 /** The add-ons `image-collection` and `eviction` are switches alone: each node's agent asks for them before it acts. */
 import { evictionAddonName, imageCollectionAddonName } from "#base/node-addons.ts";
-import { defineAddon } from "./addon.ts";
-
-const nothingToRun = {
-  requires: [],
-  objects: [],
-  start: () => Promise.resolve({ close: () => Promise.resolve() }),
-};
+import { defineAddon, nothingToRun } from "./addon.ts";
 
 export const imageCollectionAddon = defineAddon({
   ...nothingToRun,

@@ -130,7 +130,7 @@ export const defaultSettings = {
 /** The settings in force. Read `current` at the moment of use: the file is applied at the agent's start, and whenever it changes. */
 export class LiveSettings {
   readonly #base: AgentSettings;
-  readonly #listeners: ((before: AgentSettings) => void)[] = [];
+  readonly #listeners: (() => void)[] = [];
   #current: AgentSettings;
 
   constructor(given: GivenSettings = {}) {
@@ -142,14 +142,13 @@ export class LiveSettings {
   }
 
   /** The listener must not throw. */
-  onChange(listener: (before: AgentSettings) => void): void {
+  onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
 
   /** Takes the place of what was applied before. */
   apply(given: GivenSettings): void {
-    const before = this.#current;
     this.#current = { ...this.#base, ...given };
-    for (const listener of this.#listeners) listener(before);
+    for (const listener of this.#listeners) listener();
   }
 }

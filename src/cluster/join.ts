@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { FatalError, StatusError } from "#base/errors.ts";
+import { FatalError, hasReason } from "#base/errors.ts";
 import { createRequest } from "./certificates.ts";
 import type { NodeIdentity, NodePorts } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
@@ -99,8 +99,7 @@ export async function enterCluster(
   const ask = () => askCluster<JoinAnswer>(endpoint, "join", request, authority);
   const answer = await ask().catch((error: unknown) => {
     // Only the cluster knows which family its nodes have.
-    if (!(error instanceof StatusError && error.reason === "Invalid") || node.otherAddress === undefined)
-      throw error;
+    if (!hasReason(error, "Invalid") || node.otherAddress === undefined) throw error;
     request.address = node.otherAddress;
     return ask();
   });

@@ -6,7 +6,7 @@ import type { Stock } from "./allotter.ts";
 import type { HardwareContext } from "./context.ts";
 import { Refusal } from "./plan/ledger.ts";
 import type { Allotment, DeviceAccess } from "./plan/ledger.ts";
-import { Turns } from "./turns.ts";
+import { Turns } from "#client/turns.ts";
 
 export interface Verdict {
   refusal?: { reason: string; message: string };

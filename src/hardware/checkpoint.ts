@@ -4,7 +4,7 @@ import type { Logger } from "#base/ports.ts";
 import { ignoring } from "#files/pinned.ts";
 import { replaceFile } from "#files/replace-file.ts";
 import type { Allotment } from "./plan/ledger.ts";
-import { Turns } from "./turns.ts";
+import { Turns } from "#client/turns.ts";
 
 export interface ClaimedDevice {
   requestNames: string[];

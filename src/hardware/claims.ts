@@ -10,7 +10,7 @@ import type { ClaimDriver } from "./claim-driver.ts";
 import type { HardwareContext } from "./context.ts";
 import { claimsOfContainer, claimsOfPod, servesRequest } from "./plan/pod-claims.ts";
 import type { ClaimUse } from "./plan/pod-claims.ts";
-import { Turns } from "./turns.ts";
+import { Turns } from "#client/turns.ts";
 
 export const resourceClaims = { group: "resource.k8s.io", version: "v1", plural: "resourceclaims" };
 

@@ -9,8 +9,8 @@ export interface IpRange {
   last: bigint;
 }
 
-/** Unspecified, loopback, link-local, multicast and reserved: no machine is asked for these on a link. */
-const unusable = [
+/** Unspecified, loopback, link-local, multicast and reserved: no node has these, and no link is asked for them. */
+export const unusable = [
   "0.0.0.0/8",
   "127.0.0.0/8",
   "169.254.0.0/16",

@@ -5,6 +5,7 @@
 import { Metrics } from "#base/metrics.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
+import { objectKey } from "#client/object-store.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
 import { anyAddress, blocksIn, familiesIn, ofFamily } from "#kinds/ip-families.ts";
@@ -144,9 +145,9 @@ export function startProxy({
     for (const key of keys) changed.add(key);
     trigger();
   };
-  const touchAll = () => touch(services.list().map(keyOf));
+  const touchAll = () => touch(services.list().map(objectKey));
   const unsubscribe = machines.onAvoidance(touchAll);
-  services.onChange((service, old) => touch([keyOf((service ?? old)!)]));
+  services.onChange((service, old) => touch([objectKey((service ?? old)!)]));
   slices.onChange((slice, old) => {
     meter.sliceChanged(slice, old);
     touch([slice, old].flatMap((each) => (each ? serviceKeysOf(each) : [])));
@@ -181,10 +182,6 @@ export function viewOf(node: ProxiedNode, family: IpFamily, addedRanges: readonl
     serviceCidr: ofFamily(family, blocksIn(node.serviceCidr))[0]!,
     addedRanges: ofFamily(family, addedRanges),
   };
-}
-
-function keyOf({ metadata }: Service): string {
-  return `${metadata.namespace}/${metadata.name}`;
 }
 
 function zoneOf(node: Node | undefined): string | undefined {

@@ -4,7 +4,7 @@
  */
 import { StatusError } from "#base/errors.ts";
 import { equalJson, isObject } from "#base/json.ts";
-import { subnetContains } from "#kinds/ip-ranges.ts";
+import { subnetContains, unusable } from "#kinds/ip-ranges.ts";
 import { formatIp, parseIp } from "#kinds/ip.ts";
 
 export interface Directory {
@@ -33,16 +33,6 @@ export interface Entry extends Report {
 export const emptyDirectory: Directory = { version: 0, nodes: [] };
 
 const missesMax = 1000;
-/** The link-local ones are those of each machine's own routers, and of its cloud's services. */
-const unroutable = [
-  "0.0.0.0/8",
-  "127.0.0.0/8",
-  "169.254.0.0/16",
-  "224.0.0.0/3",
-  "::/8",
-  "fe80::/10",
-  "ff00::/8",
-];
 
 export function entryOf(directory: Directory, name: string): Entry | undefined {
   return directory.nodes.find((each) => each.name === name);
@@ -55,7 +45,7 @@ export function entryOf(directory: Directory, name: string): Entry | undefined {
 export function withEntry(nodes: readonly Entry[], entry: Entry, blocks: readonly string[]): Entry[] {
   const others = nodes.filter(({ name }) => name !== entry.name);
   for (const address of entry.addresses) {
-    const block = [...unroutable, ...blocks].find((each) => subnetContains(each, address));
+    const block = [...unusable, ...blocks].find((each) => subnetContains(each, address));
     if (block !== undefined)
       throw new StatusError("BadRequest", `${address} can't be a node's: it is in ${block}`);
     const owner = others.find(({ addresses }) => addresses.includes(address));

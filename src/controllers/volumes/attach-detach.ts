@@ -11,12 +11,12 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { nodes, persistentVolumes, volumeAttachments } from "../kubernetes.ts";
 import type { Node, VolumeAttachment } from "../kubernetes.ts";
+import { isNodeReady } from "../nodes/node-conditions.ts";
 import {
   attachedTo,
   attachmentTriggers,
   csiPrefix,
   disksOf,
-  isReady,
   managedAnnotation,
 } from "./attachment-triggers.ts";
 import { allowsManyNodes, tellExclusive, uniqueNameOf, wishesOf } from "./attachment-wishes.ts";
@@ -161,7 +161,7 @@ function detachableInMs(node: Node | undefined, name: string, idleMs: number): n
     key === fencingTaint.key && (value !== fencingTaint.value || name.startsWith(csiPrefix));
   if (node.spec.taints?.some(isOut)) return 0;
   // A healthy node is waited for as long as it takes; it reports when it is done.
-  return isReady(node) ? unmountLimitMs : unmountLimitMs - idleMs;
+  return isNodeReady(node) ? unmountLimitMs : unmountLimitMs - idleMs;
 }
 
 function* report(node: Node, held: Held): Plan {

@@ -11,6 +11,7 @@ import {
   volumeAttachments,
 } from "../kubernetes.ts";
 import type { Node, Pod, VolumeAttachment } from "../kubernetes.ts";
+import { isNodeReady } from "../nodes/node-conditions.ts";
 import { isPodFinished } from "../pod.ts";
 import { mayNeedAttachment } from "./attachment-wishes.ts";
 import { claimsOfPod } from "./pod-claims.ts";
@@ -49,16 +50,12 @@ export function disksOf(node: Node | undefined): string[] {
   return attachedTo(node).filter((name) => !name.startsWith(csiPrefix));
 }
 
-export function isReady({ status }: Node): boolean {
-  return status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
-}
-
 function nodeMatters(node: Node | undefined, old: Node | undefined): boolean {
   const facts = (each: Node) => [
     each.status.volumesInUse,
     each.status.volumesAttached,
     each.spec.taints,
-    isReady(each),
+    isNodeReady(each),
     each.metadata.annotations?.[managedAnnotation],
   ];
   return node === undefined || old === undefined || !equal(facts(node), facts(old));

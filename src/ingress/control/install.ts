@@ -1,6 +1,6 @@
 /** What the add-on puts into the cluster and leaves there: whatever a user has installed or changed in its place stays. */
 import { unlessMissing } from "#addons/custom/any-objects.ts";
-import { StatusError } from "#base/errors.ts";
+import { hasReason } from "#base/errors.ts";
 import type { Client, ResourceName } from "#client/types.ts";
 import { defaultIngressClass } from "#kinds/default-class.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -65,6 +65,6 @@ function isOursAndOlder({ metadata: { annotations, managedFields = [] } }: KubeO
 
 async function createUnlessThere(client: Client, resource: ResourceName, object: KubeObject): Promise<void> {
   await client.create(resource, object, { fieldManager }).catch((error: unknown) => {
-    if (!(error instanceof StatusError && error.reason === "AlreadyExists")) throw error;
+    if (!hasReason(error, "AlreadyExists")) throw error;
   });
 }

@@ -1,5 +1,5 @@
 /** Runs where the replica leads: writes what the latest plan says into statuses, events and the add-on's Service. */
-import { StatusError } from "#base/errors.ts";
+import { hasReason } from "#base/errors.ts";
 import { equalJson } from "#base/json.ts";
 import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
@@ -95,7 +95,7 @@ export class Reporter {
       informer.apply(await this.#ports.client.patch(resource, namespace, name, "merge", patch, options));
     } catch (error) {
       // The change that came between brings another run.
-      if (!(error instanceof StatusError && ["Conflict", "NotFound"].includes(error.reason))) throw error;
+      if (!hasReason(error, "Conflict", "NotFound")) throw error;
     }
   }
 

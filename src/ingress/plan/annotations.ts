@@ -1,4 +1,5 @@
 /** Reads the annotations of ingress-nginx as values of their types, and knows which ones nobody has asked for. */
+import { rangeOf } from "#kinds/ip-ranges.ts";
 import { parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { AddressRange } from "./model.ts";
@@ -64,7 +65,7 @@ export class Annotations {
   }
 
   ranges(name: string): AddressRange[] | undefined {
-    const ranges = this.list(name)?.map(rangeOf);
+    const ranges = this.list(name)?.map(hexRangeOf);
     if (ranges === undefined || ranges.every((each) => each !== undefined)) return ranges;
     return this.refuse(name, "must be a list of addresses and CIDRs");
   }
@@ -85,11 +86,11 @@ export class Annotations {
   }
 }
 
-function rangeOf(text: string): AddressRange | undefined {
+function hexRangeOf(text: string): AddressRange | undefined {
   const ip = parseIp(text);
   const cidr = ip ? { ...ip, bits: widthOf(ip) } : parseCidr(text);
   if (cidr === undefined) return undefined;
-  const hostBits = (1n << BigInt(widthOf(cidr) - cidr.bits)) - 1n;
+  const { first, last } = rangeOf(cidr);
   const digits = (value: bigint): string => value.toString(16).padStart(widthOf(cidr) / 4, "0");
-  return [digits(cidr.value & ~hostBits), digits(cidr.value | hostBits)];
+  return [digits(first), digits(last)];
 }

@@ -62,7 +62,10 @@ export class Shelf {
   /** One that is damaged says so when it is asked for, and is in nobody else's way. */
   async all(): Promise<Volume[]> {
     const volumes: Volume[] = [];
-    for (const id of await this.ids()) volumes.push(...[(await this.read(id).catch(() => [])) ?? []].flat());
+    for (const id of await this.ids()) {
+      const volume = await this.read(id).catch(() => undefined);
+      if (volume !== undefined) volumes.push(volume);
+    }
     return volumes;
   }
 

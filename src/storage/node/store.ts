@@ -20,7 +20,7 @@ import { Shelf } from "./shelf.ts";
 import type { Volume, VolumeRecord } from "./shelf.ts";
 import { hostTools } from "./tools.ts";
 import type { Tools } from "./tools.ts";
-import { Turns } from "./turns.ts";
+import { Turns } from "#client/turns.ts";
 
 export interface StoreOptions {
   directory: string;

@@ -1,5 +1,6 @@
 /** Disks over iSCSI, by the host's open-iscsi. All LUNs of a target share its sessions, which end with the last of them. */
 import type { ISCSIPersistentVolumeSource as Source } from "kubernetes-types/core/v1.js";
+import { Turns } from "#client/turns.ts";
 import { errorText } from "#client/grpc.ts";
 import { iscsiVolumeName } from "#kinds/core/attachable-volumes.ts";
 import { sha256 } from "../layout.ts";
@@ -14,18 +15,10 @@ const name = "kubernetes.io/iscsi";
 const [sessionExists, nothingFound] = [15, 21];
 
 export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<Source> {
-  /** By target, the end of its queue: no login meets a logout. */
-  const turns = new Map<string, Promise<unknown>>();
+  /** By target: no login meets a logout. */
+  const turns = new Turns();
   /** Unique names of disks that are gone, though their records may not say so yet. */
   const gone = new Set<string>();
-  const inTurn = ({ iqn }: Source, work: () => Promise<void>) => {
-    const done = (turns.get(iqn) ?? Promise.resolve()).then(work);
-    const last: Promise<unknown> = done
-      .catch(() => undefined)
-      .then(() => turns.get(iqn) === last && turns.delete(iqn));
-    turns.set(iqn, last);
-    return done;
-  };
   const pathsOf = (source: Source) => {
     // udev leaves out the brackets around an IPv6 address.
     const ends = portalsOf(source).map(
@@ -43,7 +36,7 @@ export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<
       const settings = await iscsiadm("iface", "-I", source.iscsiInterface || "default", "-o", "show");
       await use.begin();
       gone.delete(iscsiVolumeName(source));
-      await inTurn(source, () => logIn(source, settings, secret));
+      await turns.take(source.iqn, () => logIn(source, settings, secret));
       if (!(await disks.await(() => pathsOf(source), portalsOf(source).length > 1)))
         throw new Error(
           "failed to get any path for iscsi disk, last err seen:\nCould not attach disk: Timeout after 10s",
@@ -51,7 +44,7 @@ export function iscsi(layout: VolumeLayout, disks = new ScsiDisks()): Transport<
     },
     find: async (source) => disks.device(await pathsOf(source)),
     disconnect: (source) =>
-      inTurn(source, async () => {
+      turns.take(source.iqn, async () => {
         await disks.remove(await pathsOf(source));
         const recorded = await recordedDisks(layout);
         for (const each of gone) if (!recorded.has(each)) gone.delete(each);

@@ -1,4 +1,4 @@
-/** Work on one thing, one piece after the other. */
+/** Runs the work of one key one piece after another, and that of different keys side by side. */
 export class Turns {
   readonly #last = new Map<string, Promise<unknown>>();
 
