@@ -15,6 +15,7 @@ const flags = [
   "--max-semi-space-size=4",
   "--expose-gc",
   "--heap-growing-percent=50",
+  `--require=${import.meta.dirname}/../src/main/own-imports.ts`,
 ];
 process.env["MALLOC_ARENA_MAX"] = "2";
 process.env["NODE_COMPILE_CACHE"] = new URL("../node_modules/.cache/trivet", import.meta.url).pathname;

@@ -24,6 +24,7 @@ interface Suite {
 
 const isRoot = process.getuid?.() === 0;
 const compileCache = `NODE_COMPILE_CACHE=${import.meta.dirname}/../node_modules/.cache/tests`;
+const ownImports = `--require=${import.meta.dirname}/../src/main/own-imports.ts`;
 
 /** Lanes take these first, so that none ends long after the others. */
 const longest = ["upgrade", "roles", "golden-outcomes", "workloads", "single-node", "survival", "recovery"];
@@ -67,7 +68,7 @@ function runHere(programs: readonly string[][]): number {
 
 async function runSuite(suite: Suite, given: readonly string[], reports: string): Promise<number> {
   const { flags: ownFlags, files: named } = sortArguments(given);
-  const flags = [...suite.flags, ...ownFlags];
+  const flags = [ownImports, ...suite.flags, ...ownFlags];
   const files = named.length > 0 ? named : globSync(suite.files).toSorted();
   const node = ["env", ...suite.environment, process.execPath];
   const lanes = Math.min(suite.lanes, files.length);

@@ -1,5 +1,5 @@
-/** An administrator's YAML: scalars as they were typed, and the line of every place. Pure. */
-import { isMap, isNode, isScalar, isSeq, LineCounter, parseAllDocuments, visit } from "yaml";
+/** An administrator's YAML: scalars as they were typed, and the line of every place. */
+import { yamlPackage } from "./yaml-package.ts";
 
 type Path = readonly (string | number)[];
 
@@ -12,6 +12,7 @@ export interface YamlText {
 
 /** Throws one line that begins with NAME:LINE. */
 export function readYaml(text: string, name: string): YamlText {
+  const { isScalar, LineCounter, parseAllDocuments, visit } = yamlPackage();
   const lineCounter = new LineCounter();
   const lineAt = (offset: number): number => Math.max(1, lineCounter.linePos(offset).line);
   const documents = parseAllDocuments(text.replaceAll(/\r\n?/g, "\n"), {
@@ -48,6 +49,7 @@ export function readYaml(text: string, name: string): YamlText {
 }
 
 function offsetOf(node: unknown, [step, ...rest]: Path, mark: unknown = node): number {
+  const { isMap, isNode, isScalar, isSeq } = yamlPackage();
   if (isSeq(node) && typeof step === "number" && step in node.items) return offsetOf(node.items[step], rest);
   const pair = isMap(node) && node.items.find(({ key }) => isScalar(key) && key.value === step);
   if (pair) return offsetOf(pair.value, rest, pair.key);

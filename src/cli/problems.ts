@@ -5,8 +5,8 @@ import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 import { objectProblems } from "#problems/objects.ts";
 import type { Problem } from "#problems/problem.ts";
-import { printable } from "#undo/report.ts";
 import type { CommandContext } from "./context.ts";
+import { printable } from "./printable.ts";
 import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 
 const shownMax = 8;

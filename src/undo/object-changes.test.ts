@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { describeContent, describeDifference } from "./object-changes.ts";
-import { printable } from "./report.ts";
 
 test("lists are compared by name, and texts line by line", () => {
   const before = {
@@ -35,8 +34,4 @@ test("no value of a Secret is shown, nor its copy in an annotation", () => {
     "data.password: (value hidden)",
     "metadata.annotations.copy: (value hidden)",
   ]);
-});
-
-test("content can't steer the terminal", () => {
-  assert.equal(printable(["a\u001b[2J\r", "\tb"]), "a�[2J�\n\tb");
 });

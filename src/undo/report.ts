@@ -118,8 +118,3 @@ export function describeGaps({ gaps }: Journal, revision = 0): string[] {
         `This node may have missed changes between ${formatTime(from.timeMs)} and ${formatTime(to.timeMs)}; each control-plane node has its own history.`,
     );
 }
-
-/** Names and values are anybody's, and the terminal is root's. */
-export function printable(lines: readonly string[]): string {
-  return lines.map((line) => line.replaceAll(/(?!\t)\p{Cc}/gu, "�")).join("\n");
-}

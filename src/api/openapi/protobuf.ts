@@ -3,7 +3,7 @@
  * gnostic's openapiv2 (field numbers from its descriptor). A table tells how each JSON property is written.
  * Security definitions are left out: no client of this form reads them.
  */
-import { yamlPackage } from "../yaml-package.ts";
+import { yamlPackage } from "#apiconfig/yaml-package.ts";
 import { WireWriter } from "#wire/protobuf-writer.ts";
 
 type Json = Record<string, unknown>;

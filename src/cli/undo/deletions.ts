@@ -2,7 +2,8 @@
 import type { Client } from "#client/types.ts";
 import { formatAgo } from "#undo/plan/moment.ts";
 import { counted } from "#undo/plan/step.ts";
-import { printable, reportDeletions } from "#undo/report.ts";
+import { reportDeletions } from "#undo/report.ts";
+import { printable } from "../printable.ts";
 import type { Past } from "#undo/survey.ts";
 import { survey } from "#undo/survey.ts";
 import type { CommandContext } from "../context.ts";
