@@ -7,9 +7,8 @@ import { systemClock as clock } from "#client/system-clock.ts";
 import type { Client, Informer } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { balancerReasonOf } from "#kinds/core/load-balancing.ts";
-import { overlay } from "#network/compile-overlay.ts";
 import type { Service } from "#network/objects.ts";
-import { tunnel } from "#wireguard/tunnel.ts";
+import { needsPort } from "./own-ports.ts";
 import type { NodePaths } from "./paths.ts";
 import type { Running } from "./serve.ts";
 
@@ -41,7 +40,7 @@ export function followBalancer(
         client,
         nodeName: identity.name,
         services: () => [...marked.values()],
-        needsPort: (port) => needsPort(identity, port),
+        needsPort: (name) => needsPort(identity, Number.parseInt(name), name.endsWith("/UDP")),
         markPath: paths.balancerMark,
         machines,
         clock,
@@ -74,16 +73,4 @@ export function followBalancer(
       await (await balancer)?.close();
     },
   };
-}
-
-/** Also while its own server restarts, or before ssh's has started. `name` is written "22/TCP". */
-function needsPort({ ports, settings }: NodeIdentity, name: string): boolean {
-  const port = Number.parseInt(name);
-  const [first = 0, last = 0] = settings.nodePortRange.split("-").map(Number);
-  const [ssh, proxyHealth] = [22, 10_256];
-  const own = name.endsWith("/UDP")
-    ? [overlay.port]
-    : [ssh, proxyHealth, ports.api, ports.peer, ports.agent, settings.etcdApiPort];
-  if (settings.wireguard) own.push(tunnel.port);
-  return own.includes(port) || (first <= port && port <= last);
 }

@@ -45,6 +45,7 @@ import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { clientOver, componentMetrics, pageOf } from "./metrics.ts";
 import { nodeTransport } from "./node-transport.ts";
+import { nodePortsOf } from "./own-ports.ts";
 import { nodePaths } from "./paths.ts";
 import { nodeIngress } from "./ingress.ts";
 import { nodeRegistry } from "./registry.ts";
@@ -164,12 +165,7 @@ export async function startControlPlane(
         ),
       ),
       registry,
-      ingress: nodeIngress(
-        identity,
-        nodePortsOf(identity),
-        replica.backend,
-        options.apiOnly ? undefined : paths.ingress,
-      ),
+      ingress: nodeIngress(identity, replica.backend, options.apiOnly ? undefined : paths.ingress),
       logger,
     });
     serving.addons = addons;
@@ -345,11 +341,6 @@ async function startApi(
     setCertificate: (cert, key) => listening.setCertificate(cert, key),
     close: () => server.close().finally(() => audit.auditor.close()),
   };
-}
-
-function nodePortsOf({ settings }: NodeIdentity): { first: number; last: number } {
-  const [first = 30000, last = 32767] = settings.nodePortRange.split("-").map(Number);
-  return { first, last };
 }
 
 function backupRoute(

@@ -8,22 +8,21 @@ import type { NodeIdentity } from "#cluster/identity.ts";
 import { ingressAddon } from "#ingress/addon.ts";
 import { ownKey, ownObject } from "#ingress/names.ts";
 import type { Keeper, KeeperOptions } from "#ingress/node/keeper.ts";
+import { needsPort } from "./own-ports.ts";
 import type { Running } from "./serve.ts";
 
-/** SSH, DNS, kube-proxy's health and the etcd API: a Gateway must not take one while its owner is down. */
-const portsOfNodes = [22, 53, 10256, 12379];
+/** The proxy listens on all of a node's addresses, also on that of its DNS server. */
+const dnsPort = 53;
 
 export function nodeIngress(
-  { ports }: NodeIdentity,
-  nodePorts: { first: number; last: number },
+  identity: NodeIdentity,
   backend: Pick<Backend, "onLeadership">,
   dir: string | undefined,
 ): Addon {
-  const reserved = [...portsOfNodes, ports.api, ports.peer, ports.agent];
   return ingressAddon({
     dir,
     onLeadership: (callback) => backend.onLeadership(callback),
-    isReserved: (port) => reserved.includes(port) || (port >= nodePorts.first && port <= nodePorts.last),
+    isReserved: (port) => port === dnsPort || needsPort(identity, port),
   });
 }
 

@@ -55,7 +55,7 @@ export interface ServiceProxy {
 }
 
 /** kube-proxy's, where load balancers and tools look. */
-const healthPort = 10_256;
+export const healthPort = 10_256;
 const metricsAddress = { host: "127.0.0.1", port: 10_249 };
 
 export function startProxy({
