@@ -3,7 +3,7 @@
  * packages, unpacked into the proxy's directory. Each is a tree in Debian's layout.
  */
 import { hash } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { cp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { unpackPackages } from "#addons/unpacked-packages.ts";
@@ -42,7 +42,17 @@ export function isWhole(tree: string): boolean {
 
 /** A running nginx can't take on another build by reading its configuration again. */
 export function buildOf(tree: string): string {
-  return hash("sha256", needed.map((path) => hash("sha256", readFileSync(join(tree, path)))).join());
+  return hash("sha256", needed.map((path) => digestOf(join(tree, path))).join());
+}
+
+const digests = new Map<string, { stamp: string; digest: string }>();
+
+function digestOf(path: string): string {
+  const { ino, size, ctimeMs } = statSync(path);
+  const stamp = [ino, size, ctimeMs].join();
+  if (digests.get(path)?.stamp !== stamp)
+    digests.set(path, { stamp, digest: hash("sha256", readFileSync(path)) });
+  return digests.get(path)!.digest;
 }
 
 const providing = new Map<string, Promise<string>>();

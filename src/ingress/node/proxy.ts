@@ -8,6 +8,7 @@ import { equalJson } from "#base/json.ts";
 import { configurationOf, ownName } from "../config/nginx.ts";
 import type { Machine } from "../config/nginx.ts";
 import type { Frame, Table } from "../plan/model.ts";
+import { changesBetween } from "../table-changes.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { Nginx, seenByNginx } from "./nginx.ts";
 import { hasIpv6, troubleWithPort } from "./ports.ts";
@@ -53,7 +54,7 @@ export class Proxy {
       this.#nginx.runs &&
       !(await isAnyFree(last.states))
     ) {
-      if (last.table !== table) {
+      if (changesBetween(last.table, table).length > 0) {
         this.#directory.writeTable(table, last.configuration, false);
         if ((await this.#nginx.announce()) === undefined) throw new Error("nginx does not answer");
       }
