@@ -12,7 +12,7 @@ import { workerCount } from "#ingress/node/proxy.ts";
 import { must } from "../e2e/harness.ts";
 import { ask, expectAnswers, startPod } from "../e2e/ingress/clients.ts";
 import { ingress } from "../e2e/ingress/ingresses.ts";
-import { expectConditions, gateway, route, rule } from "../e2e/ingress/scenarios.ts";
+import { expectConditions, filter, gateway, route, rule } from "../e2e/ingress/scenarios.ts";
 import { addresses, service, startStage } from "../e2e/ingress/stage.ts";
 import { ingressPrograms } from "../scripts/ingress-programs.ts";
 import { percentile } from "./datastore/percentile.ts";
@@ -24,8 +24,8 @@ const { values } = parseArgs({
   options: { quick: { type: "boolean" }, seconds: { type: "string" }, rounds: { type: "string" } },
   strict: false,
 });
-const seconds = Number(values.seconds ?? (values.quick ? 1 : 5));
-const rounds = Number(values.rounds ?? (values.quick ? 1 : 5));
+const seconds = Number(values.seconds ?? (values.quick ? 1 : 2));
+const rounds = Number(values.rounds ?? (values.quick ? 1 : 7));
 const [routes, changes] = [1000, values.quick ? 30 : 300];
 const upstreamPort = 9000;
 const peerPorts = { http: 8080, https: 8443 };
@@ -42,8 +42,11 @@ await stage.apply(ingress("bench", ["bench.test/*=upstream"], { "ssl-redirect": 
 for (const name of ["v1", "v2"]) await stage.apply(...service(name, [(await startPod(name)).port]));
 const numbered = (index: number, to: string) =>
   route(`r${index}`, [rule("/", to)], { hostnames: [`r${index}.test`] });
-for (let index = 0; index < routes; index++) await stage.apply(numbered(index, "v1"));
-await expectConditions(stage, "HTTPRoute", `default/r${routes - 1}`, "Accepted=True/Accepted");
+const filters = [filter("RequestHeaderModifier", { set: [{ name: "X-Mark", value: "1" }] })];
+await stage.apply(route("filtered", [rule("/", "upstream", { filters })], { hostnames: ["filtered.test"] }));
+await Promise.all(Array.from({ length: routes }, (_, index) => stage.apply(numbered(index, "v1"))));
+for (let index = 0; index < routes; index++)
+  await expectConditions(stage, "HTTPRoute", `default/r${index}`, "Accepted=True/Accepted");
 mkdirSync(scratch);
 writeFileSync(join(scratch, "pair.pem"), Object.values(secret["stringData"] as object).join("\n"));
 startNginx(
@@ -62,16 +65,17 @@ async function compareLoads(): Promise<void> {
     { name: "nginx", master: peer, ports: peerPorts },
   ];
   const loads = [
-    ["HTTP/1.1", "http", "--h1"],
-    ["HTTP/1.1, TLS", "https", "--h1"],
-    ["HTTP/2, TLS", "https", "-m4"],
+    ["HTTP/1.1", "http", "--h1", "bench.test"],
+    ["HTTP/1.1, TLS", "https", "--h1", "bench.test"],
+    ["HTTP/2, TLS", "https", "-m4", "bench.test"],
+    ["HTTP/1.1, a filter in Trivet's", "http", "--h1", "filtered.test"],
   ] as const;
   const rows: string[][] = [];
-  for (const [title, scheme, flag] of loads) {
+  for (const [title, scheme, flag, host] of loads) {
     const runs = sides.map(() => [] as Awaited<ReturnType<typeof load>>[]);
     for (let round = 0; round < rounds; round++)
       for (const [index, { master, ports }] of sides.entries())
-        runs[index]!.push(await load(master, scheme, ports[scheme], flag));
+        runs[index]!.push(await load(master, `${scheme}://${host}/`, ports[scheme], flag));
     const of = (index: number, field: "perSecond" | "p99Ms" | "processorUs"): number =>
       median(runs[index]!.map((each) => each[field]));
     for (const [index, { name, master }] of sides.entries())
@@ -89,12 +93,12 @@ async function compareLoads(): Promise<void> {
   printTable(`32 connections, answers of 1 KiB, ${routes} routes in Trivet's`, header, rows);
 }
 
-async function load(master: number, scheme: string, port: number, flag: string) {
+async function load(master: number, url: string, port: number, flag: string) {
   const log = join(scratch, "requests.log");
   writeFileSync(log, "");
   const beforeMs = sum(master, scheduledMsOf);
   const flags = [flag, "-c32", `-D${seconds}`, `--log-file=${log}`, `--connect-to=${addresses.node}:${port}`];
-  await must(ingressPrograms.h2load, [...flags, `${scheme}://bench.test/`], { env: ingressPrograms.env });
+  await must(ingressPrograms.h2load, [...flags, url], { env: ingressPrograms.env });
   const lines = readFileSync(log, "utf8")
     .trim()
     .split("\n")

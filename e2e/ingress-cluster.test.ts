@@ -4,14 +4,16 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { masterIn } from "#ingress/node/processes.ts";
+import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
 import { giveNginxTo } from "../scripts/ingress-programs.ts";
 import { must, run, skipUnlessLong, waitFor } from "./harness.ts";
+import { filter, gateway, route, rule } from "./ingress/scenarios.ts";
 import { skipUnlessNginx } from "./ingress/stage.ts";
 import { TestLab } from "./lab.ts";
 
-async function statusAt(address: string, scheme = "http"): Promise<string> {
+async function statusAt(address: string, url = "http://demo.test"): Promise<string> {
   const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
-  return (await run("curl", [...flags, "--connect-to", `::${address}:`, `${scheme}://demo.test/`])).stdout;
+  return (await run("curl", [...flags, "--connect-to", `::${address}:`, url])).stdout;
 }
 
 test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx }, async (context) => {
@@ -19,6 +21,7 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
   context.after(() => TestLab.down());
   const { kubectl, nodes } = lab;
   const [first, worker] = [nodes[0]!, nodes[1]!];
+  const pool = [first.address.replace(/\d+$/, "200"), first.address.replace(/\d+$/, "201")] as const;
   const dirs = nodes.map(({ dataDir }) => join(dataDir, "ingress"));
   const trivet = async (node: string, ...args: string[]): Promise<void> => {
     const { code, stdout, stderr } = await lab.exec(node, ...args);
@@ -44,7 +47,7 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     await kubectl.ok(["create", "ingress", "demo", "--rule=demo.test/*=trivet-demo:80"]);
     for (const { address } of nodes) await served(address);
     await waitFor("both addresses", async () => (await published()) === `${first.address} ${worker.address}`);
-    assert.equal(await statusAt(worker.address, "https"), "200/2");
+    assert.equal(await statusAt(worker.address, "https://demo.test"), "200/2");
     const shown = await must("openssl", [
       "s_client",
       "-connect",
@@ -71,9 +74,45 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect-"]);
   });
 
+  await context.test(
+    "a second Gateway for a port has a cluster address, and then one of the pool",
+    async () => {
+      const redirect = { filters: [filter("RequestRedirect", { hostname: "first.test" })] };
+      const items = [
+        gateway("gw"),
+        gateway("late"),
+        route("first", [redirect]),
+        route("late", [rule("/", "trivet-demo")], { parents: ["late"] }),
+      ];
+      await kubectl.apply(...items.map((each) => ({ apiVersion: `${gatewayGroup}/v1`, ...each })));
+      const shown = (): Promise<string> =>
+        kubectl.ok(["get", "gateway", "late", "-ojsonpath={.status.addresses[*].value}"]);
+      const inside = await waitFor("its cluster address", async () => (await shown()) || undefined);
+      const fromPod = [
+        "exec",
+        "deploy/trivet-demo",
+        "--",
+        "timeout",
+        "2",
+        "wget",
+        "-qO/dev/null",
+        `http://${inside}/`,
+      ];
+      // Each node is an endpoint.
+      await waitFor("an answer there", async () => (await kubectl.run(fromPod)).code === 0);
+      for (let round = 0; round < 4; round++) await kubectl.ok(fromPod);
+      await trivet(first.name, "enable", "loadbalancer", `${pool[0]}-${pool[1]}`);
+      await waitFor("the pool's address", async () => (await shown()) === pool[0]);
+      await waitFor(
+        "an answer there",
+        async () => (await statusAt(pool[0], "http://any.test")) === "200/1.1",
+      );
+      assert.equal(await statusAt(worker.address, "http://any.test"), "302/1.1");
+    },
+  );
+
   await context.test("as a LoadBalancer, its Service gives it an address of the pool", async () => {
-    const address = first.address.replace(/\d+$/, "200");
-    await trivet(first.name, "enable", "loadbalancer", `${address}-${address}`);
+    const address = pool[1];
     const patch = '{"spec":{"type":"LoadBalancer","externalTrafficPolicy":"Local"}}';
     await kubectl.ok(["-nkube-system", "patch", "service", "trivet-ingress", "-p", patch]);
     await waitFor("the pool's address", async () => (await published()) === address);
@@ -87,5 +126,6 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     await waitFor("the proxy's end", () => !existsSync(dirs[0]!));
     assert.equal(await statusAt(first.address), "000/0");
     assert.equal(await published(), "");
+    assert.doesNotMatch(await kubectl.ok(["get", "services", "-oname"]), /gateway-late/);
   });
 });

@@ -3,19 +3,25 @@ import { test } from "node:test";
 import { readTail } from "#client/file-tail.ts";
 import { expectAnswers, startPod } from "./ingress/clients.ts";
 import { gatewayScenarios } from "./ingress/gateways.ts";
+import { grpcRouteScenarios } from "./ingress/grpc-routes.ts";
 import { guardScenarios } from "./ingress/guards.ts";
 import { httpRouteScenarios } from "./ingress/http-routes.ts";
 import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
 import { lifeScenarios } from "./ingress/life.ts";
-import { otherRouteScenarios } from "./ingress/other-routes.ts";
+import { listenerScenarios } from "./ingress/listeners.ts";
+import { tlsRouteScenarios } from "./ingress/tls-routes.ts";
+import { ownAddressScenarios } from "./ingress/own-addresses.ts";
 import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts";
 
 const scenarios = {
   ...ingressScenarios,
   ...guardScenarios,
   ...gatewayScenarios,
+  ...listenerScenarios,
+  ...ownAddressScenarios,
   ...httpRouteScenarios,
-  ...otherRouteScenarios,
+  ...grpcRouteScenarios,
+  ...tlsRouteScenarios,
   ...lifeScenarios,
 };
 

@@ -9,12 +9,14 @@ import type { AddressInfo, Server } from "node:net";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
-import { WebSocketServer } from "ws";
+import { WebSocket, WebSocketServer } from "ws";
 import { until } from "#base/until.test-suite.ts";
 import { commandLineOf } from "#client/host-processes.ts";
+import { issue } from "#cluster/certificates.ts";
 import { proxyUid } from "#ingress/node/processes.ts";
 import { workerCount } from "#ingress/node/proxy.ts";
 import { addresses } from "./stage.ts";
+import type { Stage } from "./stage.ts";
 
 export interface Heard {
   pod: string;
@@ -33,8 +35,8 @@ export interface Pod {
 }
 
 /**
- * In the query: `hang` never answers, `fail=500&times=2` fails so often for that URL, and `set=NAME:VALUE` sets a header.
- * It ends with the test's process.
+ * In the query: `hang` never answers, `fail=500&times=2` fails so often for that URL, `set=NAME:VALUE` sets a header, and
+ * `bytes=9` answers with so many of a known length. It ends with the test's process.
  */
 export async function startPod(
   pod: string,
@@ -54,6 +56,7 @@ export async function startPod(
     heard.push({ pod, method, url, headers, bodyBytes, version, ...names });
     const query = new URLSearchParams(url.split("?")[1]);
     if (query.has("hang")) return;
+    if (query.has("bytes")) return void response.end(Buffer.alloc(Number(query.get("bytes"))));
     const fails =
       query.has("fail") &&
       heard.filter((each) => each.url === url).length <= Number(query.get("times") ?? Infinity);
@@ -68,6 +71,13 @@ export async function startPod(
       socket.on("message", (data: Buffer) => socket.send(`${pod}:${data.toString()}`)),
     );
   return { port: await listening(server, ip), heard };
+}
+
+/** It asks for a certificate, and takes any. Returns its port. */
+export async function startTlsPod({ authority }: Stage, name: string, host: string): Promise<number> {
+  const request = { commonName: name, hosts: [host], validDays: 1 };
+  const { certificate: cert, key } = await issue(authority, { ...request, usages: ["server"] });
+  return (await startPod(name, { tls: { cert, key, requestCert: true, rejectUnauthorized: false } })).port;
 }
 
 export async function listening(server: Server, ip = addresses.pod): Promise<number> {
@@ -127,6 +137,16 @@ export async function ask(url: string, { body, headers, ...options }: Options = 
   }
 }
 
+/** What comes back for "hello" on a WebSocket. */
+export async function echoOf(path: string): Promise<string> {
+  const socket = new WebSocket(`ws://${addresses.node}${path}`);
+  await once(socket, "open");
+  socket.send("hello");
+  const [answer] = await once(socket, "message");
+  socket.close();
+  return String(answer);
+}
+
 /** A pod's name, a status, or parts of the answer. */
 export type Wanted = string | number | Partial<Answer>;
 export type Case = [url: string, wanted: Wanted, options?: Options];
@@ -165,10 +185,12 @@ export async function eventually(wanted: unknown, look: () => unknown): Promise<
 /** How often each pod, or else each status, answers. */
 export async function tally(url: string, count: number, options?: Options): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
+  const agent = new http.Agent({ keepAlive: true });
   for (let index = 0; index < count; index++) {
-    const { pod, status } = await ask(url, options);
+    const { pod, status } = await ask(url, { agent, ...options });
     counts[pod ?? status] = (counts[pod ?? status] ?? 0) + 1;
   }
+  agent.destroy();
   return counts;
 }
 

@@ -1,26 +1,22 @@
 /** Gateways, listeners and how routes attach to them. The names are those of the conformance suite's scenarios. */
 import assert from "node:assert/strict";
-import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
+import { controllerName } from "#ingress/names.ts";
 import type { Status } from "#ingress/plan/status.ts";
 import { eventually, expectAnswers } from "./clients.ts";
 import type { Case } from "./clients.ts";
-import { backend, expectConditions, filter, gateway, https, route, rule } from "./scenarios.ts";
+import { backend, expectConditions, filter, gateway, grant, route, rule } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
 import { addresses, named, resourceOf, service } from "./stage.ts";
 
-function grant(from: string, to: object) {
-  const spec = {
-    from: [{ group: gatewayGroup, kind: from, namespace: "default" }],
-    to: [{ group: "", ...to }],
-  };
-  return named("ReferenceGrant", "other/grant", { spec });
-}
-
 export const gatewayScenarios: Scenarios = {
-  async "HTTPRouteSimpleSameNamespace, the ObservedGenerationBumps, GatewayModifyListeners, GatewayPort8080"(
+  async "HTTPRouteSimpleSameNamespace, GatewayModifyListeners, GatewayClassObservedGenerationBump, GatewayObservedGenerationBump, HTTPRouteObservedGenerationBump"(
     stage,
   ) {
     await expectConditions(stage, "GatewayClass", "trivet", "Accepted=True/Accepted");
+    for (const description of ["old", "new"]) {
+      await stage.apply(named("GatewayClass", "second", { spec: { controllerName, description } }));
+      await expectConditions(stage, "GatewayClass", "second", "Accepted=True/Accepted");
+    }
     await stage.apply(gateway("gw"), route("r", [rule("/", "v1")]));
     await expectConditions(
       stage,
@@ -60,87 +56,9 @@ export const gatewayScenarios: Scenarios = {
     await eventually({ parents: [] }, async () => (await stage.get("HTTPRoute", "default/r"))["status"]);
   },
 
-  async "HTTPRouteHostnameIntersection, HTTPRouteListenerHostnameMatching"(stage) {
-    await stage.apply(
-      gateway("gw", { a: { hostname: "very.specific.com" }, b: { hostname: "*.wildcard.io" } }),
-      route("s1", [rule("/s1", "v1")], { hostnames: ["non.matching.com", "very.specific.com"] }),
-      route("s2", [rule("/s2", "v2")], { hostnames: ["wildcard.io", "foo.bar.wildcard.io"] }),
-      route("s3", [rule("/s3", "v3")], { hostnames: ["*.specific.com"] }),
-      route("s4", [rule("/s4", "v1")], { parent: { sectionName: "b" } }),
-      route("s5", [rule("/s5", "v1")], { hostnames: ["wildcard.io"] }),
-    );
-    await expectAnswers(
-      ["very.specific.com:80/s1", "v1"],
-      ["non.matching.com/s1", 404],
-      ["foo.bar.wildcard.io/s2", "v2"],
-      ["wildcard.io/s2", 404],
-      ["very.specific.com/s3", "v3"],
-      ["foo.specific.com/s3", 404],
-      ["foo.bar.wildcard.io/s4", "v1"],
-      ["very.specific.com/s4", 404],
-    );
-    await expectConditions(stage, "HTTPRoute", "default/s5", "Accepted=False/NoMatchingListenerHostname");
-    await expectConditions(stage, "Gateway", "default/gw", "a routes=2", "b routes=2");
-  },
-
-  async GatewayHTTPListenerIsolation(stage) {
-    const hostnames = {
-      any: undefined,
-      wide: "*.example.com",
-      narrow: "*.foo.example.com",
-      exact: "abc.foo.example.com",
-    };
-    const hosts = {
-      any: "bar.com",
-      wide: "bar.example.com",
-      narrow: "bar.foo.example.com",
-      exact: "abc.foo.example.com",
-    };
-    const names = Object.keys(hostnames);
-    await stage.apply(
-      gateway(
-        "gw",
-        Object.fromEntries(Object.entries(hostnames).map(([name, hostname]) => [name, { hostname }])),
-      ),
-      ...names.map((name) => route(name, [rule(`/${name}`, "v1")], { parent: { sectionName: name } })),
-    );
-    await expectAnswers(
-      ...Object.entries(hosts).flatMap(([own, host]) =>
-        names.map((name): Case => [`${host}/${name}`, name === own ? 200 : 404]),
-      ),
-    );
-  },
-
-  async "HTTPRouteHTTPSListener, and its detection of misdirected requests"(stage) {
-    await stage.apply(
-      await stage.tlsSecret("all", "example.org"),
-      await stage.tlsSecret("second", "second.org"),
-      await stage.tlsSecret("third", "third.org"),
-      gateway("gw", {
-        any: https(undefined, "all", "third"),
-        second: https("second.org", "second"),
-        wild: https("*.wild.org", "all"),
-      }),
-      route("one", [rule("/", "v1")], {
-        hostnames: ["example.org", "third.org"],
-        parent: { sectionName: "any" },
-      }),
-      route("two", [rule("/", "v2")], { parent: { sectionName: "second" } }),
-      route("three", [rule("/", "v3")], { parent: { sectionName: "wild" } }),
-    );
-    await expectAnswers(
-      ["https://example.org/", { pod: "v1", certificate: "example.org" }],
-      ["https://third.org/", { pod: "v1", certificate: "third.org" }],
-      ["https://second.org/", { pod: "v2", certificate: "second.org" }],
-      ["https://unknown.org/", 404, { servername: "example.org" }],
-      ["https://second.org/", 421, { servername: "example.org" }],
-      ["https://unknown.org/", 421, { servername: "second.org" }],
-      ["https://b.wild.org/", "v3", { servername: "a.wild.org" }],
-      ["example.org/", 404],
-    );
-  },
-
-  async "HTTPRouteCrossNamespace, and the invalid parent references"(stage) {
+  async "HTTPRouteCrossNamespace, HTTPRouteInvalidCrossNamespaceParentRef, HTTPRouteDisallowedKind, HTTPRouteInvalidParentRefNotMatchingSectionName, HTTPRouteInvalidParentRefNotMatchingListenerPort, HTTPRouteInvalidParentRefSectionNameNotMatchingPort"(
+    stage,
+  ) {
     const from = (namespaces: object) => ({ allowedRoutes: { namespaces } });
     const selector = { matchLabels: { "kubernetes.io/metadata.name": "other" } };
     await stage.apply(
@@ -148,11 +66,14 @@ export const gatewayScenarios: Scenarios = {
       gateway("gw", {
         same: { hostname: "same.test" },
         chosen: { hostname: "chosen.test", ...from({ from: "Selector", selector }) },
+        calls: { hostname: "calls.test", allowedRoutes: { kinds: [{ kind: "GRPCRoute" }] } },
       }),
       route("other/in", [rule("/", "far")]),
       route("other/out", [rule("/", "far")], { parent: { sectionName: "same" } }),
       route("section", [rule("/", "v1")], { parent: { sectionName: "none" } }),
-      route("port", [rule("/", "v1")], { parent: { sectionName: "same", port: 81 } }),
+      route("port", [rule("/", "v1")], { parent: { port: 81 } }),
+      route("both", [rule("/", "v1")], { parent: { sectionName: "same", port: 81 } }),
+      route("kind", [rule("/", "v1")], { parent: { sectionName: "calls" } }),
     );
     await expectAnswers(["chosen.test/", 503], ["same.test/", 404]);
     await expectConditions(
@@ -162,12 +83,16 @@ export const gatewayScenarios: Scenarios = {
       "Accepted=False/NotAllowedByListeners",
       "ResolvedRefs=True/ResolvedRefs",
     );
-    for (const name of ["section", "port"])
+    await expectConditions(stage, "HTTPRoute", "default/kind", "Accepted=False/NotAllowedByListeners");
+    for (const name of ["section", "port", "both"])
       await expectConditions(stage, "HTTPRoute", `default/${name}`, "Accepted=False/NoMatchingParent");
     await expectConditions(stage, "Gateway", "default/gw", "same routes=0", "chosen routes=1");
   },
 
-  async "HTTPRouteReferenceGrant, and the invalid backend references"(stage, pods) {
+  async "HTTPRouteReferenceGrant, HTTPRouteInvalidReferenceGrant, HTTPRoutePartiallyInvalidViaInvalidReferenceGrant, HTTPRouteInvalidCrossNamespaceBackendRef, HTTPRouteInvalidNonExistentBackendRef, HTTPRouteInvalidBackendRefUnknownKind, HTTPRouteNoBackendRefs"(
+    stage,
+    pods,
+  ) {
     const to = (path: string, reference: object) => rule(path, undefined, { backendRefs: [reference] });
     await stage.apply(
       ...service("other/far", [pods.v2.port]),
@@ -211,53 +136,16 @@ export const gatewayScenarios: Scenarios = {
     await expectAnswers(["/far", 500]);
   },
 
-  async "GatewayInvalidTLSConfiguration, GatewaySecretReferenceGrant, GatewayInvalidRouteKind, conflicts"(
-    stage,
-  ) {
+  async "HTTPRouteServiceTypes, HTTPRouteNamedRule"(stage, pods) {
+    const [headless, slice] = service("usual", [pods.v2.port]);
+    const { clusterIP: _, ...spec } = headless!["spec"] as Record<string, unknown>;
     await stage.apply(
-      await stage.tlsSecret("other/far", "far.test"),
-      named("Secret", "garbage", { stringData: { "tls.crt": "Hello", "tls.key": "world" } }),
-      gateway("gw", {
-        missing: https("a.test", "missing"),
-        garbage: https("b.test", "garbage"),
-        kind: https("c.test", { name: "far", kind: "WrongKind" }),
-        far: https("far.test", { name: "far", namespace: "other" }),
-        routes: { allowedRoutes: { kinds: [{ kind: "InvalidRoute" }] } },
-        udp: { protocol: "UDP", port: 5353 },
-        kubelet: { port: 10250 },
-        plain: { port: 8443 },
-        passed: { port: 8443, protocol: "TLS", tls: { mode: "Passthrough" } },
-      }),
-      route("r", [rule("/", "v1")], { parent: { sectionName: "missing" } }),
-      gateway(
-        "parameters",
-        { http: { port: 8081 } },
-        { infrastructure: { parametersRef: { group: "a.b", kind: "C", name: "d" } } },
-      ),
-      gateway("address", { http: { port: 8082 } }, { addresses: [{ value: "203.0.113.9" }] }),
+      { ...headless!, spec },
+      slice!,
+      gateway("gw"),
+      route("r", [rule("/headless", "v1", { name: "named" }), rule("/usual", "usual")]),
     );
-    await expectConditions(
-      stage,
-      "Gateway",
-      "default/gw",
-      ...["missing", "garbage", "kind"].map((name) => `${name} ResolvedRefs=False/InvalidCertificateRef`),
-      "missing Programmed=False/Invalid",
-      "missing routes=1",
-      "far ResolvedRefs=False/RefNotPermitted",
-      "routes ResolvedRefs=False/InvalidRouteKinds",
-      "udp Accepted=False/UnsupportedProtocol",
-      "kubelet Accepted=False/PortUnavailable",
-      "Accepted=True/ListenersNotValid",
-      ...["plain", "passed"].map((name) => `${name} Conflicted=True/ProtocolConflict`),
-    );
-    await expectConditions(stage, "Gateway", "default/parameters", "Accepted=False/InvalidParameters");
-    await expectConditions(stage, "Gateway", "default/address", "Programmed=False/AddressNotUsable");
-    await expectAnswers(
-      ["https://a.test/", 404],
-      ...[8081, 8082, 8443].map((port): Case => [`a.test:${port}/`, 0]),
-    );
-    await stage.apply(grant("Gateway", { kind: "Secret", name: "far" }));
-    await expectConditions(stage, "Gateway", "default/gw", "far Programmed=True/Programmed");
+    await expectAnswers(["/headless", "v1"], ["/usual", "v2"]);
   },
 
   async "a Gateway with an address is served at that alone, and other controllers' words stay"(stage) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { acmeAnnotation } from "#ingress/names.ts";
 import { ask, expectAnswers } from "./clients.ts";
 import { ingress } from "./ingresses.ts";
-import { gateway, https } from "./scenarios.ts";
+import { gateway, https, tlsPassing } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
 import { service } from "./stage.ts";
 
@@ -57,7 +57,8 @@ export const guardScenarios: Scenarios = {
       await stage.tlsSecret("other/pair", "theirs", "a.test"),
       gateway("other/gw", {
         https: https("a.test", "pair"),
-        tls: { port: 443, protocol: "TLS", hostname: "plain.test", tls: { mode: "Passthrough" } },
+        tls: tlsPassing("plain.test"),
+        wide: tlsPassing("*.test"),
       }),
       ingress("other/passing", ["a.test/more=theirs"], { "ssl-passthrough": "true" }),
       ingress("other/ordering", ["plain.test/check=theirs"], { [acmeAnnotation]: "true" }, tls("plain.test")),
@@ -71,6 +72,7 @@ export const guardScenarios: Scenarios = {
       ["https://a.test/more", "v2"],
       ["plain.test/", "v1"],
       ["https://plain.test/", { pod: "v1", certificate: "Trivet ingress placeholder" }],
+      ["https://nobodys.test/", 0],
       ["b.test/name", 401],
     );
     const heard = pods.v2.heard.length;

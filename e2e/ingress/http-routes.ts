@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:http2";
-import { ask, eventually, expectAnswers, startPod, tally } from "./clients.ts";
+import { ask, echoOf, eventually, expectAnswers, startPod, tally } from "./clients.ts";
 import type { Case } from "./clients.ts";
 import { backend, filter, gateway, route, rule } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
@@ -21,7 +21,7 @@ function newPrefix(replacePrefixMatch: string): object {
 }
 
 export const httpRouteScenarios: Scenarios = {
-  async "HTTPRouteMatching, PathMatchOrder, HeaderMatching, QueryParamMatching, MethodMatching, MatchingAcrossRoutes"(
+  async "HTTPRouteMatching, HTTPRouteExactPathMatching, HTTPRoutePathMatchOrder, HTTPRouteHeaderMatching, HTTPRouteQueryParamMatching, HTTPRouteMethodMatching, HTTPRouteMatchingAcrossRoutes"(
     stage,
   ) {
     await stage.apply(
@@ -66,7 +66,9 @@ export const httpRouteScenarios: Scenarios = {
     );
   },
 
-  async "HTTPRouteRequestHeaderModifier, ResponseHeaderModifier, and those of a backend"(stage) {
+  async "HTTPRouteRequestHeaderModifier, HTTPRouteResponseHeaderModifier, HTTPRouteBackendRequestHeaderModifier"(
+    stage,
+  ) {
     const changes = {
       set: pairs({ "X-Set": "$host;}", "Content-Length": "1" }),
       add: pairs({ "X-Add": "new" }),
@@ -86,7 +88,9 @@ export const httpRouteScenarios: Scenarios = {
     ]);
   },
 
-  async "HTTPRouteRedirectHostAndStatus, Path, Port, Scheme, and RewriteHost, RewritePath"(stage) {
+  async "HTTPRouteRedirectHostAndStatus, HTTPRouteRedirectPath, HTTPRouteRedirectPort, HTTPRouteRedirectScheme, HTTPRouteRedirectPortAndScheme, HTTPRoute303Redirect, HTTPRoute307Redirect, HTTPRoute308Redirect, HTTPRouteRewriteHost, HTTPRouteRewritePath"(
+    stage,
+  ) {
     const redirect = (path: string, to: object) =>
       rule(path, undefined, { filters: [filter("RequestRedirect", to)] });
     const rewrite = (path: string, to: object) => rule(path, "v1", { filters: [filter("URLRewrite", to)] });
@@ -97,6 +101,8 @@ export const httpRouteScenarios: Scenarios = {
         redirect("/host", { hostname: "example.org", statusCode: 301 }),
         redirect("/scheme", { scheme: "https", statusCode: 308 }),
         redirect("/port", { port: 8083 }),
+        redirect("/usual", { port: 80, statusCode: 303 }),
+        redirect("/both", { scheme: "https", port: 8443, statusCode: 307 }),
         redirect("/from", newPrefix("/to")),
         redirect("/all", full),
         rewrite("/strip/", newPrefix("/")),
@@ -113,6 +119,8 @@ export const httpRouteScenarios: Scenarios = {
       leads("a.test:8080/host", 301, "http://example.org:8080/host"),
       leads("a.test:8080/scheme", 308, "https://a.test/scheme"),
       leads("/port", 302, "http://any.test:8083/port"),
+      leads("a.test:8080/usual", 303, "http://a.test/usual"),
+      leads("/both", 307, "https://any.test:8443/both"),
       leads("/from/a%20b%0d%0a?q", 302, "http://any.test/to/a%20b%0D%0A?q"),
       leads("/all/x", 302, "http://any.test/full"),
       ["/strip", { url: "/" }],
@@ -122,12 +130,16 @@ export const httpRouteScenarios: Scenarios = {
     );
   },
 
-  async "HTTPRouteWeight, and sessions across weighted backends"(stage) {
-    const backendRefs = [
-      backend("v1", { weight: 70 }),
-      backend("v2", { weight: 30 }),
-      backend("v3", { weight: 0 }),
-    ];
+  async "HTTPRouteWeight, HTTPRouteRequestHeaderModifierBackendWeights, and sessions across weighted backends"(
+    stage,
+    pods,
+  ) {
+    const marked = (name: string, weight: number) =>
+      backend(name, {
+        weight,
+        filters: [filter("RequestHeaderModifier", { set: pairs({ backend: name }) })],
+      });
+    const backendRefs = [marked("v1", 70), marked("v2", 30), marked("v3", 0)];
     const sessionPersistence = {
       sessionName: "s",
       absoluteTimeout: "1h",
@@ -141,13 +153,20 @@ export const httpRouteScenarios: Scenarios = {
     const { v1 = 0, v2 = 0 } = await tally("/", 300);
     // Six standard deviations.
     assert.ok(v1 + v2 === 300 && Math.abs(v1 - 210) < 48, `${v1} and ${v2}`);
+    assert.deepEqual(
+      [pods.v1, pods.v2].map(({ heard }) => heard.at(-1)?.headers["backend"]),
+      ["v1", "v2"],
+    );
     const { pod = "", got } = await ask("/s");
     const [cookie = ""] = got["set-cookie"] ?? [];
     assert.match(cookie, /^s=.*Max-Age=3600/);
     assert.deepEqual(await tally("/s", 30, { headers: { cookie: cookie.split(";")[0] } }), { [pod]: 30 });
   },
 
-  async "HTTPRouteRequestMirror, MultipleMirrors, PercentageMirror"(stage, pods) {
+  async "HTTPRouteRequestMirror, HTTPRouteRequestMultipleMirrors, HTTPRouteRequestPercentageMirror"(
+    stage,
+    pods,
+  ) {
     const mirror = (name: string, more = {}) =>
       filter("RequestMirror", { backendRef: backend(name), ...more });
     const marked = filter("RequestHeaderModifier", { set: pairs({ "x-mark": "1" }) });
@@ -156,6 +175,7 @@ export const httpRouteScenarios: Scenarios = {
       route("r", [
         rule("/both", "v1", { filters: [marked, mirror("v2"), mirror("v3")] }),
         rule("/never", "v1", { filters: [mirror("v2", { percent: 0 })] }),
+        rule("/half", "v1", { filters: [mirror("v2", { fraction: { numerator: 1, denominator: 2 } })] }),
       ]),
     );
     await expectAnswers(
@@ -168,9 +188,12 @@ export const httpRouteScenarios: Scenarios = {
         return [last?.method, last?.url, last?.bodyBytes, last?.headers["x-mark"]];
       });
     assert.ok(!pods.v2.heard.some(({ url }) => url === "/never"));
+    assert.deepEqual(await tally("/half", 100), { v1: 100 });
+    // Six standard deviations.
+    assert.ok(Math.abs(pods.v2.heard.filter(({ url }) => url === "/half").length - 50) < 31);
   },
 
-  async "HTTPRouteRetry, TimeoutRequest, TimeoutBackendRequest"(stage, pods) {
+  async "HTTPRouteRetry, HTTPRouteTimeoutRequest, HTTPRouteTimeoutBackendRequest"(stage, pods) {
     await stage.apply(
       gateway("gw"),
       route("r", [
@@ -201,7 +224,10 @@ export const httpRouteScenarios: Scenarios = {
     );
   },
 
-  async "HTTPRouteCORS, HTTPRouteBackendProtocolH2C"(stage) {
+  async "HTTPRouteCORS, HTTPRouteCORSAllowCredentialsBehavior, HTTPRouteBackendProtocolH2C, HTTPRouteBackendProtocolWebSocket"(
+    stage,
+    pods,
+  ) {
     const cors = {
       allowOrigins: ["https://*.bar.com"],
       allowMethods: ["*"],
@@ -212,8 +238,14 @@ export const httpRouteScenarios: Scenarios = {
       ...service("h2c", [(await startPod("h2c", { isHttp2: true })).port], {
         appProtocol: "kubernetes.io/h2c",
       }),
+      ...service("ws", [pods.v2.port], { appProtocol: "kubernetes.io/ws" }),
       gateway("gw"),
-      route("r", [rule("/cors", "v1", { filters: [filter("CORS", cors)] }), rule("/h2c", "h2c")]),
+      route("r", [
+        rule("/cors", "v1", { filters: [filter("CORS", cors)] }),
+        rule("/trusting", "v1", { filters: [filter("CORS", { ...cors, allowCredentials: true })] }),
+        rule("/h2c", "h2c"),
+        rule("/ws", "ws"),
+      ]),
     );
     const preflight = (origin: string) => ({
       method: "OPTIONS",
@@ -240,8 +272,16 @@ export const httpRouteScenarios: Scenarios = {
         { status: 204, got: { "access-control-allow-origin": undefined } },
         preflight("https://foobar.com"),
       ],
+      ...Object.entries({ "https://a.bar.com": "true", "https://foobar.com": undefined }).map(
+        ([origin, value]): Case => [
+          "/trusting",
+          { pod: "v1", got: { "access-control-allow-credentials": value } },
+          { headers: { origin } },
+        ],
+      ),
       ["/h2c/a%2Fb?q", { pod: "h2c", version: "2.0", url: "/h2c/a%2Fb?q" }],
     );
+    assert.equal(await echoOf("/ws"), "v2:hello");
     await eventually(200, async () => {
       const session = connect(`http://${addresses.node}`).on("error", () => undefined);
       const [headers] = await once(session.request({ ":path": "/h2c" }).resume(), "response").catch(() => []);

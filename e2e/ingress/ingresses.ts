@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:http2";
-import { WebSocket } from "ws";
+import { buffer } from "node:stream/consumers";
 import type { KubeObject } from "#kinds/object.ts";
 import { addresses, named, service } from "./stage.ts";
-import { ask, eventually, expectAnswers, startPod, tally } from "./clients.ts";
+import { ask, echoOf, eventually, expectAnswers, startPod, tally } from "./clients.ts";
 import type { Scenarios } from "./scenarios.ts";
 
 /** Rules as "host/path=service", with a path that ends in "*" for Prefix and in "~" for ImplementationSpecific. */
@@ -68,6 +68,7 @@ export const ingressScenarios: Scenarios = {
     const status = async (name: string) => (await stage.get("Ingress", `default/${name}`))["status"];
     await eventually({ loadBalancer: { ingress: [{ ip: addresses.node }] } }, () => status("paths"));
     assert.deepEqual(await status("foreign"), { loadBalancer: {} });
+    await stage.warning("foreign", "ClassNotFound", "IngressClass other does not exist");
     await stage.apply(ingress("all", [], {}, { defaultBackend: backendOf("v3") }));
     await expectAnswers(["c.test/", "v3"]);
   },
@@ -93,9 +94,17 @@ export const ingressScenarios: Scenarios = {
       servername: "a.test",
       ca: stage.authority.certificate,
     });
-    const [headers] = await once(session.request({ ":authority": "a.test" }).resume(), "response");
-    session.close();
-    assert.equal(headers[":status"], 200);
+    // The larger ones end while the proxy waits for the client's window.
+    const sizes = [0, 1024, 65_536, 70_000, 1 << 20];
+    const answers = sizes.map(async (bytes) => {
+      const stream = session.request({ ":authority": "a.test", ":path": `/?bytes=${bytes}` });
+      const [[headers], body] = await Promise.all([once(stream, "response"), buffer(stream)]);
+      return [headers[":status"], body.length];
+    });
+    assert.deepEqual(
+      await Promise.all(answers).finally(() => session.close()),
+      sizes.map((bytes) => [200, bytes]),
+    );
     await stage.apply(await stage.tlsSecret("a", "renewed", "a.test"));
     await expectAnswers(["https://a.test/", { certificate: "renewed" }]);
   },
@@ -114,11 +123,7 @@ export const ingressScenarios: Scenarios = {
       ["/", { bodyBytes: 50 << 20 }, { method: "PUT", body: Buffer.alloc(50 << 20) }],
     );
     assert.deepEqual(await tally("/half", 10, { method: "POST", body: "x" }), { v1: 10 });
-    const socket = new WebSocket(`ws://${addresses.node}/`);
-    await once(socket, "open");
-    socket.send("hello");
-    assert.equal(String((await once(socket, "message"))[0]), "v1:hello");
-    socket.close();
+    assert.equal(await echoOf("/"), "v1:hello");
     await expectAnswers([
       "/",
       { headers: { upgrade: undefined } },

@@ -1,6 +1,7 @@
 /** What the scenarios of `../ingress.test.ts` are, and how they write and read the Gateway API's objects. */
 import type { Condition } from "#kinds/conditions.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
 import type { Status } from "#ingress/plan/status.ts";
 import type { Kind } from "#ingress/plan/view.ts";
 import { eventually } from "./clients.ts";
@@ -32,15 +33,37 @@ export function https(hostname: string | undefined, ...secrets: (string | object
   return { port: 443, protocol: "HTTPS", hostname, tls: { certificateRefs } };
 }
 
-/** Its parent is the Gateway `gw`, and `parent` what else the reference has. */
+export function tlsPassing(hostname?: string): object {
+  return { port: 443, protocol: "TLS", hostname, tls: { mode: "Passthrough" } };
+}
+
+/** `parents` name Gateways, and `parent` is what else the references have. */
 export function route(
   key: string,
   rules: object[],
-  { kind = "HTTPRoute" as Kind, hostnames = [] as string[], parent = {} } = {},
+  { kind = "HTTPRoute" as Kind, hostnames = [] as string[], parent = {}, parents = ["gw"] } = {},
 ): KubeObject {
   return named(kind, key, {
-    spec: { parentRefs: [{ name: "gw", namespace: "default", ...parent }], hostnames, rules },
+    spec: {
+      parentRefs: parents.map((name) => ({ name, namespace: "default", ...parent })),
+      hostnames,
+      rules,
+    },
   });
+}
+
+/** `to` is a Service's name, or a whole reference. */
+export function tlsRoute(key: string, hostname: string, to: string | object, more: object = {}): KubeObject {
+  const backendRefs = [typeof to === "string" ? backend(to) : to];
+  return route(key, [{ backendRefs }], { kind: "TLSRoute", hostnames: [hostname], ...more });
+}
+
+export function grant(from: string, to: object): KubeObject {
+  const spec = {
+    from: [{ group: gatewayGroup, kind: from, namespace: "default" }],
+    to: [{ group: "", ...to }],
+  };
+  return named("ReferenceGrant", "other/grant", { spec });
 }
 
 export function backend(name: string, more: object = {}): object {
@@ -72,7 +95,8 @@ export function expectConditions(stage: Stage, kind: Kind, key: string, ...wante
       ),
       ...(status.listeners ?? []).flatMap((each) => [
         ...spelled(each.conditions, `${each.name} `),
-        `${each.name} routes=${(each as { attachedRoutes?: number }).attachedRoutes}`,
+        `${each.name} routes=${each.attachedRoutes}`,
+        `${each.name} kinds=${each.supportedKinds.map((one) => one.kind).join()}`,
       ]),
     ];
     return wanted.every((each) => all.includes(each)) ? wanted : all;

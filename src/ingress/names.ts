@@ -8,6 +8,8 @@ export const controllerName = "trivet.dev/ingress";
 /** Of its Service, whose existence tells nodes to run a proxy, and of the ConfigMap with its settings. */
 export const ownObject = { namespace: "kube-system", name: "trivet-ingress" };
 export const ownKey = `${ownObject.namespace}/${ownObject.name}`;
+/** On the EndpointSlices that lead to the proxies. */
+export const sliceManager = { label: "endpointslice.kubernetes.io/managed-by", value: "trivet.dev-ingress" };
 
 /** Where nodes read the table. */
 export const feedPath = "/trivet/v1/ingress";

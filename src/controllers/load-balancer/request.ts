@@ -1,5 +1,5 @@
 /** What a Service asks of the load balancer, what it has, and what it is given. */
-import { balancerReasonOf, portName } from "#kinds/core/load-balancing.ts";
+import { balancerReasonOf, portName, wishAnnotation } from "#kinds/core/load-balancing.ts";
 import type { BalancerReason } from "#kinds/core/load-balancing.ts";
 import { formatIp, parseIp } from "#kinds/ip.ts";
 import { keyOf } from "../controller.ts";
@@ -29,11 +29,7 @@ export interface Grant {
 }
 
 /** Charts that were written for MetalLB have its annotations. */
-const wishAnnotations = [
-  "trivet.dev/load-balancer-ips",
-  "metallb.io/loadBalancerIPs",
-  "metallb.universe.tf/loadBalancerIPs",
-];
+const wishAnnotations = [wishAnnotation, "metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs"];
 const sharingAnnotations = [
   "trivet.dev/allow-shared-ip",
   "metallb.io/allow-shared-ip",

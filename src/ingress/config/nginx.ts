@@ -87,6 +87,7 @@ const clientSide = [
     "client_header_timeout 30s",
     "keepalive_requests 100000",
     "absolute_redirect off",
+    "request_pool_size 12k",
   ],
   ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((each) => `${each}_temp_path run/${each}`),
   ["ssl_protocols TLSv1.2 TLSv1.3", `ssl_ciphers ${ciphers}`],
@@ -111,7 +112,7 @@ const backendSide = [
 ];
 
 function server(port: Port, listen: (port: number, options: string) => Lines, locations: Lines): string {
-  const { port: number, isTls } = port;
+  const { port: number, shownAs = number, isTls } = port;
   const options = isTls ? " ssl http2" : "";
   const behind = isTls ? { https: options } : { h1: "", h2: " http2" };
   const names = isTls ? `"sni ${number} "` : "nil";
@@ -121,7 +122,7 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
     "X-Forwarded-For": "$remote_addr",
     "X-Forwarded-Proto": isTls ? "https" : "http",
     "X-Forwarded-Host": "$http_host",
-    "X-Forwarded-Port": number,
+    "X-Forwarded-Port": shownAs,
   };
   return block(
     "server",
@@ -132,7 +133,8 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
     isTls && lua("ssl_certificate", `Proxy.certificate(${names})`),
     block(
       "location /",
-      `set_by_lua_block $trivet_way { return Proxy.route("${number}", "site ${number} ", ${names}) }`,
+      `set_by_lua_block $trivet_way { return Proxy.route("${shownAs}", "site ${number} ", ${names}) }`,
+      isTls && block("if ($http2)", lua("body_filter", "Proxy.end_early()")),
       block(
         "if ($trivet_way = detour)",
         lua("rewrite", "Proxy.detour()"),

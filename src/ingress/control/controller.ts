@@ -7,11 +7,11 @@ import { enabledIn, stateName, stateNamespace } from "#addons/state.ts";
 import type { Backend } from "#base/backend.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import { Issuer } from "../acme/issuer.ts";
-import { addonName, feedPath, ownKey } from "../names.ts";
+import { addonName, feedPath, sliceManager } from "../names.ts";
 import { plan } from "../plan/plan.ts";
 import type { Plan } from "../plan/plan.ts";
-import { keyOf } from "../plan/view.ts";
 import type { Kind, View } from "../plan/view.ts";
+import { Applier } from "./applier.ts";
 import { Feed } from "./feed.ts";
 import { decideDefaultClass, installDefinitions, installGatewayClass } from "./install.ts";
 import { Reading } from "./reading.ts";
@@ -49,7 +49,7 @@ class Controller implements RunningAddon {
   readonly #installer: Reconciler;
   readonly #subscriptions = new DisposableStack();
   #latest: { reading: Reading; plan: Plan } | undefined;
-  #leading: { reporter: Reporter; issuer: Issuer } | undefined;
+  #leading: { reporter: Reporter; applier: Applier; issuer: Issuer } | undefined;
   #resigning: Promise<unknown> = Promise.resolve();
 
   constructor(options: ControllerOptions) {
@@ -85,7 +85,11 @@ class Controller implements RunningAddon {
       this.#leading?.issuer.close(),
     ]);
     try {
-      await this.#leading?.reporter.close(this.#farewell());
+      const last = this.#farewell();
+      await Promise.all([
+        this.#leading?.reporter.close(last?.reports),
+        this.#leading?.applier.close(last?.leftovers),
+      ]);
     } catch (error) {
       this.#options.logger.warn("statuses may still name the proxies' addresses", { error: String(error) });
     }
@@ -97,7 +101,8 @@ class Controller implements RunningAddon {
     if (changed === undefined && kind === "GatewayClass") this.#installer.trigger();
     if (changed === undefined || this.#latest?.reading.dependsOn(kind, object, old) !== false)
       this.#planner.trigger();
-    else if (reported.includes(kind) || keyOf(changed).startsWith(ownKey)) this.#tellLeader();
+    else if (reported.includes(kind) || changed.metadata.labels?.[sliceManager.label] === sliceManager.value)
+      this.#tellLeader();
   };
 
   #plan(): void {
@@ -111,26 +116,31 @@ class Controller implements RunningAddon {
   #tellLeader(): void {
     if (this.#latest === undefined) return;
     this.#leading?.reporter.follow(this.#latest.plan);
+    this.#leading?.applier.follow(this.#latest.plan);
     this.#leading?.issuer.follow(this.#latest.plan.wishes);
   }
 
   #lead(term: number | undefined): void {
     const [earlier, last] = [this.#resigning, this.#leading];
     if (last)
-      this.#resigning = Promise.all([earlier, last.reporter.close(), last.issuer.close()]).then(
-        () => undefined,
-      );
+      this.#resigning = Promise.all([
+        earlier,
+        last.reporter.close(),
+        last.applier.close(),
+        last.issuer.close(),
+      ]).then(() => undefined);
     this.#leading = undefined;
     if (term === undefined) return;
     const reporter = new Reporter(this.#options, this.#watched, term);
-    this.#leading = { reporter, issuer: new Issuer(this.#options, this.#watched, reporter.events, term) };
+    const parts = [this.#options, this.#watched, reporter.events, term] as const;
+    this.#leading = { reporter, applier: new Applier(...parts), issuer: new Issuer(...parts) };
     this.#tellLeader();
   }
 
-  /** When the add-on is disabled: the statuses of a cluster without proxies. */
-  #farewell(): Plan["reports"] {
+  /** When the add-on is disabled: the plan of a cluster without proxies. */
+  #farewell(): Plan | undefined {
     const state = this.#watched.informerOf("ConfigMap")?.get(`${stateNamespace}/${stateName}`);
-    if (!this.#watched.isComplete || enabledIn(state).has(addonName)) return [];
-    return plan(new Reading(this.#watched, this.#options.isReserved), { hasProxies: false }).reports;
+    if (!this.#watched.isComplete || enabledIn(state).has(addonName)) return undefined;
+    return plan(new Reading(this.#watched, this.#options.isReserved), { hasProxies: false });
   }
 }

@@ -1,4 +1,4 @@
-/** Runs where the replica leads: writes what the latest plan says into statuses, events and the add-on's Service. */
+/** Runs where the replica leads: writes what the latest plan says into statuses and events. */
 import { hasReason } from "#base/errors.ts";
 import { equalJson } from "#base/json.ts";
 import { createEventRecorder, targetOf } from "#client/event-recorder.ts";
@@ -11,7 +11,7 @@ import { nextStatus, problemsIn } from "../plan/status.ts";
 import type { Report } from "../plan/status.ts";
 import { keyOf } from "../plan/view.ts";
 import type { Problem } from "../plan/view.ts";
-import { builtIn, fieldManager } from "./resources.ts";
+import { fieldManager } from "./resources.ts";
 import type { Ports, Watched } from "./watched.ts";
 
 /** An event is deleted after an hour. What is still wrong is said again before that. */
@@ -26,9 +26,6 @@ export class Reporter {
   #plan: Plan | undefined;
   /** When each warning that stands was last said. */
   #saidMs = new Map<string, number>();
-  /** Of each of the add-on's objects: the text that was applied, and the version that this left. */
-  readonly #applied = new Map<string, string>();
-
   /** The status with which a version of an object was found to agree. */
   readonly #agreed = new WeakMap<KubeObject, Report["status"]>();
   readonly #problems = new WeakMap<Report["status"], Problem[]>();
@@ -63,7 +60,6 @@ export class Reporter {
     this.#warn(plan);
     const failures: unknown[] = [];
     const note = (error: unknown): void => void failures.push(error);
-    for (const object of plan.objects) await this.#apply(object).catch(note);
     for (const report of plan.reports)
       if (this.#plan !== undefined && !this.#agrees(report)) await this.#write(report).catch(note);
     if (failures.length > 0) throw failures[0];
@@ -97,18 +93,6 @@ export class Reporter {
       // The change that came between brings another run.
       if (!hasReason(error, "Conflict", "NotFound")) throw error;
     }
-  }
-
-  async #apply(object: KubeObject): Promise<void> {
-    const kind = object.kind as "Service" | "EndpointSlice";
-    const informer = this.#watched.informerOf(kind);
-    const key = keyOf(object);
-    const state = (): string => JSON.stringify([object, informer?.get(key)?.metadata.resourceVersion]);
-    if (this.#applied.get(key) === state()) return;
-    const { namespace, name = "" } = object.metadata;
-    const options = { ...this.#options, force: true };
-    informer?.apply(await this.#ports.client.patch(builtIn[kind], namespace, name, "apply", object, options));
-    this.#applied.set(key, state());
   }
 
   #warn({ warnings, reports }: Plan): void {

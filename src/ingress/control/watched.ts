@@ -26,8 +26,8 @@ interface Definition extends KubeObject {
   served: string[];
 }
 
-/** The last is the add-on's switch. */
-const keptKeys = /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|ingress)$/;
+/** The last three are the cluster's switches and settings. */
+const keptKeys = /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|ingress|loadbalancer|loadBalancerPool)$/;
 
 export class Watched {
   readonly #ports: Ports;

@@ -28,8 +28,7 @@ export class Addresses {
       .map(proxyNode)
       .filter(({ ports }) => ports.size > 0)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
-    const balancers = view.get("Service", ownKey)?.status?.loadBalancer?.ingress ?? [];
-    this.balanced = balancers.flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
+    this.balanced = balancedAt(view.get("Service", ownKey));
   }
 
   /** At which all these ports are served. */
@@ -39,8 +38,19 @@ export class Addresses {
     return [...new Set(nodes.flatMap(({ published }) => published))];
   }
 
+  includes(address: string): boolean {
+    return (
+      this.balanced.includes(address) ||
+      this.nodes.some(({ published, internal }) => published.includes(address) || internal.includes(address))
+    );
+  }
+
   serving(ports: readonly number[]): ProxyNode[] {
     return this.nodes.filter((node) => ports.every((port) => node.ports.get(port) === ""));
+  }
+
+  servingAny(ports: readonly number[]): ProxyNode[] {
+    return this.nodes.filter((node) => ports.some((port) => node.ports.get(port) === ""));
   }
 
   /** Why no node serves the port. Undefined also while none has tried. */
@@ -49,6 +59,11 @@ export class Addresses {
     const node = this.nodes.find(({ ports }) => ports.has(port));
     return node && `node ${node.name}: ${node.ports.get(port)}`;
   }
+}
+
+/** The IP addresses or hostnames that a load balancer has given it. */
+export function balancedAt(service: Objects["Service"] | undefined): string[] {
+  return (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
 }
 
 function proxyNode(node: Objects["Node"]): ProxyNode {

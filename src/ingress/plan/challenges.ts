@@ -25,9 +25,11 @@ export function serveChallenges(draft: Draft): CertificateWish[] {
     return [];
   });
   const thumbprint = wishes.length > 0 ? draft.view.acmeThumbprint() : undefined;
-  if (thumbprint !== undefined)
-    for (const hostname of new Set(wishes.flatMap((each) => each.hostnames)))
-      draft.addCandidate(httpPort, hostname, {
+  if (thumbprint === undefined) return wishes;
+  const ports = [...draft.ports.values()].filter(({ port, shownAs = port }) => shownAs === httpPort);
+  for (const hostname of new Set(wishes.flatMap((each) => each.hostnames)))
+    for (const { port } of ports)
+      draft.addCandidate(port, hostname, {
         path: { type: "prefix", value: challengePath },
         rule: { targets: [{ weight: 1, filters: [{ type: "acmeChallenge", thumbprint }] }] },
       });

@@ -4,7 +4,7 @@ import { httpPort, httpsPort } from "../names.ts";
 import type { Candidate, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
 import type { Stream, Table, Target, Transport } from "./model.ts";
 import { Owners } from "./owners.ts";
-import { covers } from "./patterns.ts";
+import { widenings } from "./patterns.ts";
 import type { Report } from "./status.ts";
 import { oldestFirst, Problem } from "./view.ts";
 import type { KeyPair, View } from "./view.ts";
@@ -58,8 +58,15 @@ export class Draft {
     return this.#ports;
   }
 
-  open(port: number, isTls: boolean): Port {
-    return this.#ports.getOrInsert(port, { port, isTls, takesH2c: false, streams: [], httpsHostnames: [] });
+  open(port: number, isTls: boolean, shownAs?: number): Port {
+    return this.#ports.getOrInsertComputed(port, () => ({
+      port,
+      ...(shownAs !== undefined && { shownAs }),
+      isTls,
+      takesH2c: false,
+      streams: [],
+      httpsHostnames: [],
+    }));
   }
 
   warn(object: KubeObject, problem: Problem): void {
@@ -71,8 +78,9 @@ export class Draft {
     this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push(candidate);
   }
 
-  /** Whether it may decide about the hostname's TLS. If not, it is told. */
-  mayDecide(object: KubeObject, hostname: string): boolean {
+  /** Whether it may decide about the hostname's TLS, as a Gateway does on its own ports. If not, it is told. */
+  mayDecide(object: KubeObject, hostname: string, port = httpsPort): boolean {
+    if (this.#ports.get(port)?.shownAs !== undefined) return true;
     const objection = this.owners.objectionTo(object, hostname);
     if (objection) this.warn(object, objection);
     return objection === undefined;
@@ -128,9 +136,11 @@ export class Draft {
 
   /** Once, when all has been added. */
   table(): Table {
-    this.#settleStreams();
+    const passed = this.#settleStreams();
     const frame: Frame = {
-      ports: [...this.#ports.values()].map(settled).sort((a, b) => a.port - b.port),
+      ports: [...this.#ports.values()]
+        .map((port) => this.#settled(port, passed))
+        .sort((a, b) => a.port - b.port),
       profiles: Object.fromEntries([...this.#profiles].sort(([a], [b]) => (a < b ? -1 : 1))),
     };
     const table = new Map([["frame", JSON.stringify(frame)]]);
@@ -139,19 +149,37 @@ export class Draft {
     return table;
   }
 
-  #settleStreams(): void {
-    const served = new Set<string>();
+  /** Returns their owners, by port and hostname. */
+  #settleStreams(): Map<string, KubeObject> {
+    const served = new Map<string, KubeObject>();
     this.#streams.sort(
       (a, b) => Number(a.isFallback) - Number(b.isFallback) || oldestFirst(a.owner, b.owner),
     );
     for (const { owner, port, stream } of this.#streams) {
       const key = `${port} ${stream.hostname}`;
-      if (!this.mayDecide(owner, stream.hostname) || served.has(key)) continue;
+      if (!this.mayDecide(owner, stream.hostname, port) || served.has(key)) continue;
       if (served.size < streamsMax) {
-        served.add(key);
+        served.set(key, owner);
         this.open(port, true).streams.push({ ...stream, id: this.view.digest(stream.hostname) });
       } else this.troubles.add(`TLS is passed on for ${streamsMax} hostnames, and for no newer ones`);
     }
+    return served;
+  }
+
+  /**
+   * A stream's wildcard takes no hostname that has a certificate here, and none of another namespace. Only such are named, or each
+   * new hostname would change the configuration.
+   */
+  #settled(port: Port, passed: ReadonlyMap<string, KubeObject>): Port {
+    if (port.streams.length === 0) return { ...port, httpsHostnames: [] };
+    const secured = new Set(port.httpsHostnames);
+    const isKept = (hostname: string): boolean => {
+      const [exact, ...wider] = widenings(hostname).map((each) => passed.get(`${port.port} ${each}`));
+      const taker = exact ? undefined : wider.find(Boolean);
+      return taker !== undefined && (secured.has(hostname) || !!this.owners.objectionTo(taker, hostname));
+    };
+    const claimed = port.shownAs === undefined ? this.owners.hostnames : [];
+    return { ...port, httpsHostnames: [...new Set([...secured, ...claimed])].filter(isKept) };
   }
 
   #profile(profile: Profile): string | undefined {
@@ -176,15 +204,6 @@ function textOf(value: unknown): string {
   const text = JSON.stringify(value);
   if (!text.includes("\\ud")) return text;
   return JSON.stringify(value, (_, each: unknown) => (typeof each === "string" ? each.toWellFormed() : each));
-}
-
-/** Names only those HTTPS hostnames that streams would take, or each new one would change the configuration. */
-function settled(port: Port): Port {
-  if (port.streams.length === 0) return { ...port, httpsHostnames: [] };
-  const isShadowed = (name: string): boolean =>
-    port.streams.some(({ hostname }) => covers(hostname, name)) &&
-    !port.streams.some(({ hostname }) => hostname === name);
-  return { ...port, httpsHostnames: [...new Set(port.httpsHostnames.filter(isShadowed))] };
 }
 
 /** The Gateway API's order, which an Ingress's fits into. An expression counts by its length, as in ingress-nginx. */

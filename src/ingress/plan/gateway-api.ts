@@ -24,7 +24,11 @@ export interface Gateway extends KubeObject {
     gatewayClassName: string;
     listeners: Listener[];
     addresses?: { type: string; value?: string }[];
-    infrastructure?: { parametersRef?: Reference };
+    infrastructure?: {
+      parametersRef?: Reference;
+      labels?: Record<string, string>;
+      annotations?: Record<string, string>;
+    };
     tls?: {
       backend?: { clientCertificateRef?: Reference };
       frontend?: { default?: ClientChecks; perPort?: { port: number; tls: ClientChecks }[] };

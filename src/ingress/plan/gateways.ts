@@ -8,6 +8,8 @@ import { gatewayGroup } from "./gateway-api.ts";
 import type { Gateway, Reference } from "./gateway-api.ts";
 import { addKeyPairFile, certificateAt, Listeners } from "./listeners.ts";
 import type { JudgedListener } from "./listeners.ts";
+import { OwnAddresses, serviceOf } from "./own-address.ts";
+import type { OwnAddress } from "./own-address.ts";
 import { holdsFor, holdsUnless } from "./status.ts";
 import { isProblem, keyOf, Problem } from "./view.ts";
 
@@ -15,7 +17,9 @@ export interface JudgedGateway {
   object: Gateway;
   listeners: JudgedListener[];
   refusal: Problem | undefined;
-  /** Those that it has asked for, if any. */
+  /** Undefined if it shares the nodes' addresses. */
+  own: OwnAddress | undefined;
+  /** Those of the nodes that it has asked for, if any. */
   addresses: string[] | Problem;
   /** Of these, the ones that a proxy can tell a connection by; none if some come by way of others. */
   boundTo: string[];
@@ -36,6 +40,7 @@ export function judgeGateways(draft: Draft, addresses: Addresses): Map<string, J
     draft.reports.push({ kind: "GatewayClass", object, status: { conditions, supportedFeatures } });
   }
   const listeners = new Listeners(draft);
+  const owns = new OwnAddresses(draft);
   const ours = draft.view.list("Gateway").filter(({ spec }) => classes.has(spec.gatewayClassName));
   return new Map(
     ours.map((object) => {
@@ -47,13 +52,20 @@ export function judgeGateways(draft: Draft, addresses: Addresses): Map<string, J
         (wrongType
           ? new Problem("UnsupportedAddress", `addresses of type ${wrongType} can't be had`)
           : undefined);
-      const wished = wishedAddresses(object, addresses);
+      const named = namedAddresses(object);
+      const foreign = named.find((each) => !addresses.includes(each));
+      const isBound = named.length > 0 && (foreign === undefined || !owns.takeWishes);
+      const isIdle = refusal !== undefined && serviceOf(draft.view, object) === undefined;
+      const own = isBound || isIdle ? undefined : owns.decide(object, named);
+      const wished = own ? [] : foreign ? unusable(foreign) : named;
       const isValid = !refusal && !isProblem(wished);
+      if (isBound && isValid) owns.share(object);
       const internal = addresses.nodes.flatMap((node) => node.internal);
       const judged: JudgedGateway = {
         object,
-        listeners: spec.listeners.map((each) => listeners.judge(object, each, isValid)),
+        listeners: spec.listeners.map((each) => listeners.judge(object, each, isValid, own?.nodePorts)),
         refusal,
+        own,
         addresses: wished,
         boundTo: !isProblem(wished) && wished.every((each) => internal.includes(each)) ? wished : [],
         certificate: clientCertificateOf(draft, object),
@@ -65,9 +77,9 @@ export function judgeGateways(draft: Draft, addresses: Addresses): Map<string, J
 
 /** After the routes have been attached. */
 export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: Addresses): void {
-  const { object, listeners, certificate, addresses: wished } = gateway;
-  const refusalOf = ({ refusal, spec: { port }, isServed }: JudgedListener): Problem | undefined => {
-    const trouble = isServed ? addresses.troubleWith(port) : undefined;
+  const { object, listeners, certificate, own, addresses: wished } = gateway;
+  const refusalOf = ({ refusal, nodePort, isServed }: JudgedListener): Problem | undefined => {
+    const trouble = isServed && nodePort ? addresses.troubleWith(nodePort) : undefined;
     return trouble === undefined ? refusal : new Problem("PortUnavailable", trouble);
   };
   const invalid = gateway.refusal ?? (isProblem(wished) ? wished : undefined);
@@ -75,7 +87,7 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
     const cause = invalid ?? refusalOf(listener) ?? (listener.isServed ? undefined : listener.unresolved);
     if (cause || !listener.isServed)
       return new Problem("Invalid", cause?.message ?? "it takes no kind of route");
-    const isServed = addresses.serving([listener.spec.port]).length > 0;
+    const isServed = listener.nodePort !== undefined && addresses.serving([listener.nodePort]).length > 0;
     return isServed ? undefined : new Problem("Pending", `no node serves port ${listener.spec.port}`);
   };
   const refused = listeners.filter(refusalOf).map(({ spec }) => spec.name);
@@ -84,12 +96,12 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
     gateway.refusal || refused.length === 0
       ? holdsUnless("Accepted", gateway.refusal)
       : (refused.length < listeners.length ? holdsFor : holdsUnless)("Accepted", notValid);
-  const ports = listeners.filter((each) => !obstacleOf(each)).map(({ spec }) => spec.port);
-  const [firstPort] = ports;
-  const whole = addresses.of(ports);
-  const served = firstPort === undefined ? [] : whole.length > 0 ? whole : addresses.of([firstPort]);
-  const published = !isProblem(wished) && wished.length > 0 && served.length > 0 ? wished : served;
-  const obstacle = isProblem(wished) ? wished : ports.length > 0 ? undefined : obstacleOf(listeners[0]!);
+  const ports = listeners.filter((each) => !obstacleOf(each)).map(({ nodePort }) => nodePort!);
+  const found =
+    own?.addresses ?? (isProblem(wished) || wished.length > 0 ? wished : sharedAt(addresses, ports));
+  const published = isProblem(found) || ports.length === 0 ? [] : found;
+  const obstacle =
+    isProblem(found) && !gateway.refusal ? found : ports.length > 0 ? undefined : obstacleOf(listeners[0]!);
   const unresolved = listeners.find((each) => each.unresolved)?.unresolved;
   const status = {
     addresses: published
@@ -128,15 +140,21 @@ function parametersProblem(reference: Reference | undefined): Problem | undefine
   );
 }
 
-function wishedAddresses({ spec }: Gateway, { nodes, balanced }: Addresses): string[] | Problem {
-  const usable = [...balanced, ...nodes.flatMap(({ published, internal }) => [...published, ...internal])];
-  const wished = (spec.addresses ?? []).flatMap(({ type, value = "" }) => {
+/** At which all the ports are served, or else the first. */
+function sharedAt(addresses: Addresses, ports: number[]): string[] {
+  const whole = addresses.of(ports);
+  return whole.length > 0 ? whole : addresses.of(ports.slice(0, 1));
+}
+
+function namedAddresses({ spec }: Gateway): string[] {
+  return (spec.addresses ?? []).flatMap(({ type, value = "" }) => {
     const ip = type === "IPAddress" ? parseIp(value) : undefined;
     return ip ? [formatIp(ip)] : [];
   });
-  const foreign = wished.find((each) => !usable.includes(each));
-  if (foreign === undefined) return wished;
-  return new Problem("AddressNotUsable", `${foreign} is neither a ready node's nor the load balancer's`);
+}
+
+function unusable(address: string): Problem {
+  return new Problem("AddressNotUsable", `${address} is no ready node's, and the load balancer has no pool`);
 }
 
 function clientCertificateOf(draft: Draft, gateway: Gateway): JudgedGateway["certificate"] {

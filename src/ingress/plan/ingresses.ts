@@ -5,7 +5,7 @@
 import type { HTTPIngressPath, IngressBackend } from "kubernetes-types/networking/v1.js";
 import { defaultIngressClass } from "#kinds/default-class.ts";
 import { parseIp } from "#kinds/ip.ts";
-import { acmeAnnotation, controllerName, httpPort, httpsPort } from "../names.ts";
+import { acmeAnnotation, className, controllerName, httpPort, httpsPort } from "../names.ts";
 import type { Addresses } from "./addresses.ts";
 import { Annotations } from "./annotations.ts";
 import type { Backends } from "./backends.ts";
@@ -32,6 +32,7 @@ export function claimHostnames({ view, owners }: Draft): void {
 }
 
 export function serveIngresses(draft: Draft, backends: Backends, addresses: Addresses): void {
+  warnOfMissingClasses(draft);
   const claims = new Map<string, Claim>();
   const find = backendFinder(draft, backends, claims);
   const all = ourIngresses(draft.view).map((object): ReadIngress => {
@@ -74,6 +75,17 @@ function ourIngresses(view: View): Ingress[] {
     .filter(({ spec, metadata: { annotations } }) =>
       ours.includes(spec?.ingressClassName ?? annotations?.["kubernetes.io/ingress.class"] ?? usual),
     );
+}
+
+/** Charts name the class `nginx`, and nobody would say why nothing answers. */
+function warnOfMissingClasses(draft: Draft): void {
+  const classes = new Set(draft.view.list("IngressClass").map(keyOf));
+  for (const object of draft.view.list("Ingress")) {
+    const name = object.spec?.ingressClassName;
+    if (name === undefined || classes.has(name) || object.status?.loadBalancer?.ingress?.length) continue;
+    const advice = `name the class ${className}, or create one with the controller ${controllerName}`;
+    draft.warn(object, new Problem("ClassNotFound", `IngressClass ${name} does not exist: ${advice}`));
+  }
 }
 
 /** The default backend takes what is left of the Ingress's hosts; without rules, of all. */

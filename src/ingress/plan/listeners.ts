@@ -1,7 +1,4 @@
-/**
- * Judges listeners, and opens the ports of those that can be served. All Gateways share the nodes' ports with each other
- * and with Ingresses: the oldest decides whether a port has TLS.
- */
+/** Judges listeners, and opens the ports of those that can be served. */
 import { acmeAnnotation } from "../names.ts";
 import { portsMax } from "./draft.ts";
 import type { Draft } from "./draft.ts";
@@ -15,6 +12,8 @@ import type { KeyPair } from "./view.ts";
 export interface JudgedListener {
   spec: Listener;
   hostname: string;
+  /** On which the proxies serve it. Undefined while its Gateway's Service lacks one. */
+  nodePort: number | undefined;
   kinds: RouteKind[];
   /** The hostnames of its Gateway's more specific listeners on the port. */
   except: string[];
@@ -47,8 +46,14 @@ export class Listeners {
   }
 
   /** Call it for the oldest Gateway first. Nothing is served for one that is not `isValid`. */
-  judge(gateway: Gateway, spec: Listener, isValid: boolean): JudgedListener {
+  judge(
+    gateway: Gateway,
+    spec: Listener,
+    isValid: boolean,
+    ownPorts: ReadonlyMap<number, number> | undefined,
+  ): JudgedListener {
     const { hostname = anyHostname, port, protocol } = spec;
+    const nodePort = ownPorts ? ownPorts.get(port) : port;
     const possible = kindsByProtocol.get(protocol) ?? [];
     const named = spec.allowedRoutes.kinds ?? possible.map((kind) => ({ group: gatewayGroup, kind }));
     const kinds = possible.filter((kind) =>
@@ -59,12 +64,14 @@ export class Listeners {
     );
     const terminates = protocol === "HTTPS" || (protocol === "TLS" && spec.tls?.mode === "Terminate");
     const found = terminates ? this.#certificatesOf(gateway, spec) : [];
-    const conflict = this.#conflictOf(gateway, spec);
-    const refusal = this.#refusalOf(gateway, spec) ?? (conflict && new Problem("Invalid", conflict.message));
+    const conflict = this.#conflictOf(gateway, spec, nodePort);
+    const refusal =
+      this.#refusalOf(gateway, spec, nodePort) ?? (conflict && new Problem("Invalid", conflict.message));
     const unusable = found.find(isProblem);
     const judged: JudgedListener = {
       spec,
       hostname,
+      nodePort,
       kinds,
       except: gateway.spec.listeners
         .filter((other) => other.port === port)
@@ -80,11 +87,18 @@ export class Listeners {
       routes: new Set(),
     };
     if (isValid && !refusal && terminates) this.#wish(gateway, spec);
-    if (judged.isServed) this.#serve(gateway, judged);
+    if (judged.isServed && nodePort !== undefined) {
+      this.#draft.open(nodePort, protocol !== "HTTP", ownPorts && port);
+      this.#serve(gateway, judged, nodePort);
+    }
     return judged;
   }
 
-  #refusalOf(gateway: Gateway, { port, protocol }: Listener): Problem | undefined {
+  #refusalOf(
+    gateway: Gateway,
+    { port, protocol }: Listener,
+    nodePort: number | undefined,
+  ): Problem | undefined {
     if (!kindsByProtocol.has(protocol))
       return new Problem("UnsupportedProtocol", `the protocol ${protocol} is not implemented`);
     if (this.#draft.view.isReserved(port))
@@ -93,7 +107,8 @@ export class Listeners {
     const checks = frontend?.perPort?.find((each) => each.port === port)?.tls ?? frontend?.default;
     if (protocol === "HTTPS" && checks?.validation !== undefined)
       return new Problem("UnsupportedValue", "the validation of clients' certificates is not implemented");
-    const isTls = this.#draft.ports.get(port)?.isTls;
+    if (nodePort === undefined) return undefined;
+    const isTls = this.#draft.ports.get(nodePort)?.isTls;
     if (isTls === undefined && this.#draft.ports.size >= portsMax)
       return new Problem("PortUnavailable", `${portsMax} other ports are served, which is the most`);
     if (isTls === (protocol === "HTTP"))
@@ -101,7 +116,11 @@ export class Listeners {
     return undefined;
   }
 
-  #conflictOf(gateway: Gateway, { port, protocol, hostname }: Listener): Problem | undefined {
+  #conflictOf(
+    gateway: Gateway,
+    { port, protocol, hostname }: Listener,
+    nodePort: number | undefined,
+  ): Problem | undefined {
     const sibling = gateway.spec.listeners.find(
       (other) =>
         other.port === port &&
@@ -111,7 +130,7 @@ export class Listeners {
     );
     if (sibling)
       return new Problem("ProtocolConflict", `listener ${sibling.name} has ${sibling.protocol} there`);
-    const older = this.#served.get(`${port} ${hostname}`);
+    const older = this.#served.get(`${nodePort} ${hostname}`);
     if (older === undefined || older.protocol === protocol) return undefined;
     return new Problem("ProtocolConflict", `Gateway ${keyOf(older.gateway)} has ${older.protocol} there`);
   }
@@ -130,18 +149,16 @@ export class Listeners {
       this.#draft.wishes.push({ owner: gateway, secretName: name, hostnames: hostname ? [hostname] : [] });
   }
 
-  #serve(gateway: Gateway, { spec, hostname, certificates }: JudgedListener): void {
+  #serve(gateway: Gateway, { spec, hostname, certificates }: JudgedListener, nodePort: number): void {
     const { port, protocol } = spec;
-    this.#draft.open(port, protocol !== "HTTP");
-    this.#served.getOrInsert(`${port} ${spec.hostname}`, { gateway, protocol });
+    this.#served.getOrInsert(`${nodePort} ${spec.hostname}`, { gateway, protocol });
     this.#draft.owners.claim(hostname, gateway);
     if (protocol !== "HTTPS") return;
     const add = (name: string, { secretKey, pair }: Certificate): void => {
-      if (this.#draft.mayDecide(gateway, name))
-        this.#draft.addServerName(port, name, { certificate: secretKey, listener: hostname }, pair);
+      if (this.#draft.mayDecide(gateway, name, nodePort))
+        this.#draft.addServerName(nodePort, name, { certificate: secretKey, listener: hostname }, pair);
     };
-    const fitting = certificates.find(({ pair }) => pair.hostnames.some((name) => covers(name, hostname)));
-    add(hostname, fitting ?? certificates[0]!);
+    add(hostname, certificateFor(certificates, hostname));
     if (certificates.length === 1) return;
     const others = gateway.spec.listeners.filter((other) => other !== spec && other.port === port);
     const isOwn = (name: string): boolean =>
@@ -149,6 +166,17 @@ export class Listeners {
       !others.some((other) => covers(hostname, other.hostname ?? "") && covers(other.hostname ?? "", name));
     for (const each of certificates) for (const name of each.pair.hostnames.filter(isOwn)) add(name, each);
   }
+}
+
+export function isImplemented({ protocol }: Listener): boolean {
+  return kindsByProtocol.has(protocol);
+}
+
+/** Of a listener's, which has at least one. */
+export function certificateFor(certificates: Certificate[], hostname: string): Certificate {
+  return (
+    certificates.find(({ pair }) => pair.hostnames.some((name) => covers(name, hostname))) ?? certificates[0]!
+  );
 }
 
 export function certificateAt(draft: Draft, gateway: Gateway, reference: Reference): Certificate | Problem {

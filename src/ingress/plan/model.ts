@@ -21,6 +21,8 @@ export interface Frame {
 
 export interface Port {
   port: number;
+  /** It is a NodePort of one Gateway's Service, and clients know it by this number. */
+  shownAs?: number;
   isTls: boolean;
   /** A port without TLS also takes HTTP/2 that begins without an upgrade. */
   takesH2c: boolean;

@@ -16,6 +16,10 @@ export class Owners {
       this.#oldest.set(hostname, object);
   }
 
+  get hostnames(): Iterable<string> {
+    return this.#oldest.keys();
+  }
+
   objectionTo(object: KubeObject, hostname: string): Problem | undefined {
     const owner = this.#oldest.get(hostname);
     if (owner === undefined || namespaceOf(owner) === namespaceOf(object)) return undefined;

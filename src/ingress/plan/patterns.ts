@@ -13,6 +13,12 @@ export function intersection(a: string, b: string): string | undefined {
   return covers(b, a) ? a : undefined;
 }
 
+/** Itself and all that cover it, the most specific first: "a.b", "*.b", "*". */
+export function widenings(hostname: string): string[] {
+  const labels = hostname.split(".");
+  return [...new Set([hostname, ...labels.map((_, index) => ["*", ...labels.slice(index + 1)].join("."))])];
+}
+
 /** Requests are matched by their decoded path. */
 export function literalPath(type: "exact" | "prefix", path: string): Match["path"] {
   const value = decoded(path);

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { test } from "node:test";
+import { addonsName, enabledValue } from "#base/node-addons.ts";
+import { settingsName } from "#base/pod-failover.ts";
+import { balancerAddonName, balancerCondition, poolKey } from "#kinds/core/load-balancing.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { configurationOf } from "../config/nginx.ts";
 import { controllerName, ownObject, portsAnnotation } from "../names.ts";
@@ -153,6 +156,48 @@ function route(kind: string, namespace: string, hostnames: string[]): KubeObject
 function frameOf({ table }: Plan): Frame {
   return JSON.parse(table.get("frame") ?? "") as Frame;
 }
+
+test("a Gateway's Service and address follow what the load balancer can give", () => {
+  const settings = (name: string, data: object) => ({
+    kind: "ConfigMap",
+    metadata: { namespace: "kube-system", name },
+    data,
+  });
+  const enabled = settings(addonsName, { [balancerAddonName]: enabledValue });
+  const pool = settings(settingsName, { [poolKey]: "192.0.2.200/29" });
+  const late = gateway("b", {});
+  const world = [gatewayClass, gateway("a", {}), late, node(1, '{"80":"","30000":""}')];
+  const wantedIn = ({ objects }: Plan) => objects.find(({ metadata }) => metadata.namespace === "b")!;
+  function outcomeOf(status: object, ...more: KubeObject[]): unknown[] {
+    const spec = { clusterIPs: ["10.96.0.9"], ports: [{ port: 80, nodePort: 30_000, protocol: "TCP" }] };
+    const made = planOf(...world, { ...wantedIn(planOf(...world)), spec, status }, ...more);
+    const { addresses } = made.reports.find(({ object }) => object === late)!.status;
+    return [
+      (wantedIn(made)["spec"] as { type: string }).type,
+      ...(addresses as { value: string }[]).map(({ value }) => value),
+    ];
+  }
+  const usedUp = { conditions: [{ type: balancerCondition, reason: "NoAddress" }] };
+  assert.deepEqual(outcomeOf({}), ["LoadBalancer", "10.96.0.9"]);
+  assert.deepEqual(outcomeOf({}, enabled), ["NodePort", "10.96.0.9"]);
+  assert.deepEqual(outcomeOf({}, enabled, pool), ["LoadBalancer"]);
+  assert.deepEqual(outcomeOf(usedUp, enabled, pool), ["LoadBalancer", "10.96.0.9"]);
+});
+
+test("an address that nobody can give is refused, and so is a NodePort that is the nodes' port", () => {
+  const naming = gateway("a", {});
+  Object.assign(naming["spec"] as object, { addresses: [{ type: "IPAddress", value: "203.0.113.9" }] });
+  const metadata = { namespace: "kube-system", name: addonsName };
+  const enabled = { kind: "ConfigMap", metadata, data: { [balancerAddonName]: enabledValue } };
+  const { reports, objects } = planOf(gatewayClass, naming, enabled);
+  assert.deepEqual([reports.at(-1)?.status.conditions?.[1]?.reason, objects.length], ["AddressNotUsable", 1]);
+  const world = [gatewayClass, naming, route("HTTPRoute", "a", ["h"])];
+  const taking = {
+    ...planOf(...world).objects[1]!,
+    spec: { ports: [{ port: 80, nodePort: 80, protocol: "TCP" }] },
+  };
+  assert.equal(planOf(...world, taking).table.get("site 80 h"), undefined);
+});
 
 test("a route is translated again when, and only when, something that it depends on has changed", () => {
   const own = route("HTTPRoute", "b", ["h"]);

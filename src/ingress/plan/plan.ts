@@ -9,9 +9,11 @@ import type { CertificateWish, Warning } from "./draft.ts";
 import { judgeGateways, reportGateway } from "./gateways.ts";
 import { claimHostnames, serveIngresses } from "./ingresses.ts";
 import type { Table } from "./model.ts";
+import { serviceOf } from "./own-address.ts";
 import { attachRoutes } from "./routes.ts";
 import { serviceObjects } from "./service.ts";
 import type { Report } from "./status.ts";
+import { keyOf } from "./view.ts";
 import type { View } from "./view.ts";
 
 export interface Plan {
@@ -20,8 +22,10 @@ export interface Plan {
   /** Beside those that stand in the reports' conditions. */
   warnings: Warning[];
   wishes: CertificateWish[];
-  /** The add-on's Service and its EndpointSlices. */
+  /** The Services that lead to the proxies, and their EndpointSlices. */
   objects: KubeObject[];
+  /** Services that their Gateways no longer need. */
+  leftovers: KubeObject[];
   /** Of nodes and of limits, a line each. */
   troubles: string[];
 }
@@ -42,7 +46,12 @@ export function plan(view: View, { hasProxies = true } = {}): Plan {
     [...new Set(ports.values())].filter((each) => each !== "").map((each) => `node ${name}: ${each}`),
   );
   const { reports, warnings } = draft;
-  const objects = serviceObjects(view, [...draft.ports.keys()], addresses);
+  const owns = [...gateways.values()].flatMap(({ own }) => own ?? []);
+  const objects = serviceObjects(draft, addresses, owns);
+  const leftovers = view
+    .list("Gateway")
+    .filter((each) => !(hasProxies && gateways.get(keyOf(each))?.own))
+    .flatMap((each) => serviceOf(view, each) ?? []);
   const table = draft.table();
-  return { table, reports, warnings, wishes, objects, troubles: [...troubles, ...draft.troubles] };
+  return { table, reports, warnings, wishes, objects, leftovers, troubles: [...troubles, ...draft.troubles] };
 }

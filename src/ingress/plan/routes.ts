@@ -6,6 +6,7 @@ import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { ParentStatus, Reference, Route } from "./gateway-api.ts";
 import type { JudgedGateway } from "./gateways.ts";
+import { Guests } from "./guests.ts";
 import { Inquiry } from "./inquiry.ts";
 import type { Memory } from "./inquiry.ts";
 import { addKeyPairFile } from "./listeners.ts";
@@ -39,21 +40,39 @@ export function attachRoutes(
   const { view } = draft;
   const inquiry = new Inquiry(routeQuestions(draft, backends, gateways));
   const routes = [...view.list("HTTPRoute"), ...view.list("GRPCRoute"), ...view.list("TLSRoute")];
+  const guests = new Guests(draft);
+  const waiting: [JudgedGateway, JudgedListener, Attachment][] = [];
+  const hasGuests = gateways.values().some(({ own }) => own?.isInside);
   for (const route of routes.sort(oldestFirst)) {
     const { report, attachments } = inquiry.translation(memory, route, (ask) => translate(ask, view, route));
     draft.reports.push(report);
     for (const attachment of attachments) {
       const gateway = gateways.get(attachment.gatewayKey)!;
       const listener = gateway.listeners[attachment.listenerIndex]!;
-      if (listener.isServed && !listener.routes.has(route)) serve(draft, gateway, listener, attachment);
+      const isNew = !listener.routes.has(route);
       listener.routes.add(route);
+      if (!listener.isServed || !isNew) continue;
+      if (listener.nodePort !== undefined) serve(draft, gateway, listener, listener.nodePort, attachment);
+      if (gateway.own?.isInside) waiting.push([gateway, listener, attachment]);
+      else if (hasGuests && !gateway.own)
+        guests.note(gateway.object, listener.spec.port, attachment.hostnames);
     }
+  }
+  for (const [gateway, listener, attachment] of waiting) {
+    const hostnames = guests.admit(gateway.object, listener, attachment.hostnames);
+    if (hostnames.length > 0)
+      serve(draft, gateway, listener, listener.spec.port, { ...attachment, hostnames });
   }
   // A name that a TLS listener has, and no route of it, must not reach HTTPS.
   for (const { object, listeners } of gateways.values())
-    for (const { spec, hostname, isServed } of listeners)
-      if (isServed && spec.protocol === "TLS" && hostname !== anyHostname)
-        draft.addStream(object, spec.port, { hostname, endpoints: [] }, true);
+    for (const { spec, hostname, nodePort, isServed } of listeners)
+      if (
+        isServed &&
+        nodePort &&
+        spec.protocol === "TLS" &&
+        (hostname !== anyHostname || nodePort !== spec.port)
+      )
+        draft.addStream(object, nodePort, { hostname, endpoints: [] }, true);
 }
 
 function translate(
@@ -118,16 +137,17 @@ function serve(
   draft: Draft,
   { object, boundTo }: JudgedGateway,
   { spec, except, certificates }: JudgedListener,
+  port: number,
   { compiled, hostnames }: Attachment,
 ): void {
-  if (compiled.speaksHttp2 && spec.protocol === "HTTP") draft.open(spec.port, false).takesH2c = true;
+  if (compiled.speaksHttp2 && spec.protocol === "HTTP") draft.open(port, false).takesH2c = true;
   for (const hostname of hostnames) {
     if (except.some((other) => covers(other, hostname))) continue;
     draft.owners.claim(hostname, object);
     if (spec.protocol === "TLS") {
       const stream: Stream = { hostname, endpoints: compiled.endpoints };
       if (certificates[0]) stream.certificate = addKeyPairFile(draft, certificates[0].pair);
-      draft.addStream(object, spec.port, stream);
+      draft.addStream(object, port, stream);
     }
     const others = except.filter((other) => covers(hostname, other));
     const limits = {
@@ -136,6 +156,6 @@ function serve(
     };
     const isLimited = others.length + boundTo.length > 0;
     for (const candidate of compiled.candidates)
-      draft.addCandidate(spec.port, hostname, isLimited ? { ...candidate, ...limits } : candidate);
+      draft.addCandidate(port, hostname, isLimited ? { ...candidate, ...limits } : candidate);
   }
 }

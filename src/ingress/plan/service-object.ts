@@ -11,9 +11,10 @@ export function serviceWith(ports: readonly number[]) {
     apiVersion: "v1",
     kind: "Service",
     metadata: ownObject,
-    spec: {
-      ipFamilyPolicy: "PreferDualStack",
-      ports: ports.map((port) => ({ name: names.get(port) ?? `port-${port}`, protocol: "TCP", port })),
-    },
+    spec: { ipFamilyPolicy: "PreferDualStack", ports: portsNamed(ports) },
   };
+}
+
+export function portsNamed(ports: readonly number[]): { name: string; protocol: string; port: number }[] {
+  return ports.map((port) => ({ name: names.get(port) ?? `port-${port}`, protocol: "TCP", port }));
 }

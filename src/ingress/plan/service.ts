@@ -1,37 +1,54 @@
-/** The add-on's Service leads to the proxies on all their ports. Made a LoadBalancer, it gives them an address that moves. */
+/**
+ * The Services that lead to the proxies, with their EndpointSlices. The add-on's has all ports of the nodes' addresses: made a
+ * LoadBalancer, it gives them an address that moves. The others are those of Gateways (`own-address.ts`).
+ */
 import { parseIp } from "#kinds/ip.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { controllerName, httpPort, httpsPort, ownKey, ownObject } from "../names.ts";
+import { httpPort, httpsPort, sliceManager } from "../names.ts";
 import type { Addresses } from "./addresses.ts";
-import { serviceWith } from "./service-object.ts";
+import type { Draft } from "./draft.ts";
+import type { OwnAddress } from "./own-address.ts";
+import { portsNamed, serviceWith } from "./service-object.ts";
+import { keyOf, namespaceOf } from "./view.ts";
 import type { View } from "./view.ts";
 
-const portsPerSliceMax = 100;
+export function serviceObjects(
+  { view, ports }: Draft,
+  addresses: Addresses,
+  owns: OwnAddress[],
+): KubeObject[] {
+  const shared = [...ports.values()].flatMap(({ port, shownAs }) => (shownAs === undefined ? port : []));
+  const service = serviceWith(shared.sort((a, b) => a - b));
+  return [
+    service,
+    ...slicesOf(view, service, service.spec.ports, addresses.servingAny([httpPort, httpsPort])),
+    ...owns.flatMap((own) => {
+      const named = portsNamed([...own.nodePorts.keys()]);
+      const targets = named.map((each) => ({ ...each, port: own.nodePorts.get(each.port)! }));
+      const nodes = addresses.servingAny([...own.nodePorts.values()]);
+      return [own.service, ...slicesOf(view, own.service, targets, nodes)];
+    }),
+  ];
+}
 
-export function serviceObjects(view: View, allPorts: number[], addresses: Addresses): KubeObject[] {
-  const ports = allPorts.slice(0, portsPerSliceMax).sort((a, b) => a - b);
-  const service = serviceWith(ports);
-  const uid = view.get("Service", ownKey)?.metadata.uid;
-  if (uid === undefined) return [service];
-  const nodes = [...new Set([...addresses.serving([httpPort]), ...addresses.serving([httpsPort])])];
-  const slices = ([4, 6] as const).map((family) => ({
+/** None until the Service exists. */
+function slicesOf(view: View, service: KubeObject, ports: object[], nodes: Addresses["nodes"]): KubeObject[] {
+  const { name = "", uid } = view.get("Service", keyOf(service))?.metadata ?? {};
+  if (uid === undefined) return [];
+  return ([4, 6] as const).map((family) => ({
     apiVersion: "discovery.k8s.io/v1",
     kind: "EndpointSlice",
     metadata: {
-      namespace: ownObject.namespace,
-      name: `${ownObject.name}-ipv${family}`,
-      labels: {
-        "kubernetes.io/service-name": ownObject.name,
-        "endpointslice.kubernetes.io/managed-by": controllerName.replace("/", "-"),
-      },
-      ownerReferences: [{ apiVersion: "v1", kind: "Service", name: ownObject.name, uid }],
+      namespace: namespaceOf(service),
+      name: `${name}-ipv${family}`,
+      labels: { "kubernetes.io/service-name": name, [sliceManager.label]: sliceManager.value },
+      ownerReferences: [{ apiVersion: "v1", kind: "Service", name, uid }],
     },
     addressType: `IPv${family}`,
-    ports: service.spec.ports,
-    endpoints: nodes.flatMap(({ name, internal }) => {
+    ports,
+    endpoints: nodes.flatMap(({ name: nodeName, internal }) => {
       const address = internal.find((each) => parseIp(each)?.family === family);
-      return address ? [{ addresses: [address], nodeName: name, conditions: { ready: true } }] : [];
+      return address ? [{ addresses: [address], nodeName, conditions: { ready: true } }] : [];
     }),
   }));
-  return [service, ...slices];
 }

@@ -17,7 +17,12 @@ export interface Report {
 
 export interface Status {
   conditions?: Condition[];
-  listeners?: { name: string; conditions: Condition[] }[];
+  listeners?: {
+    name: string;
+    conditions: Condition[];
+    attachedRoutes: number;
+    supportedKinds: { kind: string }[];
+  }[];
   parents?: ParentStatus[];
   ancestors?: ParentStatus[];
   [field: string]: unknown;

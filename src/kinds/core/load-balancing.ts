@@ -14,6 +14,8 @@ export const balancerAddonName = "loadbalancer";
 export const poolKey = "loadBalancerPool";
 export const balancerClass = "trivet.dev/load-balancer";
 export const balancerCondition = "trivet.dev/LoadBalancerReady";
+/** On a Service: the addresses that it asks for. */
+export const wishAnnotation = "trivet.dev/load-balancer-ips";
 export const offerAnnotation = "trivet.dev/load-balancer-offer";
 export const sourceRangesKey = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const excludingLabel = "node.kubernetes.io/exclude-from-external-load-balancers";

@@ -51,6 +51,13 @@ function proxy.balance()
   endpoints.connect(all, balancer.get_last_failure())
 end
 
+-- nginx sends each part of an answer as it comes, and then ends an HTTP/2 stream by a write of its own, which would be a fifth
+-- of what a short answer costs. Here the last part carries the end.
+function proxy.end_early()
+  local length = var.sent_http_content_length
+  if length and length == var.upstream_response_length then ngx.arg[2] = true end
+end
+
 -- A name without a certificate gets the placeholder.
 function proxy.certificate(names)
   entries.refresh()

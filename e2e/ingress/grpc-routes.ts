@@ -1,0 +1,131 @@
+/** GRPCRoutes with a real client. The names are those of the conformance suite's scenarios. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { promisify } from "node:util";
+import * as grpc from "@grpc/grpc-js";
+import { eventually, expectAnswers } from "./clients.ts";
+import { at } from "./own-addresses.ts";
+import { backend, gateway, https, route, rule } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { addresses, service } from "./stage.ts";
+
+const same = (bytes: Buffer): Buffer => bytes;
+
+/** Answers each message of a call with its name and that message. */
+async function startGrpcPod(name: string): Promise<{ port: number } & Disposable> {
+  const server = new grpc.Server();
+  for (const path of ["/echo.Echo/One", "/echo.Echo/Two", "/echo.Other/One"]) {
+    const echo: grpc.handleBidiStreamingCall<Buffer, Buffer> = (call) =>
+      void call.on("data", (data) => call.write(Buffer.from(`${name}:${data}`))).on("end", () => call.end());
+    server.register(path, echo, same, same, "bidi");
+  }
+  const port = await promisify(server.bindAsync.bind(server))(
+    `${addresses.pod}:0`,
+    grpc.ServerCredentials.createInsecure(),
+  );
+  return { port, [Symbol.dispose]: () => server.forceShutdown() };
+}
+
+/** The second message is sent when the first is answered, so nothing may hold either back. */
+async function converse(
+  client: grpc.Client,
+  path: string,
+  headers: Record<string, string> = {},
+): Promise<string> {
+  const call = client.makeBidiStreamRequest(path, same, same, grpc.Metadata.fromHttp2Headers(headers));
+  const answers: string[] = [];
+  call.on("data", (data) => (answers.push(String(data)) === 1 ? call.write(Buffer.from("b")) : call.end()));
+  call.write(Buffer.from("a"));
+  return once(call, "end").then(
+    () => answers.join(),
+    (error: grpc.ServiceError) => grpc.status[error.code],
+  );
+}
+
+/** Of calls at once, on a new connection without TLS. */
+async function answersTo(authority: string, path: string, { port = 80, count = 1 } = {}): Promise<string[]> {
+  const options = {
+    "grpc.default_authority": authority,
+    "grpc.enable_http_proxy": 0,
+    "grpc.use_local_subchannel_pool": 1,
+  };
+  const client = new grpc.Client(`${addresses.node}:${port}`, grpc.credentials.createInsecure(), options);
+  return Promise.all(Array.from({ length: count }, () => converse(client, path))).finally(() =>
+    client.close(),
+  );
+}
+
+export const grpcRouteScenarios: Scenarios = {
+  async "GRPCExactMethodMatching, GRPCRouteHeaderMatching: with TLS, and without it beside HTTP/1.1"(stage) {
+    using one = await startGrpcPod("g1");
+    using two = await startGrpcPod("g2");
+    const calls = (to: string, match: object) => ({ matches: [match], backendRefs: [backend(to)] });
+    const rules = [
+      calls("g1", { method: { service: "echo.Echo" } }),
+      calls("g2", { method: { service: "echo.Echo", method: "Two" } }),
+      calls("g2", { method: { method: "One" }, headers: [{ name: "version", value: "two" }] }),
+      calls("missing", { method: { service: "echo.Lost" } }),
+    ];
+    await stage.apply(
+      ...service("g1", [one.port]),
+      ...service("g2", [two.port]),
+      await stage.tlsSecret("tls", "grpc.test"),
+      gateway("gw", { http: {}, https: https(undefined, "tls") }),
+      route("calls", rules, { kind: "GRPCRoute", hostnames: ["grpc.test"] }),
+      route("web", [rule("/", "v1")], { hostnames: ["web.test"] }),
+    );
+    const options = {
+      "grpc.default_authority": "grpc.test",
+      "grpc.ssl_target_name_override": "grpc.test",
+      "grpc.enable_http_proxy": 0,
+    };
+    const secure = grpc.credentials.createSsl(Buffer.from(stage.authority.certificate));
+    for (const [port, credentials] of [
+      [80, grpc.credentials.createInsecure()] as const,
+      [443, secure] as const,
+    ]) {
+      const client = new grpc.Client(`${addresses.node}:${port}`, credentials, options);
+      await eventually(["g1:a,g1:b", "g2:a,g2:b", "g2:a,g2:b", "UNIMPLEMENTED", "UNAVAILABLE"], async () => [
+        await converse(client, "/echo.Echo/One"),
+        await converse(client, "/echo.Echo/Two"),
+        await converse(client, "/echo.Other/One", { version: "two" }),
+        await converse(client, "/echo.Other/One"),
+        await converse(client, "/echo.Lost/One"),
+      ]).finally(() => client.close());
+    }
+    await expectAnswers(["web.test/", { pod: "v1", headers: { "x-forwarded-for": addresses.client } }]);
+  },
+
+  async "GRPCRouteListenerHostnameMatching, GRPCRouteWeight, GRPCRouteNamedRule, GRPCRouteMultipleGateways"(
+    stage,
+  ) {
+    using one = await startGrpcPod("g1");
+    using two = await startGrpcPod("g2");
+    const calls = (name: string, parent: object, ...backendRefs: object[]) =>
+      route(name, [{ name, backendRefs }], { kind: "GRPCRoute", parent });
+    await stage.apply(
+      ...service("g1", [one.port]),
+      ...service("g2", [two.port]),
+      gateway("gw", { exact: { hostname: "bar.com" }, wide: { hostname: "*.bar.com" } }),
+      gateway("late"),
+      calls("exact", { sectionName: "exact" }, backend("g1"), backend("g2", { weight: 0 })),
+      calls("wide", { sectionName: "wide" }, backend("g1", { weight: 7 }), backend("g2", { weight: 3 })),
+      calls("late", { name: "late" }, backend("g2")),
+    );
+    const [path, own] = ["/echo.Echo/One", await at(stage, "late")];
+    await eventually(["g1:a,g1:b", "g2:a,g2:b", "UNIMPLEMENTED"], async () => [
+      ...new Set(await answersTo("bar.com", path, { count: 10 })),
+      ...(await answersTo("bar.com", path, own)),
+      ...(await answersTo("foo.com", path)),
+    ]);
+    const { "g1:a,g1:b": more = [], "g2:a,g2:b": fewer = [] } = Object.groupBy(
+      await answersTo("a.b.bar.com", path, { count: 100 }),
+      String,
+    );
+    // Six standard deviations.
+    assert.ok(
+      more.length + fewer.length === 100 && Math.abs(more.length - 70) < 28,
+      `${more.length} and ${fewer.length}`,
+    );
+  },
+};

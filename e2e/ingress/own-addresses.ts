@@ -1,0 +1,159 @@
+/**
+ * Gateways that can't share the nodes' addresses. The stage has no service proxy, so they are asked at their NodePorts, and the
+ * test is their load balancer. Names in capitals are those of the conformance suite's scenarios.
+ */
+import assert from "node:assert/strict";
+import type { Service } from "kubernetes-types/core/v1.js";
+import type { EndpointSlice } from "kubernetes-types/discovery/v1.js";
+import { until } from "#base/until.test-suite.ts";
+import { builtIn } from "#ingress/control/resources.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { eventually, expectAnswers, startTlsPod } from "./clients.ts";
+import { expectConditions, filter, gateway, https, route, rule, tlsPassing, tlsRoute } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { addresses, service } from "./stage.ts";
+import type { Stage } from "./stage.ts";
+
+type Own = KubeObject & Service;
+
+async function serviceOf(stage: Stage, name: string): Promise<Own | undefined> {
+  const { metadata } = await stage.get("Gateway", `default/${name}`);
+  const { items } = await stage.client.list<Own>(builtIn.Service);
+  return items.find((each) => each.metadata.ownerReferences?.[0]?.uid === metadata.uid);
+}
+
+/** Options for `ask` that lead to that port of the Gateway's own address. */
+export async function at(stage: Stage, name: string, port = 80): Promise<{ port: number }> {
+  const look = async () => (await serviceOf(stage, name))?.spec?.ports?.find((each) => each.port === port);
+  return { port: (await until(look, `the Service of ${name}`)).nodePort! };
+}
+
+async function balance(stage: Stage, name: string, ip: string): Promise<void> {
+  const { metadata } = await until(() => serviceOf(stage, name), `the Service of ${name}`);
+  const patch = { status: { loadBalancer: { ingress: [{ ip }] } } };
+  await stage.client.patch(builtIn.Service, "default", metadata.name!, "merge", patch, {
+    subresource: "status",
+  });
+}
+
+function expectAddresses(stage: Stage, name: string, ...wanted: unknown[]): Promise<void> {
+  return eventually(wanted, async () => {
+    type Status = { addresses?: { value: string }[] };
+    const { status } = await stage.get<{ status: Status }>("Gateway", `default/${name}`);
+    return status.addresses?.map(({ value }) => value);
+  });
+}
+
+const late = { parent: { name: "late" } };
+
+export const ownAddressScenarios: Scenarios = {
+  async "HTTPRouteMultipleGateways, and a guest at the nodes' addresses until a load balancer gives it its own"(
+    stage,
+  ) {
+    const shared = route("shared", [rule("/shared", "v1")], { parents: ["gw", "late"] });
+    const redirect = rule("/away", undefined, {
+      filters: [filter("RequestRedirect", { hostname: "b.test" })],
+    });
+    await stage.apply(
+      await stage.tlsSecret("pair", "guest.test"),
+      gateway("gw"),
+      gateway("late", { http: {}, https: https(undefined, "pair") }),
+      shared,
+      route("a-late", [rule("/", "v3"), redirect], late),
+      route("a-named", [rule("/", "v3")], { ...late, hostnames: ["guest.test", "both.test"] }),
+      route("first", [rule("/", "v2")]),
+      route("named", [rule("/", "v1")], { hostnames: ["both.test"] }),
+    );
+    const [plain, secure] = [await at(stage, "late"), await at(stage, "late", 443)];
+    await expectAnswers(
+      ["/shared", "v1"],
+      ["/", "v2"],
+      ["/shared", "v1", plain],
+      ["/", { pod: "v3", headers: { "x-forwarded-port": "80" } }, plain],
+      ["/away", { got: { location: "http://b.test/away" } }, plain],
+      ["https://any.test/", { pod: "v3", certificate: "guest.test" }, secure],
+      ["https://any.test/", { status: 404, certificate: "Trivet ingress placeholder" }],
+      ["both.test/", "v1"],
+      ["both.test/", "v3", plain],
+      ["guest.test/", "v3"],
+      ["https://guest.test/", { pod: "v3", certificate: "guest.test" }],
+    );
+    const own = (await serviceOf(stage, "late"))!;
+    await expectAddresses(stage, "late", own.spec?.clusterIP);
+    await expectAddresses(stage, "gw", addresses.node);
+    await stage.warning(
+      "late",
+      "ClusterAddress",
+      "the older Gateway default/gw takes the same hostnames on port 80",
+    );
+    await eventually([[plain.port, secure.port], [addresses.node]], async () => {
+      const slice = await stage.get<EndpointSlice>("EndpointSlice", `default/${own.metadata.name}-ipv4`);
+      return [slice.ports?.map(({ port }) => port), slice.endpoints.flatMap((each) => each.addresses)];
+    });
+    await balance(stage, "late", "203.0.113.7");
+    await expectAnswers(["guest.test/", "v2"]);
+    await stage.remove(gateway("gw"));
+    await expectAnswers(["/", 404], ["/", "v3", plain]);
+    await expectAddresses(stage, "late", "203.0.113.7");
+    await stage.client.delete(builtIn.Service, "default", own.metadata.name!);
+    await expectAnswers(["/", "v3"]);
+    await expectAddresses(stage, "late", addresses.node);
+  },
+
+  async "GatewayInfrastructure, GatewayStaticAddresses, GatewayOptionalAddressValue, GatewayNameMaximumLength"(
+    stage,
+  ) {
+    const infrastructure = { labels: { a: "b" }, annotations: { c: "d" } };
+    const longest = "long.".repeat(50) + "est";
+    const naming = (...values: object[]) =>
+      gateway("static", { http: { port: 8080 } }, { addresses: values });
+    const [usable, unusable] = [{ value: "203.0.113.7" }, { value: "203.0.113.8" }];
+    await stage.apply(
+      gateway("gw", { http: {} }, { infrastructure }),
+      gateway("empty", { http: {} }, { addresses: [{ type: "IPAddress" }] }),
+      gateway(longest),
+      naming({ type: "test/fake", value: "x" }, unusable, usable),
+    );
+    for (const name of ["gw", "empty", longest])
+      await expectConditions(stage, "Gateway", `default/${name}`, "Programmed=True/Programmed");
+    await expectAddresses(stage, "empty", addresses.node);
+    const { labels, annotations } = (await serviceOf(stage, "gw"))!.metadata;
+    assert.deepEqual(
+      [labels, annotations],
+      [{ a: "b", "gateway.networking.k8s.io/gateway-name": "gw" }, { c: "d" }],
+    );
+    await expectConditions(stage, "Gateway", "default/static", "Accepted=False/UnsupportedAddress");
+    await stage.apply(naming(unusable, usable));
+    await expectConditions(stage, "Gateway", "default/static", "Programmed=False/AddressNotAssigned");
+    await balance(stage, "static", usable.value);
+    await expectConditions(
+      stage,
+      "Gateway",
+      "default/static",
+      "Accepted=True/Accepted",
+      "Programmed=False/AddressNotUsable",
+    );
+    await stage.apply(naming(usable));
+    await expectAddresses(stage, "static", usable.value);
+    await stage.apply(gateway("gw", { http: {} }, { infrastructure, gatewayClassName: "theirs" }));
+    await eventually(undefined, () => serviceOf(stage, "gw"));
+  },
+
+  async TLSRouteHostnameIntersection(stage) {
+    await stage.apply(
+      ...service("one", [await startTlsPod(stage, "one", "a.test")]),
+      ...service("two", [await startTlsPod(stage, "two", "a.test")]),
+      gateway("gw", { tls: tlsPassing("abc.example.com") }),
+      gateway("late", { tls: tlsPassing() }),
+      tlsRoute("wide", "*.example.com", "one"),
+      tlsRoute("wider", "*.com", "two", late),
+    );
+    const own = await at(stage, "late", 443);
+    await expectAnswers(
+      ["https://abc.example.com/", "one"],
+      ["https://abc.example.com/", "two", own],
+      ["https://other.com/", "two", own],
+      ["https://non.matching.org/", 0, own],
+    );
+  },
+};

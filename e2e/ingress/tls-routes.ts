@@ -1,0 +1,142 @@
+/** TLSRoutes and BackendTLSPolicies. The names are those of the conformance suite's scenarios. */
+import { text } from "node:stream/consumers";
+import { connect } from "node:tls";
+import { createAuthority } from "#cluster/certificates.ts";
+import { eventually, expectAnswers, startTlsPod } from "./clients.ts";
+import { ingress } from "./ingresses.ts";
+import { backend, expectConditions, gateway, https, route, rule, tlsPassing, tlsRoute } from "./scenarios.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { addresses, named, service } from "./stage.ts";
+
+export const tlsRouteScenarios: Scenarios = {
+  async "TLSRouteSimpleSameNamespace, TLSRouteTerminateSimpleSameNamespace, TLSRouteMixedTerminationSameNamespace, TLSRouteInvalidBackendRefNonexistent, and HTTPS on the same port"(
+    stage,
+  ) {
+    const stream = (name: string, to: string) => tlsRoute(name, `${name}.test`, to);
+    await stage.apply(
+      ...service("own", [await startTlsPod(stage, "own", "a.pass.test")]),
+      await stage.tlsSecret("tls", "proxy", "end.test"),
+      gateway("gw", {
+        passing: tlsPassing("*.pass.test"),
+        ending: { ...https("end.test", "tls"), protocol: "TLS" },
+        https: https("web.pass.test", "tls"),
+      }),
+      stream("a.pass", "own"),
+      stream("lost.pass", "missing"),
+      stream("end", "v2"),
+      route("web", [rule("/", "v1")]),
+      ingress("passed", ["include/*=own"], { "ssl-passthrough": "true" }),
+    );
+    await expectAnswers(
+      ["https://a.pass.test/", { pod: "own", certificate: "own" }],
+      ["https://include/", { pod: "own", certificate: "own" }],
+      [
+        "https://web.pass.test/",
+        { pod: "v1", certificate: "proxy", headers: { "x-forwarded-for": addresses.client } },
+      ],
+      ["https://lost.pass.test/", 0],
+      ["https://b.pass.test/", 0],
+      ["https://elsewhere.test/", 404],
+    );
+    const socket = connect({
+      host: addresses.node,
+      port: 443,
+      servername: "end.test",
+      ca: stage.authority.certificate,
+    });
+    socket.write("GET / HTTP/1.0\r\n\r\n");
+    const answer = await text(socket);
+    await eventually(true, () => answer.includes('"pod":"v2"'));
+    await expectConditions(stage, "TLSRoute", "default/lost.pass", "ResolvedRefs=False/BackendNotFound");
+  },
+
+  async "TLSRouteInvalidBackendRefUnknownKind, TLSRouteInvalidReferenceGrant, TLSRouteInvalidNoMatchingListener, TLSRouteInvalidNoMatchingListenerHostname, TLSRouteListenerPassthroughSupportedKinds, TLSRouteListenerTerminateSupportedKinds"(
+    stage,
+  ) {
+    const kinds = [{ kind: "TCPRoute" }, { kind: "TLSRoute" }];
+    await stage.apply(
+      await stage.tlsSecret("tls", "end.test"),
+      gateway("gw", {
+        http: {},
+        passing: { ...tlsPassing("*.pass.test"), allowedRoutes: { kinds } },
+        ending: { ...https("end.test", "tls"), protocol: "TLS" },
+      }),
+      tlsRoute("kind", "kind.pass.test", backend("v1", { group: "unknown.example", kind: "Thing" })),
+      tlsRoute("far", "far.pass.test", backend("far", { namespace: "other" })),
+      tlsRoute("plain", "a.pass.test", "v1", { parent: { sectionName: "http" } }),
+      tlsRoute("section", "a.pass.test", "v1", { parent: { sectionName: "none" } }),
+      tlsRoute("host", "elsewhere.test", "v1"),
+    );
+    for (const [name, condition] of Object.entries({
+      kind: "ResolvedRefs=False/InvalidKind",
+      far: "ResolvedRefs=False/RefNotPermitted",
+      plain: "Accepted=False/NotAllowedByListeners",
+      section: "Accepted=False/NoMatchingParent",
+      host: "Accepted=False/NoMatchingListenerHostname",
+    }))
+      await expectConditions(stage, "TLSRoute", `default/${name}`, condition);
+    await expectConditions(
+      stage,
+      "Gateway",
+      "default/gw",
+      "passing ResolvedRefs=False/InvalidRouteKinds",
+      "passing kinds=TLSRoute",
+      "ending kinds=TLSRoute",
+      "http kinds=HTTPRoute,GRPCRoute",
+    );
+    await expectAnswers(["https://kind.pass.test/", 0], ["https://far.pass.test/", 0]);
+  },
+
+  async "BackendTLSPolicy, BackendTLSPolicyConflictResolution, BackendTLSPolicyInvalidCACertificateRef, BackendTLSPolicyInvalidKind, BackendTLSPolicyObservedGenerationBump, GatewayBackendClientCertificateFeature"(
+    stage,
+  ) {
+    const port = await startTlsPod(stage, "secure", "abc.test");
+    const policy = (name: string, target: string, hostname: string, authority: string, kind = "ConfigMap") =>
+      named("BackendTLSPolicy", name, {
+        spec: {
+          targetRefs: [{ group: "", kind: "Service", name: target }],
+          validation: { hostname, caCertificateRefs: [{ group: "", kind, name: authority }] },
+        },
+      });
+    const names = ["good", "name", "stranger", "missing", "kind"];
+    await stage.apply(
+      ...names.flatMap((name) => service(name, [port])),
+      named("ConfigMap", "ca", { data: { "ca.crt": stage.authority.certificate } }),
+      named("ConfigMap", "stranger", {
+        data: { "ca.crt": (await createAuthority("stranger", 1)).certificate },
+      }),
+      await stage.tlsSecret("client", "gateway.test"),
+      policy("good", "good", "abc.test", "ca"),
+      policy("later", "good", "other.test", "ca"),
+      policy("name", "name", "other.test", "ca"),
+      policy("stranger", "stranger", "abc.test", "stranger"),
+      policy("missing", "missing", "abc.test", "missing"),
+      policy("kind", "kind", "abc.test", "ca", "Thing"),
+      gateway("gw", { http: {} }, { tls: { backend: { clientCertificateRef: { name: "client" } } } }),
+      route(
+        "r",
+        names.map((name) => rule(`/${name}`, name)),
+      ),
+    );
+    await expectAnswers(
+      ["/good", { pod: "secure", serverName: "abc.test", clientName: "gateway.test" }],
+      ["/name", 502],
+      ["/stranger", 502],
+      ["/missing", 500],
+      ["/kind", 500],
+    );
+    const refused = "Accepted=False/NoValidCACertificate";
+    for (const [name, ...conditions] of [
+      ["good", "Accepted=True/Accepted", "ResolvedRefs=True/ResolvedRefs"],
+      ["later", "Accepted=False/Conflicted"],
+      ["missing", refused, "ResolvedRefs=False/InvalidCACertificateRef"],
+      ["kind", refused, "ResolvedRefs=False/InvalidKind"],
+    ])
+      await expectConditions(stage, "BackendTLSPolicy", `default/${name}`, ...conditions);
+    const narrow = policy("later", "name", "abc.test", "ca");
+    Object.assign((narrow["spec"] as { targetRefs: object[] }).targetRefs[0]!, { sectionName: "web" });
+    await stage.apply(narrow);
+    await expectConditions(stage, "BackendTLSPolicy", "default/later", "Accepted=True/Accepted");
+    await expectAnswers(["/name", { serverName: "abc.test" }]);
+  },
+};
