@@ -2,9 +2,7 @@
  * The mounts below a directory as this process sees them. The kernel's table also lists those that lie hidden under a
  * later mount, with the same paths; they are somebody else's.
  */
-import { execFile } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, realpathSync } from "node:fs";
-import { promisify } from "node:util";
 
 export interface Mount {
   id: string;
@@ -25,37 +23,6 @@ export function visibleMountsBelow(directory: string): Mount[] {
     .sort((a, b) => a.point.length - b.point.length);
 }
 
-/** Rejects when one stays: what is mounted there must not be removed with the directory. */
-export async function detachMountsBelow(directory: string): Promise<void> {
-  for (;;) {
-    const [mount] = visibleMountsBelow(directory);
-    if (mount === undefined) return;
-    // A copy of a tree of the host would take the originals of its inner mounts with it.
-    if (mountTable().some(({ parent }) => parent === mount.id))
-      await run("mount", "--make-rslave", mount.point);
-    await run("umount", "--lazy", "--internal-only", mount.point);
-  }
-}
-
-/** What systemd does at boot, and `mountPropagation` needs: mounts reach containers, and the host from them. */
-export async function shareMounts(): Promise<void> {
-  const root = mountIdOf("/");
-  if (!mountTable().some(({ id, isShared }) => id === root && isShared))
-    await run("mount", "--make-rshared", "/");
-}
-
-async function run(program: string, ...words: string[]): Promise<void> {
-  try {
-    await promisify(execFile)(program, ["--no-canonicalize", ...words], {
-      timeout: 30_000,
-      killSignal: "SIGKILL",
-    });
-  } catch (cause) {
-    const complaint = (cause as { stderr?: string }).stderr?.split("\n")[0];
-    throw new Error(complaint || `${program} ${words.join(" ")} failed`, { cause });
-  }
-}
-
 /** mountinfo writes blanks and backslashes as octal. */
 export function mountTable(mountinfo = readFileSync("/proc/self/mountinfo", "utf8")): Mount[] {
   return mountinfo
@@ -71,7 +38,8 @@ export function mountTable(mountinfo = readFileSync("/proc/self/mountinfo", "utf
     });
 }
 
-function mountIdOf(directory: string): string | undefined {
+/** Of the mount that the directory is on. */
+export function mountIdOf(directory: string): string | undefined {
   const descriptor = openSync(directory, "r");
   try {
     return /^mnt_id:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, "utf8"))?.[1];

@@ -10,7 +10,6 @@ import { Cgroups } from "#agent/cgroups.ts";
 import { runtimeProcesses } from "#agent/containerd-processes.ts";
 import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
-import { detachMountsBelow } from "#files/host-mounts.ts";
 import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths, machineKubeletDir } from "#agent/paths.ts";
 import { removeBalancer } from "#balancer/start.ts";
@@ -23,6 +22,7 @@ import { removeOwnAddresses } from "#network/foreign/start.ts";
 import { removeNetwork } from "#network/start.ts";
 import { closeVolumes } from "#storage/node/removal.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
+import { unmountInside } from "#volumes/mounts.ts";
 import { removePluginSockets, removeVolumeRemains } from "#volumes/remains.ts";
 import { keyPath } from "#wireguard/keys.ts";
 import { removeMesh } from "#wireguard/mesh.ts";
@@ -71,7 +71,7 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
       removePluginSockets(layout).then(tidySharedDirectories),
     );
   await attempt("closing local volumes", report, () => closeVolumes(dataDir));
-  await detachMountsBelow(dataDir);
+  await unmountInside(dataDir);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);
 }

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { Containerd } from "#agent/containerd.ts";
 import { startContainerd } from "#agent/containerd.ts";
-import { shareMounts } from "#files/host-mounts.ts";
+import { shareMounts } from "#volumes/mounts.ts";
 import { pauseImageName } from "#agent/images/images.ts";
 import type { Logger } from "#base/ports.ts";
 import { inContainerdScope } from "#cli/systemd-units.ts";

@@ -15,8 +15,8 @@ import { errorText, RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { machineKubeletDir } from "#agent/paths.ts";
 import { stopSandboxes } from "#agent/shutdown/without-agent.ts";
 import { attempt } from "#cli/progress.ts";
-import { detachMountsBelow } from "#files/host-mounts.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
+import { unmountInside } from "#volumes/mounts.ts";
 import { detachVolumes } from "#volumes/remains.ts";
 import { stopProxy } from "#ingress/node/processes.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
@@ -48,7 +48,7 @@ export async function stopPods(
   if (manner === "abrupt") return;
   await attempt("detaching volumes", report, async () => {
     await detachVolumes(new VolumeLayout(machineKubeletDir, paths.agent));
-    await detachMountsBelow(paths.agent);
+    await unmountInside(paths.agent);
   });
 }
 

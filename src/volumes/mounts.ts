@@ -1,7 +1,7 @@
 /** The kernel's mount table and the mount command: all that the agent mounts or unmounts goes through here. */
 import { readFile, realpath } from "node:fs/promises";
 import { basename, dirname, join, relative } from "node:path";
-import { mountTable } from "#files/host-mounts.ts";
+import { mountIdOf, mountTable, visibleMountsBelow } from "#files/host-mounts.ts";
 import type { Mount } from "#files/host-mounts.ts";
 import { ignoring, Pinned } from "#files/pinned.ts";
 import { ToolError, explained, runTool } from "./tools.ts";
@@ -13,21 +13,27 @@ export async function readMountTable(): Promise<Mount[]> {
 
 /** Mount points at or below the path, deepest first, as the kernel names them: without links. */
 export async function mountsBelow(path: string): Promise<string[]> {
-  const [points, name] = [await mountPoints(), await nameInTable(path)];
-  const real = name && points.includes(name) ? name : await realpath(path).catch(ignoring("ENOENT"));
-  if (real === undefined) return [];
-  return points
-    .filter((point) => point === real || point.startsWith(`${real}/`))
-    .sort((a, b) => b.length - a.length);
+  const table = await readMountTable();
+  const real = await realName(path, table);
+  return real === undefined ? [] : atOrBelow(real, table).map(({ point }) => point);
+}
+
+function atOrBelow(real: string, table: readonly Mount[]): Mount[] {
+  return table
+    .filter(({ point }) => point === real || point.startsWith(`${real}/`))
+    .sort((a, b) => b.point.length - a.point.length);
+}
+
+/** Looks at the path itself only where it is no mount point. */
+async function realName(path: string, table: readonly Mount[]): Promise<string | undefined> {
+  const name = await nameInTable(path);
+  return table.some(({ point }) => point === name) ? name : realpath(path).catch(ignoring("ENOENT"));
 }
 
 /** By the table, so it answers also where the file system doesn't. */
 export async function isMounted(path: string): Promise<boolean> {
-  return (await mountPoints()).includes((await nameInTable(path)) ?? "");
-}
-
-async function mountPoints(): Promise<string[]> {
-  return (await readMountTable()).map(({ point }) => point);
+  const name = await nameInTable(path);
+  return (await readMountTable()).some(({ point }) => point === name);
 }
 
 /** Without a look at what is mounted there. */
@@ -83,7 +89,7 @@ export async function mountSnapshot(
     "ro,nodev,nosuid",
   ];
   // With the kernel's newer calls, mount(8) takes no more than 256 bytes for one option.
-  const env = { ...process.env, LIBMOUNT_FORCE_MOUNT2: "always" };
+  const env = { LIBMOUNT_FORCE_MOUNT2: "always" };
   await mount(["-t", type === "bind" ? "none" : type, "-o", all.join(","), source, target], {
     cwd,
     env,
@@ -106,15 +112,36 @@ export async function bindMount(source: Pinned, target: string, isBidirectional:
   ]);
 }
 
-/** Unmounts everything at or below the path, and nothing that these mounts are copies of. */
+/** What systemd does at boot, and `mountPropagation` needs: mounts reach containers, and the host from them. */
+export async function shareMounts(): Promise<void> {
+  const root = mountIdOf("/");
+  if (!mountTable().some(({ id, isShared }) => id === root && isShared))
+    await mount(["--no-canonicalize", "--make-rshared", "/"]);
+}
+
+/**
+ * Unmounts everything at or below the path, but neither what these mounts are copies of, nor what lies hidden under a mount
+ * further up. Rejects when one stays: what is mounted there must not be removed with the directory.
+ */
 export async function unmountBelow(path: string): Promise<void> {
-  for (let points = await mountsBelow(path); points.length > 0; points = await mountsBelow(path)) {
-    const top = points.pop()!;
+  for (;;) {
+    const table = await readMountTable();
+    const real = await realName(path, table);
+    const below = real === undefined ? [] : atOrBelow(real, table);
+    if (below.length === 0) return;
+    const holder = mountIdOf(dirname(real!));
+    const top = below.findLast(({ parent }) => parent === holder);
+    if (top === undefined) return;
     // Below a shared bind mount, an unmount would propagate to the source and take the node's own mounts.
-    if (points.some((point) => point.startsWith(`${top}/`)))
-      await mount(["--no-canonicalize", "--make-rprivate", top]);
-    await runTool("umount", ["--no-canonicalize", "--internal-only", "--lazy", top]).catch(
+    if (below.some(({ parent }) => parent === top.id))
+      await mount(["--no-canonicalize", "--make-rprivate", top.point]);
+    await runTool("umount", ["--no-canonicalize", "--internal-only", "--lazy", top.point]).catch(
       explained("unmount failed"),
     );
   }
+}
+
+/** The same, but the directory itself stays: it may be a disk of its own. */
+export async function unmountInside(directory: string): Promise<void> {
+  for (const { point } of visibleMountsBelow(directory)) await unmountBelow(point);
 }

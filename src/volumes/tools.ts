@@ -3,12 +3,13 @@
  * returns, and this process has four threads for all of its files; a child can be left behind.
  */
 import { execFile } from "node:child_process";
-import { findProgram } from "#client/host-paths.ts";
+import { findProgram, programDirectories } from "#client/host-paths.ts";
 
 export interface ToolOptions {
   /** Default: two minutes. */
   limitMs?: number;
   cwd?: string;
+  /** Beside those of this process. */
   env?: NodeJS.ProcessEnv;
 }
 
@@ -36,14 +37,16 @@ export function runTool(
   words: readonly string[],
   options: ToolOptions = {},
 ): Promise<string> {
-  const { limitMs = 120_000, ...place } = options;
+  const { limitMs = 120_000, cwd } = options;
+  // What they print is read, so it must not be translated.
+  const env = { ...process.env, PATH: programDirectories().join(":"), LC_ALL: "C", ...options.env };
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const [path, command] = [findProgram(program), JSON.stringify([program, words])];
   const late = new ToolError(`${program} has not ended within ${limitMs / 1000} s`);
   if (path === undefined) reject(new ToolError("executable file not found in $PATH"));
   else if (stuck.has(command)) reject(late);
   else {
-    const child = execFile(path, words, { ...place, maxBuffer: 16 << 20 }, (error, stdout, stderr) => {
+    const child = execFile(path, words, { cwd, env, maxBuffer: 16 << 20 }, (error, stdout, stderr) => {
       clearTimeout(timer);
       stuck.delete(command);
       if (!error) resolve(stdout);

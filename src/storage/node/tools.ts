@@ -1,7 +1,6 @@
 /** The host's programs that work on volumes. */
-import { execFile } from "node:child_process";
-import { promisify } from "node:util";
-import { findProgram, programDirectories } from "#client/host-paths.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { ToolError, ignoringStatus, runTool } from "#volumes/tools.ts";
 
 export interface ToolOptions {
   /**
@@ -11,7 +10,7 @@ export interface ToolOptions {
   lock?: string;
   /** It takes as long as the volume is large. */
   isLong?: boolean;
-  /** Besides 0. */
+  /** Besides 0. With these the output is empty. */
   goodCodes?: readonly number[];
 }
 
@@ -22,6 +21,7 @@ export interface Tools {
 }
 
 const secondsMax = { short: 120, long: 86_400 };
+const killAfterSeconds = 10;
 const timedOut = 124;
 const packages: Readonly<Record<string, string>> = {
   lvm: "lvm2",
@@ -33,24 +33,26 @@ export const hostTools: Tools = {
   has: (program) => findProgram(program) !== undefined,
 
   async run(argv, { lock, isLong, goodCodes = [] } = {}) {
-    const seconds = String(isLong ? secondsMax.long : secondsMax.short);
+    const seconds = isLong ? secondsMax.long : secondsMax.short;
     const locking = lock === undefined ? [] : ["flock", "--no-fork", lock];
-    const env = { PATH: programDirectories().join(":"), LC_ALL: "C", LVM_SUPPRESS_FD_WARNINGS: "1" };
+    // By timeout(1), so that the lock is given up in time also after the node's death.
+    const words = [`--kill-after=${killAfterSeconds}`, String(seconds), ...locking, ...argv];
+    const limitMs = (seconds + 2 * killAfterSeconds) * 1000;
     try {
-      const words = ["--kill-after=10", seconds, ...locking, ...argv];
-      return (await promisify(execFile)("timeout", words, { env, maxBuffer: 16 << 20 })).stdout.trim();
+      const running = runTool("timeout", words, { limitMs, env: { LVM_SUPPRESS_FD_WARNINGS: "1" } });
+      return (await running.catch(ignoringStatus(...goodCodes)))?.trim() ?? "";
     } catch (cause) {
-      const { code, stdout = "", stderr = "" } = cause as { code?: number; stdout?: string; stderr?: string };
-      if (code !== undefined && goodCodes.includes(code)) return stdout.trim();
-      const said = (stderr.trim() || stdout.trim())
-        .split("\n")
-        .slice(-3)
-        .map((line) => line.trim());
-      const why = code === timedOut ? `no end within ${seconds} s` : said.join("; ") || `ended with ${code}`;
+      if (!(cause instanceof ToolError)) throw cause;
+      const why = cause.status === timedOut ? `no end within ${seconds} s` : complaintOf(cause);
       throw new Error(why.startsWith(argv[0]!) ? why : `${argv[0]}: ${why}`, { cause });
     }
   },
 };
+
+function complaintOf({ output, message }: ToolError): string {
+  const lastLines = output.trim().split("\n").slice(-3);
+  return lastLines.map((line) => line.trim()).join("; ") || message;
+}
 
 /** Undefined where it is installed. */
 export function lackOf(tools: Tools, program: string): string | undefined {
