@@ -9,11 +9,14 @@ import { VolumeStore } from "./store.ts";
 
 /** A line for each volume and snapshot: whose it is, and what removing the node does to it. */
 export async function volumeFates(dataDir: string, isDone = false): Promise<string[]> {
-  return (await storeOf(dataDir).list()).map((volume) => {
+  const store = storeOf(dataDir);
+  const present = (await store.list()).map((volume) => {
     const what = `${volume.isSnapshot ? "snapshot" : "volume of claim"} ${volume.owner} (${sizeText(volume.sizeBytes)})`;
     const fate = isDone ? "is deleted" : "would be deleted";
     return `${what} ${goesWith(dataDir, volume) ? fate : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
   });
+  const absent = (await store.absent()).map((path) => `${path} stays on its disk, which is not mounted`);
+  return [...present, ...absent];
 }
 
 /** Unmounts and detaches them all. The node has stopped, and so have its pods. */

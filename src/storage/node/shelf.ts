@@ -1,8 +1,10 @@
 /**
  * The node's volumes and snapshots on disk. Each is a directory with its record, `volume.json`, beside its `data` or its
  * `image`. The shelf has an entry for each: that directory itself, or a link to it where its class names another place.
+ * That link has another name while its directory is made or removed, so one that leads nowhere means that a disk is missing.
  */
-import { mkdir, open, readFile, readdir, realpath, rename, rm, rmdir, symlink } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, open, readFile, readdir, readlink, realpath, rename, rm, rmdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import { isVolumeId } from "../plan/calls.ts";
@@ -47,11 +49,11 @@ export class Shelf {
     return ((await readdir(this.path).catch(ignoring("ENOENT"))) ?? []).filter(isVolumeId);
   }
 
-  /** Undefined also where the link leads nowhere, as to a disk that is not mounted. */
+  /** Undefined where the node has none. Rejects where it has one that is out of reach. */
   async read(id: string): Promise<Volume | undefined> {
     const path = join(this.path, id, recordName);
     const text = await readFile(path, "utf8").catch(ignoring("ENOENT"));
-    if (text === undefined) return undefined;
+    if (text === undefined) return this.#requireNotAbsent(id).then(() => undefined);
     try {
       return { ...(JSON.parse(text) as VolumeRecord), id, directory: await realpath(join(this.path, id)) };
     } catch (cause) {
@@ -59,7 +61,7 @@ export class Shelf {
     }
   }
 
-  /** One that is damaged says so when it is asked for, and is in nobody else's way. */
+  /** One that is damaged or out of reach says so when it is asked for, and is in nobody else's way. */
   async all(): Promise<Volume[]> {
     const volumes: Volume[] = [];
     for (const id of await this.ids()) {
@@ -67,6 +69,12 @@ export class Shelf {
       if (volume !== undefined) volumes.push(volume);
     }
     return volumes;
+  }
+
+  /** The directories of those whose disks are missing. */
+  async absent(): Promise<string[]> {
+    const directories = await Promise.all((await this.ids()).map((id) => this.#absentDirectory(id)));
+    return directories.filter((each) => each !== undefined);
   }
 
   async ensure(): Promise<void> {
@@ -77,13 +85,15 @@ export class Shelf {
   async add(id: string, place: string, record: VolumeRecord): Promise<Volume> {
     const [home, shelf] = await Promise.all([realpath(place), realpath(this.path)]);
     const directory = join(home, id);
-    if (home !== shelf) {
-      await rm(join(shelf, id), { force: true });
-      await symlink(directory, join(shelf, id));
-    }
+    const entry = join(shelf, id);
+    if (home !== shelf) await symlink(directory, passing(entry));
     await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (home !== shelf) {
+      await flush(home);
+      await rename(passing(entry), entry);
+    }
     const volume = await this.write({ ...record, id, directory });
-    for (const each of new Set([home, shelf])) await flush(each);
+    await flush(shelf);
     return volume;
   }
 
@@ -99,16 +109,42 @@ export class Shelf {
     return volume;
   }
 
-  /** The record and the entry. Rejects with ENOTEMPTY where data is left. */
+  /** The record and the entry. Rejects where data is left. */
   async drop(id: string): Promise<void> {
     const entry = join(this.path, id);
-    const directory = await realpath(entry).catch(ignoring("ENOENT"));
-    if (directory !== undefined) {
-      for (const name of [recordName, `${recordName}.new`]) await rm(join(directory, name), { force: true });
-      await rmdir(directory);
-    }
-    await rm(entry, { force: true });
+    for (const name of [recordName, `${recordName}.new`]) await rm(join(entry, name), { force: true });
+    const left = await readdir(entry).catch(ignoring("ENOENT"));
+    if (left?.length) throw new Error(`${entry} still has ${left.join(", ")}`);
+    await rmdir(entry)
+      .catch(ignoring("ENOENT"))
+      .catch(async (error: unknown) => {
+        ignoring("ENOTDIR")(error);
+        await rename(entry, passing(entry));
+        await flush(this.path);
+      });
+    const directory = await readlink(passing(entry)).catch(ignoring("ENOENT"));
+    if (directory === undefined) return;
+    await rmdir(directory).catch(ignoring("ENOENT"));
+    await rm(passing(entry));
   }
+
+  async #absentDirectory(id: string): Promise<string | undefined> {
+    const entry = join(this.path, id);
+    return existsSync(entry) ? undefined : readlink(entry).catch(ignoring("ENOENT"));
+  }
+
+  async #requireNotAbsent(id: string): Promise<void> {
+    const directory = await this.#absentDirectory(id);
+    if (directory !== undefined)
+      throw new Error(
+        `${directory} is not there: mount its disk, or remove the link ${join(this.path, id)} if that is gone for good`,
+      );
+  }
+}
+
+/** No id has a dot. */
+function passing(entry: string): string {
+  return `${entry}.passing`;
 }
 
 async function flush(directory: string): Promise<void> {

@@ -163,6 +163,33 @@ test("removing a node names its volumes, and leaves those on other disks", async
   assert.ok(fs.existsSync(join(disk, "outside", "data")));
 });
 
+test("a volume whose disk is not mounted is not taken for removed", async (t) => {
+  const { store, top, directory } = await setUp(t);
+  const disk = join(top, "disk");
+  fs.mkdirSync(disk);
+  const outside = order("one", 1, { placement: { ...plain, enforcement: "none", directory: disk } });
+  await store.create(outside);
+  // What stays of a disk is its mount point.
+  fs.renameSync(disk, `${disk}.away`);
+  fs.mkdirSync(disk);
+  for (const work of [() => store.remove("one"), () => store.inspect("one"), () => store.create(outside)])
+    await assert.rejects(work, /disk\/one is not there: mount its disk, or remove the link .*storage\/one/);
+  assert.deepEqual(await volumeFates(top), [`${disk}/one stays on its disk, which is not mounted`]);
+  fs.renameSync(`${disk}.away`, disk);
+  await store.remove("one");
+  assert.deepEqual([fs.readdirSync(directory), fs.readdirSync(disk)], [[], []]);
+});
+
+test("a crash between a link and its directory leaves neither", async (t) => {
+  const { store, top, directory } = await setUp(t);
+  const disk = join(top, "disk");
+  fs.mkdirSync(join(disk, "made"), { recursive: true });
+  for (const id of ["made", "unmade"]) fs.symlinkSync(join(disk, id), join(directory, `${id}.passing`));
+  await store.create(order("made", 1, { placement: { ...plain, enforcement: "none", directory: disk } }));
+  for (const id of ["made", "unmade"]) await store.remove(id);
+  assert.deepEqual([fs.readdirSync(directory), fs.readdirSync(disk)], [[], []]);
+});
+
 test("logical volumes are made, copied, grown, and erased before their room is given back", async (t) => {
   const lvm = new BookLvm();
   const { store } = await setUp(t, { tools: lvm });

@@ -141,7 +141,7 @@ export class VolumeStore {
     });
   }
 
-  /** One that is not there is removed already. */
+  /** One that the node does not know is removed already. Rejects while its disk is missing. */
   remove(id: string): Promise<void> {
     return this.#turns.take(id, async () => {
       const volume = await this.#shelf.read(id);
@@ -182,6 +182,11 @@ export class VolumeStore {
   async list(): Promise<(Volume & VolumeFacts)[]> {
     const whole = (await this.#shelf.all()).filter(({ state }) => state === "ready");
     return whole.map((volume) => ({ ...volume, ...this.#facts(volume) }));
+  }
+
+  /** The directories of those that `list` lacks because their disks are missing. */
+  absent(): Promise<string[]> {
+    return this.#shelf.absent();
   }
 
   /** `reserve` writes the record. The source's turn is taken too: it neither goes nor grows meanwhile. */
@@ -259,9 +264,7 @@ export class VolumeStore {
   async #ready(id: string): Promise<Volume> {
     const volume = await this.#shelf.read(id);
     if (volume?.state === "ready") return volume;
-    throw new Error(
-      `${this.#shelf.path}/${id} is not there: its disk is not mounted, or the node's data has been removed`,
-    );
+    throw new Error(`${this.#shelf.path}/${id} is not there: the node's data has been removed`);
   }
 
   #facts(volume: Volume): VolumeFacts {
