@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { Cgroups } from "#agent/cgroups.ts";
-import { findShims, isAlive, killShims } from "#agent/containerd-processes.ts";
+import type { Containerd } from "#agent/containerd.ts";
+import { bundlesIn, findShims, isAlive, killShims } from "#agent/containerd-processes.ts";
 import { undoInterruptedStarts } from "#agent/cri/interrupted-starts.ts";
 import type { ContainerConfig } from "#agent/cri/messages.ts";
 import { RuntimeCache } from "#agent/cri/runtime-cache.ts";
@@ -18,12 +19,13 @@ import { until } from "#base/until.test-suite.ts";
 import { commandLineOf } from "#client/host-processes.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { missingContainers, quiet, startContainers } from "./containers.ts";
-import { must, run } from "./harness.ts";
+import { must, run, waitFor } from "./harness.ts";
 
 describe("interrupted starts", { skip: missingContainers }, () => {
   const undo = new AsyncDisposableStack();
   const cgroupParent = `/trivet-test-${process.pid}`;
   let dir: string;
+  let containerd: Containerd;
   let socket: string;
   let runtime: RuntimeClient;
   const ctr = (...words: string[]) => ["--address", socket, "--namespace", "k8s.io", ...words];
@@ -33,9 +35,8 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     undo.defer(() => new Cgroups(cgroupParent).removeAll());
     undo.defer(() => killShims(join(dir, "other.sock")));
     undo.defer(() => killShims(socket));
-    ({ socket } = undo.adopt(await startContainers(dir, "10.199.71.0/24"), (each) =>
-      each.close(),
-    ).containerd);
+    ({ containerd } = undo.adopt(await startContainers(dir, "10.199.71.0/24"), (each) => each.close()));
+    ({ socket } = containerd);
     runtime = undo.adopt(new RuntimeClient(socket), (each) => each.close());
   });
   after(() => undo.disposeAsync());
@@ -65,7 +66,7 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     return { config, id: await runtime.runSandbox(config) };
   }
 
-  test("a shim without a pod is ended; those of pods, of starting pods and of others stay", async () => {
+  test("a shim and a bundle without a pod go; those of pods, of starting pods and of others stay", async () => {
     await runSandbox("running");
     for (const id of ["starting", "given-up"])
       await must("ctr", ctr("containers", "create", demoImageName, id));
@@ -76,9 +77,30 @@ describe("interrupted starts", { skip: missingContainers }, () => {
       startShim(join(dir, "other.sock"), "k8s.io"),
     ];
     const stray = startShim(socket, "k8s.io", "given-up");
+    const bundles = bundlesIn(join(dir, "containerd"), "state");
+    const kept = [...readdirSync(bundles), "starting"].toSorted();
+    for (const id of ["starting", "given-up", ".half-removed"]) mkdirSync(join(bundles, id, "rootfs"), { recursive: true });
+    await must("mount", ["-t", "tmpfs", "tmpfs", join(bundles, "given-up/rootfs")]);
     await must("ctr", ctr("containers", "delete", "given-up"));
-    await until(() => !isAlive(stray), "the stray shim's end");
+    await until(() => !isAlive(stray) && !existsSync(join(bundles, "given-up")), "the strays' end");
+    assert.deepEqual(readdirSync(bundles), kept);
     assert.deepEqual(staying.map(isAlive), [true, true, true, true]);
+  });
+
+  test("a snapshot that a dead containerd has made for nobody is removed; those of pods and of others stay", async () => {
+    const snapshots = async (): Promise<string[]> =>
+      (await must("ctr", ctr("snapshots", "list"))).match(/^\w+(?= .* Active)/gm) ?? [];
+    const prepare = (key: string) => must("ctr", ctr("snapshots", "prepare", key));
+    const [stray, young] = [randomBytes(32).toString("hex"), randomBytes(32).toString("hex")];
+    await prepare("others");
+    const staying = [...(await snapshots()), young];
+    await prepare(stray);
+    const { pid } = containerd;
+    process.kill(pid, "SIGKILL");
+    await until(() => containerd.pid !== pid, "the next containerd");
+    await waitFor("its answer", () => prepare(young));
+    await waitFor("the stray snapshot's end", async () => !(await snapshots()).includes(stray));
+    assert.deepEqual((await snapshots()).toSorted(), staying.toSorted());
   });
 
   test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {

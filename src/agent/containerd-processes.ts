@@ -40,6 +40,11 @@ export function findShims(socket: string): number[] {
   return processesOf(socket);
 }
 
+/** Has a directory for each task: in the state its description and its root, in the other half what outlasts a reboot. */
+export function bundlesIn(dir: string, half: "state" | "root"): string {
+  return join(dir, half, "io.containerd.runtime.v2.task", "k8s.io");
+}
+
 export function isAlive(pid: number): boolean {
   return commandLineOf(pid).length > 0;
 }

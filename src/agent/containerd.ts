@@ -15,7 +15,7 @@ import { systemClock } from "#client/system-clock.ts";
 import type { ContainerdSettings } from "./containerd-config.ts";
 import { containerdSetup } from "./containerd-config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
-import { ShimSweeper } from "./containerd-shims.ts";
+import { Sweeper } from "./containerd-sweeper.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { visibleMountsBelow } from "#files/host-mounts.ts";
@@ -60,7 +60,7 @@ class Supervisor implements Containerd {
   #options: ContainerdOptions;
   #clock: Clock;
   readonly #runtime: RuntimeClient;
-  readonly #shims: ShimSweeper;
+  readonly #sweeper: Sweeper;
   #endEvents: (() => void) | undefined;
   #timer: Timer | undefined;
   #closed = false;
@@ -72,7 +72,8 @@ class Supervisor implements Containerd {
     this.#clock = options.clock ?? systemClock;
     this.socket = options.socket ?? join(options.dir, "containerd.sock");
     this.#runtime = new RuntimeClient(this.socket);
-    this.#shims = new ShimSweeper({
+    this.#sweeper = new Sweeper({
+      dir: options.dir,
       socket: this.socket,
       runtime: this.#runtime,
       clock: this.#clock,
@@ -84,6 +85,7 @@ class Supervisor implements Containerd {
     const { dir } = this.#options;
     await mkdir(dir, { recursive: true, mode: 0o711 });
     await mkdir(dirname(this.socket), { recursive: true });
+    this.#sweeper.noteBreak();
     const running = findDaemon(dir);
     if (running !== undefined && (await this.#isUpToDate()) && (await answers(this.socket))) {
       this.pid = running;
@@ -105,7 +107,7 @@ class Supervisor implements Containerd {
     this.#closed = true;
     this.#timer?.cancel();
     this.#endEvents?.();
-    this.#shims.close();
+    this.#sweeper.close();
     this.#runtime.close();
     return Promise.resolve();
   }
@@ -174,9 +176,9 @@ class Supervisor implements Containerd {
   /** As long as its events flow, containerd lives. */
   #watch(): void {
     if (this.#closed) return;
-    this.#shims.sweepSoon();
+    this.#sweeper.sweepSoon();
     this.#endEvents = this.#runtime.watchRemovals(
-      () => this.#shims.sweepSoon(),
+      () => this.#sweeper.sweepSoon(),
       () => this.#checkLater(),
     );
   }
@@ -188,6 +190,7 @@ class Supervisor implements Containerd {
   async #check(): Promise<void> {
     if (!isAlive(this.pid)) {
       this.#options.logger.warn("containerd has ended and is started again", { pid: this.pid });
+      this.#sweeper.noteBreak();
       try {
         await this.#launch();
         this.#failures = 0;

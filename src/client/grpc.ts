@@ -56,6 +56,17 @@ export function callService<T>(
   });
 }
 
+/** A call that is answered by a stream which ends. */
+export function callForAll<T>(
+  service: Service,
+  method: string,
+  request: unknown,
+  { limitMs, metadata }: Required<Pick<CallOptions, "limitMs" | "metadata">>,
+): Promise<T[]> {
+  const invoke = service[method] as unknown as (...words: unknown[]) => grpc.ClientReadableStream<T>;
+  return invoke.call(service, request, metadata, { deadline: Date.now() + limitMs }).toArray();
+}
+
 /** One call on a connection of its own, so that a plugin's restart leaves nothing behind. */
 export async function callOnce<T>(
   service: ServiceName,

@@ -3,8 +3,8 @@
  * within a limit, the rest by force.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
 import {
+  bundlesIn,
   deleteContainer,
   findDaemon,
   findShims,
@@ -66,7 +66,7 @@ async function stopInOrder(paths: NodePaths, hasGrace: boolean, report: Report):
 }
 
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
-  const bundles = join(paths.containerd, "state", "io.containerd.runtime.v2.task", "k8s.io");
+  const bundles = bundlesIn(paths.containerd, "state");
   const kills = (existsSync(bundles) ? readdirSync(bundles) : []).map((id) =>
     deleteContainer(id, killMs).catch((error: unknown) =>
       report(`container ${id} can't be ended: ${errorText(error)}`),

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
-import { callService, codeOf, errorText, openService } from "#client/grpc.ts";
+import { callForAll, callService, codeOf, errorText, openService } from "#client/grpc.ts";
 import type { Service } from "#client/grpc.ts";
 import { noAbilities } from "../plan/runtime-abilities.ts";
 import type { RuntimeAbilities } from "../plan/runtime-abilities.ts";
@@ -256,6 +256,22 @@ export class RuntimeClient {
     return (await orMissing(this.#askSnapshots("Mounts", { key })))?.mounts;
   }
 
+  /** Those that hold the files of a sandbox or container, each under its id. */
+  async containerSnapshots(): Promise<{ id: string; createdAtMs: number }[]> {
+    type Part = { info: { name: string; createdAt: { seconds: string; nanos: number } }[] };
+    const request = { snapshotter, filters: ['kind==active,name~="^[0-9a-f]{64}$"'] };
+    const parts = await callForAll<Part>(this.#snapshotService(), "List", request, {
+      limitMs: deadlineMs,
+      metadata: inCriNamespace(),
+    });
+    return parts
+      .flatMap(({ info }) => info)
+      .map(({ name, createdAt: { seconds, nanos } }) => ({
+        id: name,
+        createdAtMs: Number(seconds) * 1000 + nanos / 1e6,
+      }));
+  }
+
   async removeSnapshot(key: string): Promise<void> {
     await orMissing(this.#askSnapshots("Remove", { key }));
   }
@@ -323,11 +339,15 @@ export class RuntimeClient {
   }
 
   #askSnapshots(method: string, request: object): Promise<{ mounts: SnapshotMount[] }> {
+    return call(this.#snapshotService(), method, { snapshotter, ...request });
+  }
+
+  #snapshotService(): Service {
     this.#snapshots ??= this.#open(
       "containerd-snapshots.proto",
       "containerd.services.snapshots.v1.Snapshots",
     );
-    return call(this.#snapshots, method, { snapshotter, ...request });
+    return this.#snapshots;
   }
 
   #open(file: string, name: string): Service {

@@ -1,0 +1,128 @@
+/**
+ * Removes what containerd loses when it, or its caller, is killed while a sandbox or container is made or removed. It makes
+ * a snapshot, a record, a bundle and a shim in this order, and removes the record last. So a bundle or shim without a record is
+ * nobody's, however young; a snapshot is so once its maker has died, and containerd would keep it for a day or longer.
+ */
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock, Logger, Timer } from "#base/ports.ts";
+import { commandLineOf, sendSignal } from "#client/host-processes.ts";
+import { ignoring } from "#files/pinned.ts";
+import { removeTree } from "#files/remove-tree.ts";
+import { unmountBelow } from "#volumes/mounts.ts";
+import { bundlesIn, deleteContainer, findShims } from "./containerd-processes.ts";
+import { errorText } from "./cri/runtime-client.ts";
+import type { RuntimeClient } from "./cri/runtime-client.ts";
+
+export interface SweeperOptions {
+  /** Of containerd. */
+  dir: string;
+  socket: string;
+  runtime: RuntimeClient;
+  clock: Clock;
+  logger: Logger;
+}
+
+type IsLost = (id: string) => Promise<boolean>;
+
+/** A sweep reads all of /proc: one serves many removals. */
+const gatherMs = 5_000;
+
+export class Sweeper {
+  readonly #options: SweeperOptions;
+  #timer: Timer | undefined;
+  /** What was begun before this time will not be finished. Undefined once its snapshots are gone. */
+  #breakMs: number | undefined;
+  #closed = false;
+
+  constructor(options: SweeperOptions) {
+    this.#options = options;
+  }
+
+  /** containerd, or its caller, is about to begin anew. */
+  noteBreak(): void {
+    this.#breakMs = this.#options.clock.nowMs();
+  }
+
+  sweepSoon(): void {
+    const { clock, logger } = this.#options;
+    if (this.#closed) return;
+    this.#timer ??= clock.setTimer(gatherMs, () => {
+      this.#timer = undefined;
+      this.#sweep().catch((error: unknown) => {
+        logger.debug("containerd could not be tidied, will be tried again", { error: errorText(error) });
+        this.sweepSoon();
+      });
+    });
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+  }
+
+  async #sweep(): Promise<void> {
+    const { runtime } = this.#options;
+    const all = await Promise.all([runtime.listSandboxes(), runtime.listContainers()]);
+    const listed = new Set(all.flat().map(({ id }) => id));
+    const isLost: IsLost = async (id) => !listed.has(id) && !(await runtime.hasRecord(id));
+    await this.#endShims(isLost);
+    await this.#removeBundles(isLost);
+    await this.#removeSnapshots(isLost);
+  }
+
+  async #endShims(isLost: IsLost): Promise<void> {
+    const { socket, logger } = this.#options;
+    for (const pid of findShims(socket)) {
+      const id = sandboxOf(pid);
+      if (id === undefined || !(await isLost(id))) continue;
+      await this.#kill(id);
+      // It may have ended by itself meanwhile, and its pid be another's.
+      if (sandboxOf(pid) !== id) continue;
+      sendSignal(pid, "SIGKILL");
+      logger.info("a containerd shim without a pod was ended", { pid, id });
+    }
+  }
+
+  async #removeBundles(isLost: IsLost): Promise<void> {
+    for (const half of ["state", "root"] as const) {
+      const directory = bundlesIn(this.#options.dir, half);
+      for (const name of (await readdir(directory).catch(ignoring("ENOENT"))) ?? []) {
+        // containerd hides one before it removes it, and never looks at it again.
+        const isHidden = name.startsWith(".");
+        if (!isHidden && !(await isLost(name))) continue;
+        if (!isHidden && half === "state") await this.#kill(name);
+        await unmountBelow(join(directory, name));
+        await removeTree(join(directory, name));
+      }
+    }
+  }
+
+  async #removeSnapshots(isLost: IsLost): Promise<void> {
+    const { runtime, logger } = this.#options;
+    const breakMs = this.#breakMs;
+    if (breakMs === undefined) return;
+    for (const { id, createdAtMs } of await runtime.containerSnapshots()) {
+      if (createdAtMs >= breakMs || !(await isLost(id))) continue;
+      await runtime.removeSnapshot(id);
+      logger.info("a snapshot without a container was removed", { id });
+    }
+    if (this.#breakMs === breakMs) this.#breakMs = undefined;
+  }
+
+  async #kill(id: string): Promise<void> {
+    await deleteContainer(id).catch((error: unknown) => {
+      this.#options.logger.warn("a container without a record could not be deleted", {
+        id,
+        error: errorText(error),
+      });
+    });
+  }
+}
+
+/** Undefined for a shim of another namespace than CRI's. */
+function sandboxOf(pid: number): string | undefined {
+  const words = commandLineOf(pid);
+  const valueOf = (flag: string) => words.find((_, index) => words[index - 1] === flag);
+  return valueOf("-namespace") === "k8s.io" ? valueOf("-id") : undefined;
+}
