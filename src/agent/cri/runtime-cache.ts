@@ -51,6 +51,8 @@ export class RuntimeCache {
   #sandboxes = new Map<string, { state: string; ips: string[] }>();
   #containers = new Map<string, { state: string; view: ContainerView }>();
   #listeners = new Set<(uid: string) => void>();
+  #onReturn: (() => void) | undefined;
+  #wasAway = false;
   #timer: Timer | undefined;
   #relisting: Promise<void> | undefined;
   #looks: number[] = [];
@@ -84,6 +86,11 @@ export class RuntimeCache {
   /** Called with the uid of each pod whose sandboxes or containers changed. */
   onChange(listener: (uid: string) => void): void {
     this.#listeners.add(listener);
+  }
+
+  /** Called when the runtime answers again after it was gone. */
+  onReturn(listener: () => void): void {
+    this.#onReturn = listener;
   }
 
   view(uid: string): PodView {
@@ -134,6 +141,7 @@ export class RuntimeCache {
       },
       () => {
         this.#endEvents = undefined;
+        this.#wasAway = true;
         this.#schedule(relistWithoutEventsMs);
       },
     );
@@ -183,6 +191,9 @@ export class RuntimeCache {
     }
     for (const uid of this.#refreshedAt.keys()) if (!this.#pods.has(uid)) this.#refreshedAt.delete(uid);
     for (const uid of changed) for (const listener of this.#listeners) listener(uid);
+    if (!this.#wasAway) return;
+    this.#wasAway = false;
+    this.#onReturn?.();
   }
 
   async #assemble(

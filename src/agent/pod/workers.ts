@@ -20,6 +20,8 @@ export class PodWorkers {
 
   constructor(context: AgentContext) {
     this.#context = context;
+    // Those whose calls have failed meanwhile would pause for up to a minute.
+    context.cache.onReturn(() => this.pokeAll());
     context.cache.onChange((uid) => {
       const worker = this.get(uid);
       if (worker) worker.poke();
