@@ -1,6 +1,6 @@
 /** What takes minutes on a node, with a plugin that keeps a diary. `e2e/csi` has the rest. */
 import assert from "node:assert/strict";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, readdir, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -55,6 +55,20 @@ test("a pod that leaves during a call which then fails for good is let go", asyn
   assert.ok(!volume.isGone);
   assert.deepEqual(await round(), []);
   assert.ok(volume.isGone);
+});
+
+test("a full disk lets no pod have a volume, and every pod leave it", async (t) => {
+  const { volume, want, leave, round, layout } = await setUp(t);
+  for (const uid of ["a", "b"]) want(uid);
+  await round();
+  const [record] = await readdir(layout.records);
+  await symlink("/dev/full", join(layout.records, `${record}.new`));
+  want("c");
+  assert.deepEqual(await round(), ["failed"]);
+  leave("a");
+  volume.wishes.delete("c");
+  assert.deepEqual(await round(), ["unpublish a"]);
+  assert.deepEqual([...volume.leaving], []);
 });
 
 test("a pod with another label has the volume staged anew", async (t) => {

@@ -2,6 +2,7 @@
  * One volume on this node, and the pods that want it. `reconcile` takes it from what it is to what is wanted, one
  * operation at a time; whoever calls it sees to it that no two calls overlap, and comes again after a failure.
  */
+import { ignoring } from "#files/pinned.ts";
 import { readSecret } from "./context.ts";
 import type { VolumeContext } from "./context.ts";
 import { expandVolume } from "./expansion.ts";
@@ -28,6 +29,8 @@ export interface Surroundings extends VolumeContext {
 const claimLookMs = 30_000;
 const republishMs = 60_000;
 const attachmentLookMs = 5_000;
+/** A record that names too much does no harm, and taking volumes down is how room is made. */
+const whenFull = ignoring("ENOSPC");
 
 export class MountedVolume {
   readonly plugin: VolumePlugin;
@@ -193,7 +196,7 @@ export class MountedVolume {
   async #forget(uid: string): Promise<void> {
     this.#unanswered.delete(uid);
     delete this.record.users[uid];
-    await this.#save();
+    await this.#save().catch(whenFull);
   }
 
   async #unstage(): Promise<void> {
@@ -251,9 +254,10 @@ export class MountedVolume {
     end(false);
   }
 
-  /** In memory it counts only if it is on disk. */
+  /** What is begun counts only once it is on disk. */
   async #change(field: "isInUse" | "mayBeStaged", value: boolean): Promise<void> {
-    await this.#save({ ...this.record, [field]: value });
+    const saving = this.#save({ ...this.record, [field]: value });
+    await (value ? saving : saving.catch(whenFull));
     this.record[field] = value;
   }
 

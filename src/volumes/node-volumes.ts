@@ -178,7 +178,8 @@ export class NodeVolumes {
   async #work(key: string): Promise<void> {
     const volume = this.#volumes.get(key);
     try {
-      if (key === nodeKey) await Promise.all([this.#context.inUse.report(), this.#drivers.announce()]);
+      const { inUse } = this.#context;
+      if (key === nodeKey && inUse.node) await Promise.all([inUse.report(), this.#drivers.announce()]);
       const dueMs = (await volume?.reconcile()) ?? Infinity;
       if (volume?.isGone) this.#volumes.delete(key);
       else if (dueMs !== Infinity) this.#queue.addAfter(key, dueMs);
