@@ -4,7 +4,18 @@
  * That link has another name while its directory is made or removed, so one that leads nowhere means that a disk is missing.
  */
 import { existsSync } from "node:fs";
-import { mkdir, open, readFile, readdir, readlink, realpath, rename, rm, rmdir, symlink } from "node:fs/promises";
+import {
+  mkdir,
+  open,
+  readFile,
+  readdir,
+  readlink,
+  realpath,
+  rename,
+  rm,
+  rmdir,
+  symlink,
+} from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import { isVolumeId } from "../plan/calls.ts";

@@ -55,6 +55,9 @@ export const snapshotController: Controller = {
 /** On a snapshot that is this controller's to release, when neither its content nor its claim says so any more. */
 const ownAnnotation = `${driverName}/snapshot`;
 
+/** Long enough for another of its replicas to be elected. */
+const upstreamPatienceMs = 30_000;
+
 /** "namespace/name" is a snapshot, "name" a content. */
 function keysOf(
   resource: Resource,
@@ -106,6 +109,7 @@ function* take(view: View, given: VolumeSnapshot, nowMs: number): Plan {
     else if (isNamed && isBound) yield* refuse(`the volume of PVC ${claimName} is not one of ${driverName}`);
     else if (claim !== undefined && !isBound && localClassOf(view, claim) !== undefined)
       yield* refuse(`the PVC ${claimName} is not yet bound to a PV, will not attempt to take a snapshot`);
+    else if (isBound && volume?.spec.csi) yield* leaveToUpstream(given, volume.spec.csi.driver, nowMs);
     return;
   }
   if (snapshotClass?.driver !== driverName)
@@ -145,6 +149,16 @@ function* take(view: View, given: VolumeSnapshot, nowMs: number): Plan {
     "CreatingSnapshot",
     `Waiting for a snapshot ${keyOf(snapshot)} to be created by the CSI driver.`,
   );
+}
+
+/** Who finds the kinds defined takes it that their controller runs too. */
+function* leaveToUpstream(snapshot: VolumeSnapshot, driver: string, nowMs: number): Plan {
+  if (snapshot.status?.readyToUse !== undefined) return;
+  if (nowMs - Date.parse(snapshot.metadata.creationTimestamp ?? "") >= upstreamPatienceMs) {
+    const message = `Snapshots of driver ${driver} are taken by the snapshot-controller of kubernetes-csi/external-snapshotter, and none has answered: install it`;
+    yield* record(snapshot, "Warning", "NoSnapshotController", message);
+  }
+  yield* lookAgain(snapshot, nowMs);
 }
 
 function* classOf({ spec }: VolumeSnapshot): Plan<SnapshotClass | undefined> {

@@ -1,0 +1,32 @@
+/** What takes too long in `storage.test.ts`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
+import { World } from "#controllers/transcript.test-suite.ts";
+import { snapshots } from "./snapshot-api.ts";
+import { snapshotController } from "./snapshotter.ts";
+
+test("a snapshot of another driver's volume is left alone, and is told when nobody takes it", () => {
+  const world = new World();
+  const metadata = {
+    namespace: "shop",
+    name: "data",
+    creationTimestamp: new Date(world.nowMs).toISOString(),
+  };
+  const claim = world.put(persistentVolumeClaims, {
+    metadata: { ...metadata, uid: "claim" },
+    spec: { volumeName: "disk" },
+    status: { phase: "Bound" },
+  });
+  const csi = { driver: "disks.example.com", volumeHandle: "disk" };
+  world.put(persistentVolumes, { metadata: { name: "disk" }, spec: { csi, claimRef: claim.metadata } });
+  const snapshot = { metadata, spec: { source: { persistentVolumeClaimName: "data" } } };
+  world.put(snapshots, snapshot);
+  const deeds = () =>
+    world.runOnce(snapshotController, "shop/data").filter((line) => !/^(get|list|requeue)/.test(line));
+  assert.deepEqual(deeds(), []);
+  world.nowMs += 30_000;
+  assert.match(deeds().join("\n"), /^[^\n]*NoSnapshotController.*driver disks.example.com[^\n]*$/);
+  world.put(snapshots, { ...snapshot, status: { readyToUse: false } });
+  assert.deepEqual(deeds(), []);
+});
