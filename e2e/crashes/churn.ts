@@ -1,5 +1,6 @@
 /** Keeps pods coming and going, and notes whatever their statuses say that must not be. */
 import { setTimeout as delay } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { createInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { Client, Informer } from "#client/types.ts";
@@ -17,7 +18,7 @@ export class Churn {
   readonly pods: Informer<Pod>;
   /** How many pods there have been. */
   count = 0;
-  /** How often one of them has changed. */
+  /** How often the node has said something new of their containers. */
   changes = 0;
   readonly #api: Client;
   readonly #node: string;
@@ -34,8 +35,8 @@ export class Churn {
       clock: systemClock,
       logger: quiet,
     });
-    this.pods.onChange((pod) => {
-      this.changes++;
+    this.pods.onChange((pod, old) => {
+      if (!isDeepStrictEqual(pod?.status.containerStatuses, old?.status.containerStatuses)) this.changes++;
       const finding = pod && faultOf(pod);
       if (finding) this.findings.getOrInsert(pod.metadata.name ?? "", finding);
     });

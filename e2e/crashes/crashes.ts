@@ -3,20 +3,23 @@
  * healthy container has been restarted, each status is true, and once the pods are deleted nothing of them is left.
  */
 import assert from "node:assert/strict";
+import { randomInt } from "node:crypto";
 import { mkdirSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { createInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
-import { namespaces, persistentVolumes } from "#controllers/kubernetes.ts";
+import { namespaces, nodes, persistentVolumes, volumeAttachments } from "#controllers/kubernetes.ts";
+import type { Node } from "#controllers/kubernetes.ts";
 import { isPodFinished, isPodReady } from "#controllers/pod.ts";
 import { withApi } from "#lab/drill/cluster.ts";
 import { openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { findContainerd, findNodeProcess } from "#lab/node-process.ts";
-import { signal, waitForExit } from "#lab/processes.ts";
+import { isAlive, signal, waitForExit } from "#lab/processes.ts";
 import { quiet } from "../containers.ts";
+import { startAttacher } from "../csi/attacher.ts";
 import { waitFor } from "../harness.ts";
 import { Churn } from "./churn.ts";
 import { tracesOn, untruths } from "./traces.ts";
@@ -51,6 +54,7 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
   const driver = { name: csiDriver, kubeletDir: "/var/lib/kubelet", storeDir: "/var/lib/crashes/csi" };
   const program = join(import.meta.dirname, "../csi/driver.ts");
   await lab.spawn(node, "csi", [process.execPath, program, JSON.stringify(driver)], { once: true });
+  const attacher = startAttacher(api, csiDriver);
   const volumes = createInformer({
     client: api,
     resource: persistentVolumes,
@@ -63,7 +67,7 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
   try {
     await prepareWorkload(api, node);
     await churn.start(size);
-    for (const victim of victims) await crash(lab, node, victim, churn, size);
+    for (const victim of victims) await crash(lab, node, victim, churn);
     await churn.stop();
     await untilNone("pods that have not settled", async () =>
       churn.pods
@@ -85,33 +89,45 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
       ...(await api.list(namespaces, { fieldSelector: `metadata.name=${namespace}` })).items.map(
         () => "the namespace",
       ),
+      ...((await api.get<Node>(nodes, undefined, node)).status.volumesInUse ?? []),
+      ...(await api.list(volumeAttachments)).items.map(({ metadata }) => `attachment ${metadata.name}`),
     ]);
     const leftOver = await left.then(
       () => [],
       (error: Error) => [error.message],
     );
     const faults = [...churn.findings].map(([pod, finding]) => `${pod} ${finding}`);
-    assert.deepEqual([...faults, ...startedTwice(lab.pathOf(node, startsDirectory)), ...leftOver], []);
+    faults.push(...startedTwice(lab.pathOf(node, startsDirectory)), ...(await stopDriver(lab, node)));
+    assert.deepEqual([...faults, ...leftOver], []);
     return churn.count;
   } finally {
     await churn.stop();
     churn.pods.stop();
+    attacher.stop();
     volumes.stop();
   }
 }
 
-/** Every fifth kill comes while it starts. The others come once it has got some way, however slow the machine is. */
-async function crash(lab: Lab, node: string, victim: Victim, churn: Churn, size: number): Promise<void> {
-  const find = () => (victim === "agent" ? findNodeProcess : findContainerd)(lab.id, node);
-  await waitFor(`the ${victim}`, find);
-  const isEarly = Math.random() < 0.2;
-  const changes = churn.changes + (isEarly ? 0 : 1 + Math.random() * 2 * size);
+/** Every fourth kill comes while it starts. The others come once it has got some way, however slow the machine is. */
+async function crash(lab: Lab, node: string, victim: Victim, churn: Churn): Promise<void> {
+  const find = victim === "agent" ? findNodeProcess : findContainerd;
+  const found = await waitFor(`the ${victim}`, () => find(lab.id, node));
+  const isEarly = Math.random() < 1 / 4;
+  const changes = churn.changes + (isEarly ? 0 : randomInt(1, 4));
   await waitFor("pods get on", () => churn.changes >= changes);
-  await delay(Math.random() * (isEarly ? 1500 : 300));
-  const found = await waitFor(`the ${victim}`, find);
+  await delay(randomInt(isEarly ? 1500 : 300));
+  assert.ok(isAlive(found), `the ${victim} has ended by itself`);
   signal(found, "SIGKILL");
   await waitForExit(found, 60_000);
   if (victim === "agent") await lab.start(node);
+}
+
+/** What the node has done against the specification. A call that a dead agent has begun may overlap with the next one's. */
+async function stopDriver(lab: Lab, node: string): Promise<string[]> {
+  const { process: driver, logFile } = lab.host(node).services["csi"]!;
+  signal(driver!, "SIGTERM");
+  await waitForExit(driver!, 60_000);
+  return readFileSync(logFile, "utf8").match(/^violation: (?!.* is being worked on).*/gm) ?? [];
 }
 
 function startedTwice(directory: string): string[] {

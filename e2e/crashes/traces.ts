@@ -6,18 +6,30 @@ import type { Lab } from "#lab/lab.ts";
 const data = "/var/lib/trivet";
 const ctr = `ctr --address ${data}/containerd/c.sock --namespace k8s.io`;
 
+const cri = "io.containerd.grpc.v1.cri";
+const runtimeDirectories = [
+  `${data}/containerd/root/io.containerd.snapshotter.v1.overlayfs/snapshots`,
+  `${data}/containerd/*/${cri}/containers ${data}/containerd/*/${cri}/sandboxes`,
+  `${data}/containerd/*/io.containerd.runtime.v2.task/k8s.io`,
+  "/run/containerd/runc/k8s.io",
+];
+
 /** Each prints a line for each thing of its kind. */
 const listings = {
   "sandbox or container": `${ctr} containers list --quiet`,
+  snapshot: `${ctr} snapshots list | awk '$NF != "Committed" { print $1 }'`,
+  "file of the runtime": `find ${runtimeDirectories.join(" ")} -mindepth 1 -maxdepth 1`,
   shim: "grep -ls '^containerd-shim' /proc/[0-9]*/comm",
   mount: "awk '{ print $5 }' /proc/self/mountinfo",
   cgroup: "find /sys/fs/cgroup -type d -path '*/kubepods/*' -name 'pod*'",
   interface: "ip -brief link show type veth | cut -d@ -f1",
   address: `find ${data}/cni/data -type f -name '[0-9]*'`,
+  "note of CNI": "ls /var/lib/cni/results",
   // The machine's others are listed too, but their files are not this host's.
   "loop device": `losetup --noheadings --output BACK-INO,BACK-FILE | grep -F -f /var/lib/crashes/volumes`,
   "volume or quota": `ls ${data}/storage`,
   file: `find ${data}/agent/pods ${data}/agent/memory ${data}/agent/volumes ${data}/pod-logs /var/lib/kubelet/pods /var/log/pods /var/log/containers -mindepth 1 -maxdepth 1`,
+  "file of a driver": "find /var/lib/kubelet/plugins/kubernetes.io -type f -o -name globalmount",
 };
 
 /** "KIND: NAME" of all that pods bring. `volumes`: the names of those that there have been. */

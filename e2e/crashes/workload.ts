@@ -1,4 +1,5 @@
 /** Pods with volumes of each kind, and the objects that they need. Every container notes on its node that it has started. */
+import { randomUUID } from "node:crypto";
 import { demoImage } from "#cli/demo.ts";
 import type { Client } from "#client/types.ts";
 import {
@@ -33,9 +34,18 @@ function claimOf(storageClassName: string, volumeMode = "Filesystem"): object {
 const fields = [{ path: "name", fieldRef: { fieldPath: "metadata.name" } }];
 const blockVolume = claimOf("local", "Block");
 
-const staticVolumes = {
+/**
+ * Few pods have one of these at a time, so they are attached, staged and given up again and again. Their loop devices are
+ * told from the machine's others by these names.
+ */
+const disks = Array.from({ length: 3 }, () => `disk-${randomUUID()}`);
+
+const staticVolumes: Record<string, object> = {
   "crashes-static": { local: { path: staticDirectory } },
   "crashes-csi": { csi: { driver: csiDriver, volumeHandle: "shared" } },
+  ...Object.fromEntries(
+    disks.map((name) => [name, { csi: { driver: csiDriver, volumeHandle: name, fsType: "ext4" } }]),
+  ),
 };
 
 /** Each pod has two of them, in turn. */
@@ -51,6 +61,8 @@ const kinds: readonly object[] = [
   { persistentVolumeClaim: { claimName: "crashes-csi" } },
   { secret: { secretName: "settings" } },
   { downwardAPI: { items: fields } },
+  ...disks.map((claimName) => ({ persistentVolumeClaim: { claimName } })),
+  { projected: { sources: [{ secret: { name: "settings" } }, { downwardAPI: { items: fields } }] } },
 ];
 
 export async function prepareWorkload(api: Client, node: string): Promise<void> {
@@ -67,7 +79,7 @@ export async function prepareWorkload(api: Client, node: string): Promise<void> 
   });
   await api.create(csiDrivers, {
     metadata: { name: csiDriver },
-    spec: { attachRequired: false, volumeLifecycleModes: ["Persistent", "Ephemeral"] },
+    spec: { volumeLifecycleModes: ["Persistent", "Ephemeral"] },
   });
   const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
   const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } };
@@ -113,8 +125,12 @@ export function podOf(number: number, life: Life, node: string): Omit<Pod, "stat
       .map((each) => ({ name: each.name, devicePath: `/${each.name}` })),
     ...(life !== "once" && {
       readinessProbe: { httpGet: { path: "/healthz", port: 8080 }, periodSeconds: 2, timeoutSeconds: 10 },
-      livenessProbe: { exec: { command: ["true"] }, periodSeconds: 5, timeoutSeconds: 30 },
     }),
+    // Each costs as much as the start of a container.
+    ...(life === "steady" &&
+      number % 2 === 0 && {
+        livenessProbe: { exec: { command: ["true"] }, periodSeconds: 10, timeoutSeconds: 30 },
+      }),
   };
   return {
     metadata: { name, namespace },

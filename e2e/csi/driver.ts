@@ -46,6 +46,7 @@ export interface TestDriver {
 }
 
 export const imageBytes = 8 << 20;
+const aborted = 10;
 
 export async function startDriver(options: DriverOptions): Promise<TestDriver> {
   const {
@@ -58,8 +59,10 @@ export async function startDriver(options: DriverOptions): Promise<TestDriver> {
   const watched = Object.entries(operations(options, driver.violations)).map(([method, operate]) => {
     const serve = async (request: Request) => {
       driver.calls.push({ method, request });
-      if (busy.has(request.volumeId))
+      if (busy.has(request.volumeId)) {
         driver.violations.push(`${method} while ${request.volumeId} is being worked on`);
+        throw rpcError(aborted, "an operation is pending");
+      }
       busy.add(request.volumeId);
       try {
         return await (driver.faults.get(method) ?? operate)(request, () => operate(request));
@@ -121,7 +124,10 @@ function operations(
       }
       const loop =
         (await loopOf(request)) || (await must("losetup", ["--find", "--show", image(request)])).trim();
-      if (mount) await must("mount", ["-o", ["defaults", ...mount.mountFlags].join(), loop, path]);
+      if (!mount) return;
+      await must("mount", ["-o", ["defaults", ...mount.mountFlags].join(), loop, path]);
+      // So it goes with its last mount, however the test ends.
+      await must("losetup", ["--detach", loop]);
     },
     async NodePublishVolume(request) {
       const {
@@ -145,7 +151,7 @@ function operations(
       const { volumeId, stagingTargetPath } = request;
       if ((await readMountTable()).some(({ point }) => point.endsWith(`/${volumeId}/mount`)))
         violations.push(`${volumeId} is still published`);
-      await unmount(stagingTargetPath);
+      if ((await unmount(stagingTargetPath)) !== false) return;
       const loop = await loopOf(request);
       if (loop) await must("losetup", ["--detach", loop]);
     },
@@ -161,5 +167,8 @@ function operations(
 
 if (import.meta.main) {
   const driver = await startDriver(JSON.parse(process.argv[2] ?? "") as DriverOptions);
-  process.once("SIGTERM", () => void driver.close().then(() => process.exit(driver.violations.length)));
+  process.once("SIGTERM", () => {
+    for (const violation of driver.violations) console.log(`violation: ${violation}`);
+    void driver.close().then(() => process.exit(driver.violations.length));
+  });
 }

@@ -4,23 +4,14 @@ import type * as core from "kubernetes-types/core/v1.js";
 import { demoImageName } from "#agent/images/images.ts";
 import { nodes, pods, serviceAccounts } from "#agent/types.ts";
 import type { Node, Pod } from "#agent/types.ts";
-import { createInformer } from "#client/informer.ts";
-import { systemClock } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import {
-  claims,
-  csiDrivers,
-  csiNodes,
-  persistentVolumes,
-  unlessMissing,
-  volumeAttachments,
-} from "#volumes/objects.ts";
-import type { Claim, CsiNode, VolumeAttachment } from "#volumes/objects.ts";
-import { quiet } from "../containers.ts";
+import { claims, csiDrivers, csiNodes, persistentVolumes, unlessMissing } from "#volumes/objects.ts";
+import type { Claim, CsiNode } from "#volumes/objects.ts";
 import { must, waitFor } from "../harness.ts";
 import { nodeName } from "../pods/scratch-node.ts";
 import type { ScratchNode } from "../pods/scratch-node.ts";
+import { startAttacher } from "./attacher.ts";
 import { startDriver } from "./driver.ts";
 import type { DriverOptions, TestDriver } from "./driver.ts";
 
@@ -70,26 +61,9 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Answers each VolumeAttachment of the driver with this status. */
-  attach(status: object = { attached: true, attachmentMetadata: { lun: "7" } }): void {
-    const { client } = this;
-    const informer = createInformer<VolumeAttachment>({
-      client,
-      resource: volumeAttachments,
-      clock: systemClock,
-      logger: quiet,
-    });
-    this.stack.defer(() => informer.stop());
-    informer.onChange((object, old) => {
-      if (old || (object?.["spec"] as { attacher: string } | undefined)?.attacher !== this.name) return;
-      void client.patch(
-        volumeAttachments,
-        undefined,
-        object!.metadata.name!,
-        "merge",
-        { status },
-        { subresource: "status" },
-      );
-    });
+  attach(status?: object): void {
+    const attacher = startAttacher(this.client, this.name, status);
+    this.stack.defer(() => attacher.stop());
   }
 
   /** A PersistentVolume, by default the driver's, and a claim that is bound to it. Both are named NAMESPACE-`suffix`. */

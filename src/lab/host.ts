@@ -168,7 +168,8 @@ export async function powerOff(lab: LabState, host: HostState): Promise<void> {
 
 /** Loop devices are the machine's. Those of block volumes would outlast their host; the others go with their mounts. */
 async function detachImages(disk: string): Promise<void> {
-  for (const image of globSync("var/lib/*/storage/*/image", { cwd: disk })) {
+  // A host may have had a lab of its own.
+  for (const image of globSync("{,var/lib/*/hosts/*/}var/lib/*/storage/*/image", { cwd: disk })) {
     const words = ["--noheadings", "--output", "NAME,AUTOCLEAR", "--associated", join(disk, image)];
     const [, device] = /^(\S+) +0$/m.exec((await execute("losetup", words)).stdout) ?? [];
     if (device !== undefined) await execute("losetup", ["--detach", device]);

@@ -1,0 +1,35 @@
+/** Stands in for a driver's external-attacher. */
+import { createInformer } from "#client/informer.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import { unlessMissing, volumeAttachments } from "#volumes/objects.ts";
+import type { VolumeAttachment } from "#volumes/objects.ts";
+import { quiet } from "../containers.ts";
+
+/** Answers each VolumeAttachment of the driver with this status. */
+export function startAttacher(
+  client: Client,
+  driver: string,
+  status: object = { attached: true, attachmentMetadata: { lun: "7" } },
+): { stop(): void } {
+  const informer = createInformer<VolumeAttachment>({
+    client,
+    resource: volumeAttachments,
+    clock: systemClock,
+    logger: quiet,
+  });
+  informer.onChange((object, old) => {
+    if (old || (object?.["spec"] as { attacher: string } | undefined)?.attacher !== driver) return;
+    void client
+      .patch(
+        volumeAttachments,
+        undefined,
+        object!.metadata.name!,
+        "merge",
+        { status },
+        { subresource: "status" },
+      )
+      .catch(unlessMissing);
+  });
+  return informer;
+}
