@@ -1,5 +1,5 @@
 /**
- * One pod on this node, from its arrival to its end. One sync at a time; every change pokes the next. Stages only go forward:
+ * One pod on this node, from its arrival to its end. Every change pokes the next sync. Stages only go forward:
  * new (not admitted yet), running, terminating (asked to stop), ended (nothing runs any more), finished (nothing is left).
  * When the machine goes down a running pod may be halted instead: it is stopped, and runs again under the next agent.
  */
@@ -15,18 +15,18 @@ import { isTerminal } from "../plan/pod-phase.ts";
 import { preempted, preemptedCondition } from "../plan/preemption.ts";
 import { isRunning } from "../plan/runtime-view.ts";
 import { isStatic } from "../plan/static-pod.ts";
-import { deadlineExceeded, deadlineLeftMs, gracePeriodSeconds } from "../plan/termination.ts";
+import { deadlineExceeded, deadlineLeftMs } from "../plan/termination.ts";
 import type { Pod, PodStatus } from "../types.ts";
 import { unprepareClaims } from "./claims.ts";
 import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
+import { PodEnder } from "./ender.ts";
 import { PodReporter } from "./reporter.ts";
 import { PodResizer } from "./resizer.ts";
 import { PodRunner } from "./runner.ts";
-import { stopPod } from "./stopper.ts";
+import { SyncLoop } from "./sync-loop.ts";
 
 type Stage = "new" | "running" | "halted" | "terminating" | "ended" | "finished";
 
-const retryMs = 2_000;
 /** A deadline is a time of day: the clock may be set, and no timer lasts for months. */
 const deadlineLookMs = 60_000;
 
@@ -36,6 +36,8 @@ export class PodWorker {
   readonly #reporter: PodReporter;
   readonly #resizer: PodResizer;
   readonly #runner: PodRunner;
+  readonly #ender: PodEnder;
+  readonly #loop: SyncLoop;
   readonly #onFinished: () => void;
   readonly #abort = new AbortController();
   /** As the API has it, which may be with other resources than were granted. */
@@ -43,21 +45,12 @@ export class PodWorker {
   #stage: Stage = "new";
   /** The API no longer has the pod: nothing is to be reported or deleted there. */
   #removed = false;
-  #dirty = false;
-  #loop: Promise<void> | undefined;
-  #timer: Timer | undefined;
   #deadline: Timer | undefined;
-  #failures = 0;
-  /** Undefined until its containers are being stopped. */
-  #stopGraceSeconds: number | undefined;
-  /** The node can wait no longer for it. */
-  #graceSecondsMax = Infinity;
   /** Settles when the API has been told that the pod was not at fault, or could not be. */
   #disruption: Promise<void> | undefined;
   #halting: Promise<void> | undefined;
   /** Until a pod that arrived at this agent runs. */
   #sinceArrival: (() => number) | undefined;
-  #closed = false;
 
   /**
    * Starts and stops nothing until `update` or `remove` is called.
@@ -70,6 +63,16 @@ export class PodWorker {
     this.#resizer = new PodResizer(context, pod, () => this.update(this.#wanted));
     this.#reporter = new PodReporter(context, this.#resizer);
     this.#runner = new PodRunner(context, this.#reporter, this.#resizer, this.#abort.signal);
+    this.#ender = new PodEnder(context, this.#reporter);
+    this.#loop = new SyncLoop(
+      context.clock,
+      () => this.#sync(),
+      (error) =>
+        context.logger.warn("sync of a pod failed, will be tried again", {
+          pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
+          error: errorText(error),
+        }),
+    );
     this.#onFinished = onFinished;
     // What an earlier agent has admitted is not judged again: labels, taints and resources may have changed under it.
     if (pod.status?.startTime !== undefined || context.cache.view(this.uid).sandboxes.length > 0) {
@@ -139,16 +142,16 @@ export class PodWorker {
   /** Ends the pod, whether or not the API answers. Resolves once its room is free, or that has failed. */
   async evict({ failure, graceSeconds, isDisruption }: Omit<Eviction, "pod" | "signal">): Promise<void> {
     if (!this.isRunning) return;
-    this.#graceSecondsMax = graceSeconds;
+    this.#ender.limitTo(graceSeconds);
     if (isDisruption) this.#markDisrupted(failure);
     this.#fail("Warning", failure);
-    await this.#loop;
+    await this.#loop.whenIdle();
   }
 
   /** The machine goes down. With a failure the pod ends for good. Resolves when nothing of it runs. */
   async shutDown(graceSeconds: number, failure: Failure | undefined): Promise<void> {
     if (!["running", "terminating"].includes(this.#stage)) return;
-    this.#graceSecondsMax = Math.min(this.#graceSecondsMax, graceSeconds);
+    this.#ender.limitTo(graceSeconds);
     this.#reporter.withdraw();
     if (this.#stage === "running" && failure) {
       this.#markDisrupted(failure);
@@ -159,10 +162,10 @@ export class PodWorker {
       this.#deadline?.cancel();
       this.#abort.abort();
       // Not in the loop, which may be waiting for a volume.
-      this.#halting = this.#halt();
-    } else void this.#hurry();
+      this.#halting = this.#ender.halt();
+    } else void this.#ender.hurry();
     this.poke();
-    await Promise.all([this.#halting, this.#loop]);
+    await Promise.all([this.#halting, this.#loop.whenIdle()]);
   }
 
   /** Resolves when the API has the newest status, or the pod is gone. */
@@ -187,31 +190,25 @@ export class PodWorker {
 
   /** Something about the pod may have changed. */
   poke(): void {
-    this.#dirty = true;
-    if (this.#closed || this.#stage === "finished") return;
     if (this.#stage === "terminating" && this.#reporter.view.containers.some(isRunning))
       this.#reporter.report();
-    this.#loop ??= this.#run().finally(() => {
-      this.#loop = undefined;
-      if (this.#dirty) this.poke();
-    });
+    this.#loop.poke();
   }
 
   /** Leaves the pod's containers as they are. */
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#loop.close();
     this.#abort.abort();
-    this.#timer?.cancel();
     this.#deadline?.cancel();
     this.#reporter.close();
     // A grace period may be long. The next agent takes it up again.
-    if (this.#stage !== "terminating" && this.#stage !== "halted") await this.#loop;
+    if (this.#stage !== "terminating" && this.#stage !== "halted") await this.#loop.whenIdle();
   }
 
   #watchDeadline(): void {
     const { clock } = this.#context;
     this.#deadline?.cancel();
-    if (this.#stage !== "running" || this.#closed) return;
+    if (this.#stage !== "running" || this.#loop.isClosed) return;
     const leftMs = deadlineLeftMs(this.pod.spec, this.status, clock.nowMs());
     if (leftMs === undefined) return;
     if (leftMs <= 0) this.#fail("Normal", deadlineExceeded);
@@ -235,7 +232,7 @@ export class PodWorker {
   }
 
   #terminate(): void {
-    if (this.#stage === "terminating") void this.#hurry();
+    if (this.#stage === "terminating") void this.#ender.hurry();
     if (!["new", "running", "halted"].includes(this.#stage)) return;
     this.#stage = "terminating";
     this.#deadline?.cancel();
@@ -243,72 +240,36 @@ export class PodWorker {
     this.#abort.abort();
   }
 
-  #graceSeconds(overrideSeconds?: number): number {
-    return Math.min(gracePeriodSeconds(this.pod, overrideSeconds), Math.max(this.#graceSecondsMax, 1));
-  }
-
-  /** A shorter grace period may have come while containers are being stopped. */
-  async #hurry(): Promise<void> {
-    const seconds = this.#graceSeconds();
-    if (seconds >= (this.#stopGraceSeconds ?? 0)) return;
-    this.#stopGraceSeconds = seconds;
-    const live = this.#reporter.view.containers.filter(isRunning);
-    await Promise.allSettled(live.map((each) => this.#context.runtime.stopContainer(each.id, seconds)));
-  }
-
-  async #run(): Promise<void> {
-    while (this.#dirty && !this.#closed && this.#stage !== "finished") {
-      this.#dirty = false;
-      this.#timer?.cancel();
-      try {
-        await this.#sync();
-        this.#failures = 0;
-      } catch (error) {
-        if (this.#closed) return;
-        this.#failures++;
-        this.#context.logger.warn("sync of a pod failed, will be tried again", {
-          pod: `${this.pod.metadata.namespace}/${this.pod.metadata.name}`,
-          error: errorText(error),
-        });
-        this.#wake(Math.min(retryMs * 2 ** (this.#failures - 1), 60_000));
-      }
-    }
-  }
-
-  #wake(delayMs: number): void {
-    if (delayMs === 0) this.#dirty = true;
-    else if (delayMs !== Infinity && !this.#closed)
-      this.#timer = this.#context.clock.setTimer(delayMs, () => this.poke());
-  }
-
-  async #sync(): Promise<void> {
+  /** Resolves to the milliseconds until the next is due. */
+  async #sync(): Promise<number> {
     if (this.#halting) await Promise.allSettled([this.#halting]);
     const stage = this.#stage;
     const { clock, meter } = this.#context;
     const seconds = stopwatch(clock);
-    if (stage === "new") await this.#admit();
-    else if (stage === "halted") await this.#halt();
+    let nextMs = Infinity;
+    if (stage === "new") nextMs = await this.#admit();
+    else if (stage === "halted") await this.#ender.halt();
     else if (stage === "terminating") await this.#end();
     else if (stage === "ended") await this.#finish();
     else {
       const next = await this.#runner.sync();
       if (next === "over") this.#terminate();
-      else this.#wake(next);
+      else nextMs = next;
     }
-    if (this.#stage !== stage) this.#dirty = true;
     meter.podSynced(stage === "new" || stage === "running" ? "sync" : "kill", seconds());
     if (this.#sinceArrival !== undefined && this.status?.phase === "Running") {
       meter.podStarted(this.#sinceArrival());
       this.#sinceArrival = undefined;
     }
+    return this.#stage === stage ? nextMs : 0;
   }
 
-  async #admit(): Promise<void> {
+  /** Resolves to the milliseconds for which a pod that is still new has to wait. */
+  async #admit(): Promise<number> {
     this.#resizer.assume(this.#wanted);
     const { refusal, waitMs } = await this.#context.admission.admit(this.pod);
-    if (this.#stage !== "new") return;
-    if (waitMs !== undefined) this.#wake(waitMs);
-    else if (refusal) {
+    if (this.#stage !== "new" || waitMs !== undefined) return waitMs ?? 0;
+    if (refusal) {
       this.#stage = "ended";
       recordPodEvent(this.#context, this.pod, "Warning", refusal.reason, refusal.message);
       this.#reporter.refuse(refusal);
@@ -318,32 +279,20 @@ export class PodWorker {
       this.#reporter.report();
       this.#watchDeadline();
     }
-  }
-
-  async #halt(): Promise<void> {
-    const { cache } = this.#context;
-    const view = await cache.refresh(this.uid);
-    if (view.containers.some(isRunning) || view.sandboxes.some(({ ready }) => ready)) {
-      await stopPod(this.#context, this.pod, view, this.#graceSeconds());
-      await cache.refresh(this.uid);
-    }
-    this.#reporter.report();
+    return 0;
   }
 
   /** Stops everything. Afterwards nothing of the pod runs. */
   async #end(): Promise<void> {
-    const { admission, cache } = this.#context;
-    const view = await cache.refresh(this.uid);
-    this.#reporter.report();
-    const removedGrace = this.pod.metadata.deletionGracePeriodSeconds ?? (isStatic(this.pod) ? undefined : 1);
-    const ownGrace = this.#removed ? removedGrace : undefined;
-    this.#stopGraceSeconds = this.#graceSeconds(ownGrace);
-    await stopPod(this.#context, this.pod, view, this.#stopGraceSeconds);
-    await Promise.all([cache.refresh(this.uid), this.#disruption]);
+    await this.#ender.end(() => {
+      if (!this.#removed) return undefined;
+      return this.pod.metadata.deletionGracePeriodSeconds ?? (isStatic(this.pod) ? undefined : 1);
+    });
+    await this.#disruption;
     // Once the pod is over, its claims' devices go to others.
     await unprepareClaims(this.#context, this.pod);
     this.#stage = "ended";
-    admission.release(this.uid);
+    this.#context.admission.release(this.uid);
     this.#reporter.end();
   }
 
@@ -356,6 +305,7 @@ export class PodWorker {
     await this.#reporter.flush();
     if (!this.#removed) await deleteFromApi(this.#context, this.pod);
     this.#stage = "finished";
+    this.#loop.close();
     this.#onFinished();
   }
 }
