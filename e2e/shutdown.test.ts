@@ -1,12 +1,13 @@
-/** The leader of three nodes shuts down, with a pod whose shim hangs. */
+/** The leader of three nodes shuts down, with a pod whose shim hangs; and one of three boots alone. */
 import assert from "node:assert/strict";
-import { statSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { isAlive, runtimeProcesses } from "#agent/containerd-processes.ts";
 import type { Pod } from "#agent/types.ts";
-import { skipUnlessLong, waitFor } from "./harness.ts";
+import { openLab } from "#lab/lab.ts";
+import { launcher, skipUnlessLong, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
-import { idle, isReady, main, runs } from "./pods/story.ts";
+import { container, idle, isReady, main, runs } from "./pods/story.ts";
 
 test(
   "leadership moves before pods end, and a shim that hangs holds up no shutdown",
@@ -14,10 +15,7 @@ test(
   async (context) => {
     const lab = await TestLab.up(3);
     context.after(() => TestLab.down());
-    await waitFor("three voters", async () => {
-      const { members } = (await lab.status("n1")).highAvailability;
-      return members.filter(({ role }) => role === "voter").length === 3;
-    });
+    await threeVoters(lab);
     const nodeName = await lab.leader();
     lab.talkTo(lab.nodes.find(({ name }) => name !== nodeName)!.name);
     const statusOf = async (name: string) => (await lab.kubectl.json<Pod>(["get", "pod", name])).status ?? {};
@@ -59,3 +57,46 @@ test(
       await waitFor(`${name} again`, async () => runs("main", 1)(await statusOf(name)));
   },
 );
+
+test(
+  "a node that boots without a majority runs its static pods",
+  { skip: skipUnlessLong },
+  async (context) => {
+    const lab = await TestLab.up(3);
+    context.after(() => TestLab.down());
+    await threeVoters(lab);
+    const hosts = await openLab();
+    const put = (path: string, content: object) =>
+      writeFileSync(hosts.pathOf("n1", path), JSON.stringify(content));
+    const [settings, staticPodPath] = ["/var/lib/kubelet.json", "/var/lib/own.json"];
+    const ports = [{ containerPort: 8080, hostPort: 8088 }];
+    const spec = { containers: [container("main", "exec demo", { ports })] };
+    put(staticPodPath, { apiVersion: "v1", kind: "Pod", metadata: { name: "own" }, spec });
+    put(settings, {
+      apiVersion: "kubelet.config.k8s.io/v1beta1",
+      kind: "KubeletConfiguration",
+      staticPodPath,
+    });
+    await hosts.must("n1", [launcher, "up", "--kubelet-config", settings]);
+    const restarts = async () => {
+      const { status = {} } = await lab.kubectl.json<Pod>(["get", "pod", "own-n1"]);
+      return isReady(status) && status.containerStatuses?.[0]?.restartCount;
+    };
+    await waitFor("the mirror pod", async () => (await restarts()) === 0);
+
+    for (const { name } of lab.nodes) await hosts.kill(name, { power: true });
+    await hosts.start("n1");
+    const ask = ["timeout", "2", "busybox", "wget", "-qO-", `http://${lab.node("n1").address}:8088`];
+    assert.match(await waitFor("its page", () => hosts.must("n1", ask)), /own-n1/);
+    await hosts.start("n2");
+    await waitFor("the API knows of it", async () => (await restarts()) === 1);
+    assert.equal((await lab.exec("n1", "status", "--wait-ready")).code, 0);
+  },
+);
+
+function threeVoters(lab: TestLab): Promise<boolean> {
+  return waitFor("three voters", async () => {
+    const { members } = (await lab.status("n1")).highAvailability;
+    return members.filter(({ role }) => role === "voter").length === 3;
+  });
+}

@@ -6,7 +6,6 @@ import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { exposition } from "#base/exposition.ts";
 import { joinHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
-import { controlPlaneNodeUser } from "#base/node-users.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { dashboardAddon } from "#addons/dashboard.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
@@ -35,7 +34,6 @@ import { catchUpRoute } from "#undo/journal/route.ts";
 import { journalDirectory } from "#undo/journal/segments.ts";
 import { startAddons } from "./addons.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
-import { ApiDetour } from "./api-detour.ts";
 import type { ApiFiles } from "./api-files.ts";
 import { apiFiles } from "./api-files.ts";
 import { auditAuthorsRoute, nodeAudit } from "./audit.ts";
@@ -44,8 +42,8 @@ import { backupSecrets, encryptionRoute, encryptionWarnings, nodeEncryption } fr
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { clientOver, componentMetrics, pageOf } from "./metrics.ts";
-import { nodeTransport } from "./node-transport.ts";
 import { nodePortsOf } from "./own-ports.ts";
+import { startOwnComponents, startsWithoutApi } from "./own-components.ts";
 import { nodePaths } from "./paths.ts";
 import { nodeIngress } from "./ingress.ts";
 import { nodeRegistry } from "./registry.ts";
@@ -125,6 +123,12 @@ export async function startControlPlane(
       writeKubeconfig: (now) => writeKubeconfig(dataDir, apiUrl, now),
     };
     renewal.writeKubeconfig(pki);
+    const startComponents = () => {
+      const own = { identity, paths, present, replica, machines, handlerFor, logger };
+      return startOwnComponents({ ...own, masters, fencing: options.fencing }, running);
+    };
+    if (!options.apiOnly && (await startsWithoutApi(dataDir, identity, api.ready())))
+      renewal.components = await startComponents();
     await api.ready();
     if (!options.apiOnly) await settleNewCluster(as(masters), identity);
     const directory = journalDirectory(dataDir);
@@ -171,39 +175,11 @@ export async function startControlPlane(
     serving.addons = addons;
     serving.client = as(masters);
     running.push(addons);
-    let onFailure: (() => void) | undefined;
     if (!options.apiOnly) {
       running.push(
         await startControllers(identity, pki, replica, api, handlerFor(masters), { machines, logger }),
       );
-      const ca = pki.authorities.cluster.certificate;
-      const detour = new ApiDetour({
-        onStatus: (callback) => replica.onStatus(callback),
-        connect: (endpoints) => nodeTransport({ endpoints, machines, ca }, () => present.pki.agent),
-        machines,
-        logger,
-      });
-      running.push(detour);
-      const node = controlPlaneNodeUser(identity.name);
-      const { startNodeComponents } = await import("./node-components.ts");
-      const components = await startNodeComponents({
-        identity,
-        paths,
-        fencing: options.fencing,
-        agentTransport: detour.around(handlerFor(node)),
-        system: { transport: detour.around(handlerFor(masters)), program: "trivet" },
-        systemApi: handlerFor(masters),
-        agentCertificate: pki.agent,
-        authorityCertificate: ca,
-        labels: { "node-role.kubernetes.io/control-plane": "" },
-        isSeenByPeers: isOwn,
-        beforeShutdown: () => giveUpLead(replica, logger),
-        machines,
-        logger,
-      });
-      renewal.components = components;
-      onFailure = components.renewalFailed;
-      running.push(components);
+      renewal.components ??= await startComponents();
     }
     let renewing = Promise.resolve<string[]>([]);
     const renew = (nowMs: number, anew = false): Promise<string[]> => {
@@ -218,6 +194,7 @@ export async function startControlPlane(
       options.mesh?.rotate();
       return renew(systemClock.nowMs(), true);
     };
+    const onFailure = renewal.components?.renewalFailed;
     running.push(keepCertificates({ clock: systemClock, logger, renew, onFailure }));
     if (!options.apiOnly) {
       const renewBoth = () => renew(systemClock.nowMs()).then(() => renewal.writeKubeconfig(present.pki));
@@ -245,18 +222,6 @@ export async function startControlPlane(
     },
     close: () => closeAll(running),
   };
-}
-
-/** A sole voter hands over only when its replica stops. */
-async function giveUpLead(replica: ReplicaHandle, logger: Logger): Promise<void> {
-  try {
-    const { leaderId, memberId } = await replica.status();
-    if (leaderId !== memberId) return;
-    await replica.transferLeadership();
-    logger.info("another node leads from now on");
-  } catch (error) {
-    logger.info("this node goes on leading while its pods end", { reason: String(error) });
-  }
 }
 
 /** In the reverse order of their start: whatever uses a room ends before it. */
