@@ -3,8 +3,8 @@
  * runtime writes them; reading is `stream/logs.ts`'s, their place `log-directories.ts`'s. A log's path is
  * POD/CONTAINER/RESTARTS.log in the agent's `logDir`.
  */
-import { createWriteStream } from "node:fs";
-import { lstat, rename } from "node:fs/promises";
+import { createWriteStream, lstatSync } from "node:fs";
+import { rename } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
@@ -55,7 +55,8 @@ async function rotate(
   nowMs: number,
   limits: LogLimits,
 ): Promise<void> {
-  const found = await lstat(path).catch(ignoring("ENOENT"));
+  // Of each container every few seconds: the way through the thread pool would cost more than the look.
+  const found = lstatSync(path, { throwIfNoEntry: false });
   if (found && found.size < limits.maximumBytes) return;
   await using directory = await logDirectory(path, "make");
   // The runtime goes on writing to a file that was deleted or renamed until it is told.

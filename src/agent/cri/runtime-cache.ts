@@ -34,7 +34,9 @@ export interface RuntimePod extends PodView {
 }
 
 /** containerd's CRI learns of an exit after its event stream does: one look is not enough. */
-const looksAfterEventMs = [20, 80, 300, 1_000];
+const looksAfterEndMs = [20, 80, 300, 1_000];
+/** Who has started something looks at its pod itself, unless a hook or the next image holds it up. */
+const looksAfterStartMs = [500, 1_000];
 const relistWithEventsMs = 5_000;
 const relistWithoutEventsMs = 1_000;
 
@@ -135,8 +137,9 @@ export class RuntimeCache {
   #subscribe(): void {
     if (this.#closed) return;
     this.#endEvents = this.#runtime.watchTasks(
-      () => {
-        this.#looks = [...looksAfterEventMs];
+      (isStart) => {
+        if (isStart && this.#looks.length > 0) return;
+        this.#looks = [...(isStart ? looksAfterStartMs : looksAfterEndMs)];
         this.#schedule(this.#looks.shift()!);
       },
       () => {

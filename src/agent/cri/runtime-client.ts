@@ -10,6 +10,8 @@ import { noAbilities } from "../plan/runtime-abilities.ts";
 import type { RuntimeAbilities } from "../plan/runtime-abilities.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import { snapshotter } from "../containerd-config.ts";
+import { isEndOfExec } from "./task-events.ts";
+import type { Envelope } from "./task-events.ts";
 import type {
   ContainerConfig,
   ContainerStats,
@@ -290,11 +292,14 @@ export class RuntimeClient {
   }
 
   /**
-   * Calls back at each start, exit or out-of-memory of a task. `onEnd` once, when the stream breaks;
+   * Calls back at each start, exit or out-of-memory of a sandbox or container. `onEnd` once, when the stream breaks;
    * it isn't reopened. Returns the function that ends it.
    */
-  watchTasks(onEvent: () => void, onEnd: () => void): () => void {
-    return this.#watch("^/tasks/(exit|oom|start)", onEvent, onEnd);
+  watchTasks(onEvent: (isStart: boolean) => void, onEnd: () => void): () => void {
+    const onTask = (envelope: Envelope) => {
+      if (!isEndOfExec(envelope)) onEvent(envelope.topic === "/tasks/start");
+    };
+    return this.#watch("^/tasks/(exit|oom|start)", onTask, onEnd);
   }
 
   /** Likewise at each removal of a record. */
@@ -354,11 +359,11 @@ export class RuntimeClient {
     return openService({ file: join(import.meta.dirname, file), name }, this.#socketPath);
   }
 
-  #watch(topics: string, onEvent: () => void, onEnd: () => void): () => void {
+  #watch(topics: string, onEvent: (envelope: Envelope) => void, onEnd: () => void): () => void {
     const subscribe = this.#events["Subscribe"] as unknown as (
       request: unknown,
       metadata: grpc.Metadata,
-    ) => grpc.ClientReadableStream<{ topic: string }>;
+    ) => grpc.ClientReadableStream<Envelope>;
     const stream = subscribe.call(this.#events, { filters: [`topic~="${topics}"`] }, inCriNamespace());
     let ended = false;
     const end = () => {

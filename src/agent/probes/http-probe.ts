@@ -46,7 +46,10 @@ export function httpTarget(
 
 /** 200 to 399 is success. Never rejects. */
 export async function httpProbe(target: HttpTarget, timeoutMs: number): Promise<ProbeResult> {
-  const signal = AbortSignal.timeout(timeoutMs);
+  // AbortSignal.timeout would go off after every probe, and make an error for nobody.
+  const late = new AbortController();
+  const { signal } = late;
+  using _deadline = setTimeout(() => late.abort(), timeoutMs);
   try {
     const response = await httpGet(target, signal);
     const status = response.statusCode ?? 0;

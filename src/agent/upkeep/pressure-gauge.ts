@@ -22,6 +22,7 @@ export class PressureGauge {
   readonly #context: AgentContext;
   readonly #options: GaugeOptions;
   #strain = noStrain;
+  #lookedAtMs = -Infinity;
   #imageDisk: { directory: string; isItsOwn: boolean } | undefined;
 
   constructor(context: AgentContext, options: GaugeOptions) {
@@ -41,6 +42,11 @@ export class PressureGauge {
       ? settings.current.evictionPressureTransitionPeriod
       : 0;
     return pressuresOf(this.#strain, transitionMs, clock.monotonicMs());
+  }
+
+  /** Since the last look. */
+  get ageMs(): number {
+    return this.#context.clock.monotonicMs() - this.#lookedAtMs;
   }
 
   get hasImageDisk(): boolean {
@@ -63,6 +69,7 @@ export class PressureGauge {
     }
     // The mere warnings of a node that does not evict, or not know it yet, must not outlast that and turn pods away.
     this.#strain = { ...step(), ...(!this.#options.switches.evicts && { pressedAtMs: {} }) };
+    this.#lookedAtMs = clock.monotonicMs();
     return dueShortages(this.#strain, clock.monotonicMs());
   }
 

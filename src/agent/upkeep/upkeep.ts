@@ -77,9 +77,9 @@ export class Upkeep {
     return this.#switches.evicts ? this.#gauge.pressures : [];
   }
 
-  /** Those that the node's status tells, after a look. */
+  /** Those that the node's status tells. It takes a look of its own only where the rounds have not begun, or are held up. */
   async conditions(): Promise<Pressure[]> {
-    await this.#gauge.look();
+    if (this.#gauge.ageMs > 2 * this.#options.intervalMs) await this.#gauge.look();
     return this.#gauge.pressures;
   }
 
