@@ -2,7 +2,7 @@
 import { errorText } from "#client/grpc.ts";
 import type { PodObject } from "#kinds/core/pod-columns.ts";
 import { hasPodLevelResources, qosClassOf } from "#kinds/core/pod-requests.ts";
-import { isHugePages } from "#kinds/core/resource-list.ts";
+import { isHugePages } from "#kinds/core/resource-names.ts";
 import { quantityMilliValue } from "#kinds/quantity.ts";
 import { chooseCpus, cpuHints } from "./plan/cpus.ts";
 import { chooseDevices, deviceHints, isOn, narrowDevices } from "./plan/devices.ts";

@@ -5,7 +5,7 @@
 import { basename, join } from "node:path";
 import type { Timer } from "#base/ports.ts";
 import { errorText } from "#client/grpc.ts";
-import { isExtendedResource } from "#kinds/core/resource-list.ts";
+import { isExtendedResource } from "#kinds/core/resource-names.ts";
 import type { Plugin, PluginHandler } from "#plugins/handshake.ts";
 import type { HardwareContext } from "./context.ts";
 import { DevicePlugin } from "./device-plugin.ts";

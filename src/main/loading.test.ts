@@ -33,3 +33,13 @@ test("the command line, and so a node, starts without the package yaml", () => {
 test("status does without the catalogue of kinds", () => {
   assert.ok(!loadedBy(["#cli/status.ts"]).includes(import.meta.resolve("#kinds/all.ts")));
 });
+
+test("a worker starts without the API's rooms, the schemas, and the libraries that it seldom needs", () => {
+  const loaded = loadedBy([...commandLine, "./serve.ts", "./worker.ts"]);
+  const seldom = /\/src\/(admission|resources|store|kinds\/schema)\/|\/node_modules\/(yaml|ws|tar-stream)\//;
+  assert.ok(loaded.includes(import.meta.resolve("#agent/agent.ts")));
+  assert.deepEqual(
+    loaded.filter((url) => seldom.test(url)),
+    [],
+  );
+});

@@ -5,7 +5,7 @@ import { hugePageLimits } from "#hardware/huge-pages.ts";
 import type { HugePageLimit, HugePages } from "#hardware/huge-pages.ts";
 import { formatQuantities, podLimits } from "#kinds/core/pod-requests.ts";
 import type { Sized } from "#kinds/core/pod-requests.ts";
-import { isHugePages } from "#kinds/core/resource-list.ts";
+import { isHugePages } from "#kinds/core/resource-names.ts";
 import { compareQuantities, quantityValue } from "#kinds/quantity.ts";
 import { isStatic } from "../plan/static-pod.ts";
 import type { Pod } from "../types.ts";

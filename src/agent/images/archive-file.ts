@@ -5,7 +5,6 @@ import type { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
-import { extract } from "tar-stream";
 
 const gzipMagic = "1f8b";
 
@@ -18,7 +17,7 @@ export async function* readArchive(path: string): AsyncGenerator<Uint8Array> {
 
 /** The digests of the files in it. */
 export async function digestsInArchive(path: string): Promise<Set<string>> {
-  const entries = extract();
+  const entries = (await import("tar-stream")).extract();
   const [digests] = await Promise.all([
     Array.fromAsync(entries, (entry) => digestOf(entry as AsyncIterable<Uint8Array>)),
     pipeline(readArchive(path), entries),

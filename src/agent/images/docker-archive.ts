@@ -3,7 +3,6 @@
  * same input gives the same bytes, so that an image that is already there is known by its digest.
  */
 import { createHash } from "node:crypto";
-import { pack } from "tar-stream";
 import type { Architecture } from "./elf.ts";
 
 export interface LayerEntry {
@@ -53,7 +52,7 @@ export async function dockerArchive(image: ImageDescription): Promise<Buffer> {
 const epoch = new Date(0);
 
 export async function tar(entries: readonly LayerEntry[]): Promise<Buffer> {
-  const archive = pack();
+  const archive = (await import("tar-stream")).pack();
   for (const { path, type, mode, data, linkTarget } of entries) {
     const header = {
       name: path,

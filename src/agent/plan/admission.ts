@@ -7,7 +7,7 @@ import { collides, hostPorts } from "#kinds/core/host-ports.ts";
 import { podWantsNode, untoleratedTaint } from "#kinds/core/node-selector.ts";
 import { podRequests, qosClassOf } from "#kinds/core/pod-requests.ts";
 import type { QosClass } from "#kinds/core/pod-requests.ts";
-import { isExtendedResource } from "#kinds/core/resource-list.ts";
+import { isExtendedResource } from "#kinds/core/resource-names.ts";
 import { quantityMilliValue, quantityValue } from "#kinds/quantity.ts";
 import type { Quantity } from "#kinds/quantity.ts";
 import type { Node, Pod } from "../types.ts";

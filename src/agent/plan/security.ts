@@ -1,5 +1,5 @@
 /** The security settings of a sandbox and of a container, pod's and container's fields joined, in CRI's words. */
-import { appArmorPrefix } from "#kinds/core/pod-annotations.ts";
+import { appArmorPrefix } from "#kinds/core/pod-annotation-keys.ts";
 import type { ContainerSecurity, IdMapping, NamespaceOption, SecurityProfile } from "../cri/messages.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { ContainerConfigError } from "./environment.ts";

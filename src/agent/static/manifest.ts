@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { referredResource } from "#auth/pod-references.ts";
 import type { ConfigFile } from "#apiconfig/input-file.ts";
 import { isObject } from "#base/json.ts";
-import { mirrorKey } from "#kinds/core/pod-annotations.ts";
+import { mirrorKey } from "#kinds/core/pod-annotation-keys.ts";
 import { pod as podKind } from "#kinds/core/pod.ts";
 import { decode } from "#kinds/decode.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";

@@ -19,7 +19,6 @@ import { AgentAuthorizer } from "./authorizer.ts";
 import { route } from "./pod-requests.ts";
 import { handle, requireDebugging } from "./routes.ts";
 import type { Sources } from "./routes.ts";
-import { openSession } from "./sessions.ts";
 
 export interface ServingOptions extends Pick<Sources, "pages" | "ownLog" | "calls"> {
   port: number;
@@ -92,8 +91,9 @@ export async function startAgentServer(
     socket.on("error", () => socket.destroy());
     const { guest } = options;
     if (guest && request.headers.upgrade === guest.protocol) return guest.accept(socket as TLSSocket);
-    const upgraded = admit(request).then(() => {
+    const upgraded = admit(request).then(async () => {
       requireDebugging(context);
+      const { openSession } = await import("./sessions.ts");
       const url = new URL(request.url ?? "/", "https://agent");
       return openSession(context, route(node, url), { request, socket, head });
     });

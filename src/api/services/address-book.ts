@@ -11,12 +11,8 @@ import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { type IpFamily, blocksIn } from "#kinds/ip-families.ts";
 import { type Cidr, formatIp, hostBitsOf, parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 import { type IpAddress, ipAddress, ipAddressOf, isAllocated } from "#kinds/networking/ip-address.ts";
-import {
-  type ServiceCidr,
-  blocksOf,
-  defaultServiceCidrName,
-  isHostOf,
-} from "#kinds/networking/service-cidr.ts";
+import { type ServiceCidr, defaultServiceCidrName, isHostOf } from "#kinds/networking/service-cidr.ts";
+import { blocksOf } from "#kinds/networking/service-blocks.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import { zeroOf } from "#kinds/go/zero-values.ts";

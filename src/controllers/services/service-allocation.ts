@@ -10,7 +10,7 @@ import { serviceCidrs, services } from "../kubernetes.ts";
 import { held } from "./held.ts";
 import { blocksIn } from "#kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
-import { blocksOf } from "#kinds/networking/service-cidr.ts";
+import { blocksOf } from "#kinds/networking/service-blocks.ts";
 
 export interface ServiceRanges {
   /** The default range of cluster addresses. */

@@ -9,7 +9,8 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { ipAddresses, serviceCidrs } from "../kubernetes.ts";
 import { type Ip, parseIp } from "#kinds/ip.ts";
 import { type IpAddress, isAllocated } from "#kinds/networking/ip-address.ts";
-import { type ServiceCidr, blocksOf, isHostOf } from "#kinds/networking/service-cidr.ts";
+import { type ServiceCidr, isHostOf } from "#kinds/networking/service-cidr.ts";
+import { blocksOf } from "#kinds/networking/service-blocks.ts";
 
 const finalizer = "networking.k8s.io/service-cidr-finalizer";
 const ready = { type: "Ready", status: "True", reason: "", message: "Kubernetes Service CIDR is ready" };

@@ -3,7 +3,8 @@ import type { LimitRangeItem } from "kubernetes-types/core/v1.d.ts";
 import { type FieldError, duplicate, forbidden, invalid, required } from "../field-error.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { compareQuantities, parseQuantity } from "../quantity.ts";
-import { containerResourceNameErrors, isOvercommitAllowed, resourceNameErrors } from "./resource-list.ts";
+import { containerResourceNameErrors, resourceNameErrors } from "./resource-list.ts";
+import { isOvercommitAllowed } from "./resource-names.ts";
 
 type Amounts = Readonly<Record<string, string>>;
 const standardTypes = ["Pod", "Container", "PersistentVolumeClaim"];

@@ -4,14 +4,11 @@ import { type FieldError, forbidden, invalid } from "../field-error.ts";
 import { sortedEntries } from "../metadata.ts";
 import type { ObjectMeta } from "../object.ts";
 import { localPathErrors } from "../paths.ts";
+import { appArmorPrefix, mirrorKey, seccompPodKey, seccompPrefix } from "./pod-annotation-keys.ts";
 import { appArmorOf } from "./security-context.ts";
 import { deepEqual } from "../equality.ts";
 
-export const mirrorKey = "kubernetes.io/config.mirror";
 const costKey = "controller.kubernetes.io/pod-deletion-cost";
-export const appArmorPrefix = "container.apparmor.security.beta.kubernetes.io/";
-export const seccompPodKey = "seccomp.security.alpha.kubernetes.io/pod";
-export const seccompPrefix = "container.seccomp.security.alpha.kubernetes.io/";
 const localhost = "localhost/";
 
 type Annotations = Readonly<Record<string, string>> | undefined;

@@ -4,7 +4,7 @@ import { deepEqual } from "../equality.ts";
 import { type FieldError, forbidden, invalid } from "../field-error.ts";
 import type { Subresource } from "../kind.ts";
 import { objectVerbs } from "../strategy.ts";
-import { mirrorKey } from "./pod-annotations.ts";
+import { mirrorKey } from "./pod-annotation-keys.ts";
 import type { PodObject } from "./pod-columns.ts";
 import { qosClassOf } from "./pod-requests.ts";
 import { changeSpecOnly } from "./pod-update.ts";

@@ -6,7 +6,8 @@ import { sortedEntries } from "../metadata.ts";
 import { compareQuantities, formatQuantity } from "../quantity.ts";
 import { claimNamesOf } from "./pod-claims.ts";
 import { containerTotals, formatQuantities, isPodLevelResource } from "./pod-requests.ts";
-import { isHugePages, resourceNameErrors, validateResourceRequirements } from "./resource-list.ts";
+import { resourceNameErrors, validateResourceRequirements } from "./resource-list.ts";
+import { isHugePages } from "./resource-names.ts";
 
 /** Of pods, not of templates. Where there are limits, a missing request is the containers' sum, or else the limit. */
 export function defaultPodResources(spec: PodSpec): void {

@@ -19,7 +19,8 @@ import {
 } from "../deprecations.ts";
 import { dnsLabelErrors, labelValueErrors } from "../names.ts";
 import { ipWarnings } from "../strict-ip.ts";
-import { appArmorPrefix, containersOf, seccompPodKey, seccompPrefix } from "./pod-annotations.ts";
+import { containersOf } from "./pod-annotations.ts";
+import { appArmorPrefix, seccompPodKey, seccompPrefix } from "./pod-annotation-keys.ts";
 import { appArmorOf } from "./security-context.ts";
 import { portNameWarnings, portWarnings } from "./port-warnings.ts";
 

@@ -11,6 +11,7 @@ import {
   tryParseQuantity,
 } from "../quantity.ts";
 import { claimUseErrors } from "./pod-claims.ts";
+import { isExtendedResource, isHugePages, isNative, isOvercommitAllowed } from "./resource-names.ts";
 
 export type ResourceList = Readonly<Record<string, string>>;
 
@@ -47,29 +48,6 @@ const integerResources = [
   "services.nodeports",
   "services.loadbalancers",
 ];
-
-export function isHugePages(name: string): boolean {
-  return name.startsWith("hugepages-");
-}
-
-/** A name with a domain of its own ("example.com/gpu"), not kubernetes.io's. */
-export function isExtendedResource(name: string): boolean {
-  return (
-    name.includes("/") &&
-    !isNative(name) &&
-    !name.startsWith("requests.") &&
-    qualifiedNameErrors(`requests.${name}`).length === 0
-  );
-}
-
-function isNative(name: string): boolean {
-  return !name.includes("/") || name.includes("kubernetes.io/");
-}
-
-/** Resources of which requests may not exceed what is there: extended ones and huge pages. */
-export function isOvercommitAllowed(name: string): boolean {
-  return isNative(name) && !isHugePages(name);
-}
 
 /** Name of a resource in quotas, capacities and the like. */
 export function resourceNameErrors(name: string, path: string): FieldError[] {

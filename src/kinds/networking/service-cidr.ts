@@ -43,10 +43,6 @@ export const serviceCidr = defineKind<ServiceCidr>({
   ],
 });
 
-export function blocksOf({ spec }: ServiceCidr): Cidr[] {
-  return (spec.cidrs ?? []).flatMap((each) => parseCidr(each) ?? []);
-}
-
 /** A Service may have it: it is neither the block's first address nor, in IPv4, its last. */
 export function isHostOf(block: Cidr, ip: Ip): boolean {
   const steps = ip.family === 4 ? [-1n, 1n] : [-1n, 0n];

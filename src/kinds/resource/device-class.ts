@@ -1,6 +1,6 @@
 /** DeviceClass (resource.k8s.io/v1). */
 import { ageColumn, nameColumn } from "../columns.ts";
-import { isExtendedResource } from "../core/resource-list.ts";
+import { isExtendedResource } from "../core/resource-names.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid } from "../field-error.ts";
 import { defineKind } from "../kind.ts";

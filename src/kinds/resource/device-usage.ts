@@ -2,7 +2,7 @@
 import type { Pod } from "kubernetes-types/core/v1.d.ts";
 import { podRequests } from "../core/pod-requests.ts";
 import type { Quantities } from "../core/pod-requests.ts";
-import { isExtendedResource } from "../core/resource-list.ts";
+import { isExtendedResource } from "../core/resource-names.ts";
 import type { KubeObject } from "../object.ts";
 import { parseQuantity, quantityValue } from "../quantity.ts";
 import { claimDevicesMax, wishesOf } from "./claim-spec.ts";
