@@ -1,6 +1,7 @@
 /**
- * The node agent beside upstream's kubelet, one after the other on the same host of a lab, with the same containerd, network
- * and control plane. Trivet's side is a whole worker, with its Service proxy and DNS. Five minutes; `--quick` has a tenth of the pods.
+ * The node agent beside upstream's kubelet, on two hosts of one lab that have the same containerd, network and control plane.
+ * Trivet's side is a whole worker, with its Service proxy and DNS; beside the kubelet runs kube-proxy. They rest at the same
+ * time, and start pods in turns. Five minutes; `--quick` has a tenth of the pods.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -10,81 +11,111 @@ import { findContainerd, findNodeProcess } from "#lab/node-process.ts";
 import { launcher, must } from "../e2e/harness.ts";
 import { TestLab } from "../e2e/lab.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
-import { replaceByKubelet } from "./agent/kubelet.ts";
+import { replaceByUpstream } from "./agent/kubelet.ts";
 import { Pods } from "./agent/pods.ts";
-import { processorMsOf, residentMb } from "./datastore/process-time.ts";
+import { note } from "./datastore/options.ts";
+import { memoryOf } from "./datastore/process-memory.ts";
+import { processorMsOf, scheduledMsOf } from "./datastore/process-time.ts";
 import { median, printTable } from "./table.ts";
 
 const { values } = parseArgs({ options: { quick: { type: "boolean" } }, strict: false });
-const node = "n2";
 const [single, some, burst] = values["quick"] ? [2, 5, 10] : [10, 50, 100];
-/** The window has two rounds of probes, and of the kubelet's housekeeping. */
-const [settleMs, windowMs] = values["quick"] ? [1000, 3000] : [5000, 20_000];
+/** The window has three rounds of probes. */
+const [settleMs, windowMs] = values["quick"] ? [1000, 3000] : [10_000, 30_000];
 
-/** What was measured, and its value. */
-type Figures = [string, string][];
-
-async function measure(
-  pods: Pods,
-  pids: { agent: number; containerd: number },
-  isLast: boolean,
-): Promise<Figures> {
-  const figures: Figures = [];
-  async function atRest(): Promise<void> {
-    await delay(settleMs);
-    const before = [pids.agent, pids.containerd].map((pid) => processorMsOf(pid));
-    await delay(windowMs);
-    const [own, runtime] = [pids.agent, pids.containerd].map((pid, at) =>
-      ((100 * (processorMsOf(pid) - before[at]!)) / windowMs).toFixed(1),
-    );
-    figures.push([`${pods.count} pods: resident memory`, `${residentMb(pids.agent).toFixed(0)} MB`]);
-    figures.push([
-      `${pods.count} pods: processor time, of a core (and containerd's)`,
-      `${own} % (${runtime} %)`,
-    ]);
-  }
-  await atRest();
-  const alone = [];
-  for (let made = 0; made < single; made++) alone.push(await pods.add(1));
-  figures.push([
-    `bound to started, median of ${single}`,
-    `${median(alone.map((each) => each.startedMs)).toFixed(0)} ms`,
-  ]);
-  figures.push([
-    "bound to Running in the API",
-    `${median(alone.map((each) => each.reportedMs)).toFixed(0)} ms`,
-  ]);
-  await pods.add(some - single);
-  await atRest();
-  await pods.keep(single);
-  const usedMs = processorMsOf(pids.agent);
-  const { startedMs, reportedMs } = await pods.add(burst);
-  const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
-  figures.push([
-    `${burst} pods at once: all started (all Running in the API)`,
-    `${seconds(startedMs)} (${seconds(reportedMs)})`,
-  ]);
-  figures.push([`${burst} pods at once: processor time`, seconds(processorMsOf(pids.agent) - usedMs)]);
-  await atRest();
-  if (!isLast) await pods.keep(0);
-  return figures;
+interface Side {
+  name: string;
+  pods: Pods;
+  agent: number;
+  containerd: number;
+  proxy?: number;
 }
 
-await TestLab.up(1, 1);
+const resting: string[][] = [];
+const starting: string[][] = [];
+
+async function rest(sides: readonly Side[]): Promise<void> {
+  await delay(settleMs);
+  const pids = sides.flatMap(({ agent, containerd, proxy }) => [
+    agent,
+    containerd,
+    ...(proxy ? [proxy] : []),
+  ]);
+  const before = new Map(pids.map((pid) => [pid, scheduledMsOf(pid)]));
+  await delay(windowMs);
+  const share = (...some: number[]) =>
+    `${((100 * sum(some.map((pid) => scheduledMsOf(pid) - before.get(pid)!))) / windowMs).toFixed(2)} %`;
+  for (const { name, pods, agent, containerd, proxy } of sides) {
+    const row = (who: string, ...some: number[]) => {
+      const memory = some.map(memoryOf);
+      const mb = (key: keyof (typeof memory)[0]) => `${sum(memory.map((each) => each[key])).toFixed(0)} MB`;
+      record(resting, [
+        `${pods.count}`,
+        who,
+        mb("residentMb"),
+        mb("privateMb"),
+        share(...some),
+        share(containerd),
+      ]);
+    };
+    row(name, agent);
+    if (proxy) row("with kube-proxy", agent, proxy);
+  }
+}
+
+async function start({ name, pods, agent }: Side): Promise<void> {
+  const alone = [];
+  for (let made = 0; made < single; made++) alone.push(await pods.add(1));
+  const beforeMs = processorMsOf(agent);
+  const all = await pods.add(burst);
+  const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+  record(starting, [
+    name,
+    `${median(alone.map((each) => each.startedMs)).toFixed(0)} ms`,
+    `${median(alone.map((each) => each.reportedMs)).toFixed(0)} ms`,
+    ...[all.startedMs, all.reportedMs, processorMsOf(agent) - beforeMs].map(seconds),
+  ]);
+}
+
+function record(rows: string[][], row: string[]): void {
+  rows.push(row);
+  note(row.join(", "));
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((one, other) => one + other, 0);
+}
+
+await TestLab.up(1, hasUpstream ? 2 : 1);
 try {
   const lab = await openLab();
   await withApi(lab, async (api) => {
-    using pods = new Pods(lab, api, node);
-    const containerd = findContainerd(lab.id, node)!.pid;
-    const own = await measure(pods, { agent: findNodeProcess(lab.id, node)!.pid, containerd }, !hasUpstream);
-    const kubelet = hasUpstream ? await replaceByKubelet(lab, api, node) : undefined;
-    const theirs = kubelet && (await measure(pods, { agent: kubelet.pid, containerd }, true));
-    printTable(
-      "The node agent, with a readiness probe over HTTP every 10 s for each pod",
-      ["what", "Trivet (agent, proxy and DNS)", `kubelet ${kubelet?.version ?? "(not installed)"}`],
-      own.map(([what, value], at) => [what, value, theirs?.[at]?.[1] ?? ""]),
-    );
+    using stack = new DisposableStack();
+    const on = (node: string) => ({
+      pods: stack.use(new Pods(lab, api, node)),
+      containerd: findContainerd(lab.id, node)!.pid,
+    });
+    const sides: Side[] = [
+      { name: "Trivet's worker", agent: findNodeProcess(lab.id, "n2")!.pid, ...on("n2") },
+    ];
+    if (hasUpstream) sides.push({ ...(await replaceByUpstream(lab, api, "n3")), ...on("n3") });
+    await rest(sides);
+    // Who comes second has the other's pods beside it.
+    for (const side of sides.toReversed()) await start(side);
+    await rest(sides);
+    await Promise.all(sides.map(({ pods }) => pods.keep(some)));
+    await rest(sides);
   });
+  printTable(
+    "At rest, with a readiness probe over HTTP every 10 s for each pod",
+    ["pods", "who", "resident", "of it private", "CPU time, of a core", "that of its containerd"],
+    resting.toSorted(([one], [other]) => Number(one) - Number(other)),
+  );
+  printTable(
+    `From bound, with the image present: the median of ${single} single pods, and ${burst} at once`,
+    ["who", "one started", "Running in the API", "all started", "Running in the API", "CPU time for all"],
+    starting.toReversed(),
+  );
 } finally {
   await must(launcher, ["lab", "down"]);
 }

@@ -1,4 +1,4 @@
-/** Upstream's kubelet in the place of a lab worker's own agent: it takes over the Node, the containerd and the pods' network. */
+/** Upstream's kubelet and kube-proxy in the place of a lab's worker: they take over the Node, the containerd and the pods' network. */
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Client } from "#client/types.ts";
@@ -34,11 +34,11 @@ const configuration = {
   clusterDNS: ["10.96.0.10"],
 };
 
-export async function replaceByKubelet(
+export async function replaceByUpstream(
   lab: Lab,
   api: Client,
   node: string,
-): Promise<{ pid: number; version: string }> {
+): Promise<{ name: string; agent: number; proxy: number }> {
   await lab.stop(node);
   const place = lab.pathOf(node, directory);
   mkdirSync(place);
@@ -48,15 +48,22 @@ export async function replaceByKubelet(
   await lab.must(node, ["sh", "-ec", hide, "sh", ...tunables]);
   const program = upstreamPrograms.path("kubelet");
   const version = (await lab.must(node, [program, "--version"])).trim().replace("Kubernetes ", "");
-  const flags = [
-    `--config=${directory}/config.json`,
-    `--kubeconfig=${directory}/kubeconfig`,
-    `--root-dir=${directory}/root`,
-  ];
-  await lab.spawn(node, "kubelet", [program, ...flags, `--hostname-override=${node}`], { once: true });
+  const [kubeconfig, name] = [`--kubeconfig=${directory}/kubeconfig`, `--hostname-override=${node}`];
+  const flags = [`--config=${directory}/config.json`, `--root-dir=${directory}/root`, kubeconfig, name];
+  await lab.spawn(node, "kubelet", [program, ...flags], { once: true });
+  // With a number for conntrack it would raise the whole machine's limit.
+  const proxyFlags = [kubeconfig, name, "--proxy-mode=nftables", "--conntrack-max-per-core=0"];
+  await lab.spawn(node, "kube-proxy", [upstreamPrograms.path("kube-proxy"), ...proxyFlags], { once: true });
+  await waitFor("kube-proxy has its rules", () =>
+    lab.must(node, ["nft", "list", "table", "ip", "kube-proxy"]),
+  );
   await waitFor("the kubelet is ready", async () => {
     const found = await api.get<Node>(nodes, undefined, node);
     return found.status.nodeInfo?.kubeletVersion === version && isNodeReady(found);
   });
-  return { pid: findProcess(lab.id, node, /^\S*kubelet --config/)!.pid, version };
+  return {
+    name: `kubelet ${version}`,
+    agent: findProcess(lab.id, node, /^\S*kubelet --config/)!.pid,
+    proxy: findProcess(lab.id, node, /^\S*kube-proxy --/)!.pid,
+  };
 }

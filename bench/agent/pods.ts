@@ -29,6 +29,7 @@ export class Pods implements Disposable {
       client: api,
       resource: pods,
       namespace,
+      fieldSelector: `spec.nodeName=${node}`,
       clock: systemClock,
       logger: quiet,
     });
