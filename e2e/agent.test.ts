@@ -114,6 +114,13 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     return last!;
   }
 
+  let shared: Promise<Pod> | undefined;
+  /** The demo's web server, for the tests that follow each other on one pod. The last of them removes it. */
+  function sharedPod(): Promise<Pod> {
+    const web = { name: "main", image: demoImageName, imagePullPolicy: "IfNotPresent" };
+    return (shared ??= run("shared", { containers: [web] }).then(() => untilPod("shared", "ready", isReady)));
+  }
+
   async function remove(name: string): Promise<void> {
     await client.delete(pods, "default", name);
     await eventually(`pod ${name} is gone`, async () =>
@@ -263,24 +270,21 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
   });
 
   test("exec: output, exit code, standard input with half-close", async () => {
-    await run("shell", { terminationGracePeriodSeconds: 1, containers: [sleeper()] });
-    await untilPod("shell", "ready", isReady);
-    const failed = await exec("shell", "main", ["sh", "-c", "echo out; echo err >&2; exit 7"]);
+    await sharedPod();
+    const failed = await exec("shared", "main", ["sh", "-c", "echo out; echo err >&2; exit 7"]);
     assert.equal(failed.stdout, "out\n");
     assert.equal(failed.stderr, "err\n");
     assert.equal(failed.status.status, "Failure");
     assert.deepEqual(failed.status.details?.causes, [{ reason: "ExitCode", message: "7" }]);
-    const counted = await exec("shell", "main", ["wc", "-c"], Buffer.alloc(300_000, "x"));
+    const counted = await exec("shared", "main", ["wc", "-c"], Buffer.alloc(300_000, "x"));
     assert.equal(counted.stdout.trim(), "300000");
     assert.equal(counted.status.status, "Success");
-    await remove("shell");
   });
 
   test("exec with a terminal that changes its size, for SPDY clients too", async () => {
-    await run("terminal", { terminationGracePeriodSeconds: 1, containers: [sleeper()] });
-    await untilPod("terminal", "ready", isReady);
+    await sharedPod();
     const query = "command=sh&input=1&output=1&tty=1";
-    const socket = openSocket(`/exec/default/terminal/main?${query}`, "v5.channel.k8s.io");
+    const socket = openSocket(`/exec/default/shared/main?${query}`, "v5.channel.k8s.io");
     let screen = "";
     socket.on("message", (data: Buffer) => {
       if (data[0] === 1) screen += data.subarray(1).toString();
@@ -294,7 +298,7 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     assert.match(screen, /45 123/);
 
     const spdy = await spdyUpgrade(
-      "/exec/default/terminal/main?command=sh&command=-c&command=cat%3B+exit+5&input=1&output=1",
+      "/exec/default/shared/main?command=sh&command=-c&command=cat%3B+exit+5&input=1&output=1",
       "v4.channel.k8s.io",
     );
     const error = spdy.open({ streamType: "error" });
@@ -311,45 +315,36 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     spdy.close();
     assert.equal(text, "through");
     assert.match(status, /"ExitCode","message":"5"/);
-    await remove("terminal");
   });
 
   test("port-forward: SPDY, and SPDY tunnelled through a WebSocket", async () => {
-    await run("forward", {
-      terminationGracePeriodSeconds: 1,
-      containers: [{ name: "web", image: demoImageName, imagePullPolicy: "IfNotPresent" }],
-    });
-    const pod = await untilPod("forward", "ready", isReady);
+    const pod = await sharedPod();
     await eventually("it serves", async () => (await fetch(`http://${pod.status?.podIP}:8080/`)).ok);
-    const plain = await spdyUpgrade("/portForward/default/forward?port=8080", "portforward.k8s.io");
-    assert.match(await forwardedGet(plain), /<code>forward<\/code>/);
-    const tunnelled = await webSocketTunnel("/portForward/default/forward?port=8080");
-    assert.match(await forwardedGet(tunnelled), /<code>forward<\/code>/);
-    await remove("forward");
+    const plain = await spdyUpgrade("/portForward/default/shared?port=8080", "portforward.k8s.io");
+    assert.match(await forwardedGet(plain), /<code>shared<\/code>/);
+    const tunnelled = await webSocketTunnel("/portForward/default/shared?port=8080");
+    assert.match(await forwardedGet(tunnelled), /<code>shared<\/code>/);
   });
 
   test("pods outlive containerd, and it is started again", async () => {
-    await run("outlives", { terminationGracePeriodSeconds: 1, containers: [sleeper()] });
-    const before = await untilPod("outlives", "ready", isReady);
+    const before = await sharedPod();
     const killed = containerd.pid;
     process.kill(killed, "SIGKILL");
     await eventually("containerd is back", () => Promise.resolve(containerd.pid !== killed));
     await eventually(
       "exec works",
-      async () => (await exec("outlives", "main", ["echo", "hi"])).stdout === "hi\n",
+      async () => (await exec("shared", "main", ["echo", "hi"])).stdout === "hi\n",
     );
-    const now = await client.get<Pod>(pods, "default", "outlives");
+    const now = await client.get<Pod>(pods, "default", "shared");
     assert.deepEqual(
       now.status?.containerStatuses?.[0]?.containerID,
       before.status?.containerStatuses?.[0]?.containerID,
     );
     assert.equal(now.status?.containerStatuses?.[0]?.restartCount, 0);
-    await remove("outlives");
   });
 
   test("a node that lost all its processes starts its pods again", async () => {
-    await run("again", { terminationGracePeriodSeconds: 1, containers: [sleeper()] });
-    const before = await untilPod("again", "ready", isReady);
+    const before = await sharedPod();
     await agent.close();
     const killed = containerd.pid;
     for (const pid of await processesOf(dir, cgroupParent)) process.kill(pid, "SIGKILL");
@@ -359,18 +354,18 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
       return true;
     });
     const now = await untilPod(
-      "again",
+      "shared",
       "runs again",
       (pod) => isReady(pod) && pod.status?.containerStatuses?.[0]?.restartCount === 1,
     );
     assert.notEqual(now.status?.podIP, undefined);
     assert.equal(now.metadata.uid, before.metadata.uid);
-    assert.equal((await exec("again", "main", ["echo", "hi"])).stdout, "hi\n");
+    assert.equal((await exec("shared", "main", ["echo", "hi"])).stdout, "hi\n");
     const series = (await get("/metrics/resource")).body.match(
-      /^container_cpu_usage_seconds_total{.*pod="again"/gm,
+      /^container_cpu_usage_seconds_total{.*pod="shared"/gm,
     );
     assert.equal(series?.length, 1, "the instance that has ended has no series");
-    await remove("again");
+    await remove("shared");
   });
 
   test("a node that was taken for dead says that it lives", async () => {
@@ -388,7 +383,7 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
       restartPolicy: "Never",
       terminationGracePeriodSeconds: 1,
       initContainers: [
-        { ...sleeper("proxy", "trap 'exit 0' TERM; while :; do sleep 0.1; done"), restartPolicy: "Always" },
+        { ...sleeper("proxy", "trap 'exit 0' TERM; sleep 1000 & wait"), restartPolicy: "Always" },
       ],
       containers: [
         {

@@ -4,6 +4,9 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { podNameLabel } from "#agent/cri/labels.ts";
+import { dockerArchive } from "#agent/images/docker-archive.ts";
+import { hostArchitecture, importArchive } from "#agent/images/images.ts";
+import { sharedLibraries } from "#agent/images/shared-libraries.ts";
 import { pods, runtimeClasses, secrets } from "#agent/types.ts";
 import type { Pod } from "#agent/types.ts";
 import { privateImagesKey, writeSetting } from "#client/cluster-settings.ts";
@@ -15,7 +18,7 @@ import { eventOf, podWhen, removePod, runPod, shellIn } from "./pods/observing.t
 import { createPod } from "./pods/play.ts";
 import { nodeName, startScratchNode } from "./pods/scratch-node.ts";
 import type { ScratchNode } from "./pods/scratch-node.ts";
-import { has, idle, isReady, main, waits } from "./pods/story.ts";
+import { has, idle, isOver, isReady, main, waits } from "./pods/story.ts";
 
 describe("a node's pods", { skip: missingContainers }, () => {
   const stack = new AsyncDisposableStack();
@@ -119,6 +122,28 @@ describe("a node's pods", { skip: missingContainers }, () => {
     assert.match(readFileSync(join(own, "calls"), "utf8"), new RegExp(`create .*${id}`));
     assert.equal(await shellIn(node, bystander, "echo alive"), "alive");
     await removePod(node, "classy");
+  });
+
+  test("are stopped by the signal of their image, whatever the API was told", async () => {
+    const busybox = findProgram("busybox")!;
+    const entries = [busybox, ...(await sharedLibraries(busybox))].map((path) => ({
+      path: path.slice(1),
+      type: "file" as const,
+      mode: 0o755,
+      data: readFileSync(path),
+    }));
+    const image = "trivet.local/signalled:1";
+    const config = { Entrypoint: [busybox], StopSignal: "SIGUSR1" };
+    const archive = await dockerArchive({ name: image, architecture: hostArchitecture(), entries, config });
+    await importArchive(join(node.directory, "c.sock"), archive);
+    const script = `trap 'exit 10' USR1; trap 'exit 12' USR2; ${busybox} sleep 999 & wait`;
+    const lifecycle = { stopSignal: "SIGUSR2" };
+    const containers = [{ name: "main", image, args: ["sh", "-c", script], lifecycle }];
+    const { spec } = await runPod(node, "signalled", { os: { name: "linux" }, containers });
+    assert.equal(spec.containers[0]?.lifecycle, undefined);
+    await node.client.patch(pods, "default", "signalled", "merge", { spec: { activeDeadlineSeconds: 1 } });
+    const { status } = await podWhen(node, "signalled", isOver);
+    assert.equal(status?.containerStatuses?.[0]?.state?.terminated?.exitCode, 10);
   });
 
   test("wait with the reason where the runtime is too old for them", async (t) => {

@@ -408,16 +408,17 @@ describe("one node", { skip }, () => {
           ]),
         ) >= 1,
     );
+    assert.match(await kubectl.ok(["describe", "pod", "alive"]), /Unhealthy/);
+    await kubectl.ok(["delete", "pod", "alive", "--wait=false"]);
     await waitFor("back-off", async () => /CrashLoopBackOff/.test(await kubectl.ok(["get", "pod", "crash"])));
     assert.equal(await kubectl.ok(["logs", "crash", "--previous"]), "crashed\n");
-    assert.match(await kubectl.ok(["describe", "pod", "alive"]), /Unhealthy/);
     await kubectl
       .apply(
         pod(
           "graceful",
           { terminationGracePeriodSeconds: 30 },
           {
-            command: ["sh", "-c", "trap 'touch /out/stopped; exit 0' TERM; while true; do sleep 0.1; done"],
+            command: ["sh", "-c", "trap 'touch /out/stopped; exit 0' TERM; sleep 3600 & wait"],
             volumeMounts: [{ name: "out", mountPath: "/out" }],
           },
         ) as Record<string, unknown>,
@@ -428,7 +429,7 @@ describe("one node", { skip }, () => {
         "graceful",
         { terminationGracePeriodSeconds: 30, volumes: [{ name: "out", hostPath: { path: home } }] },
         {
-          command: ["sh", "-c", "trap 'touch /out/stopped; exit 0' TERM; while true; do sleep 0.1; done"],
+          command: ["sh", "-c", "trap 'touch /out/stopped; exit 0' TERM; sleep 3600 & wait"],
           volumeMounts: [{ name: "out", mountPath: "/out" }],
         },
       ),
@@ -436,7 +437,7 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["wait", "--for=condition=Ready", "pod/graceful", "--timeout=180s"]);
     await kubectl.ok(["delete", "pod", "graceful", "--timeout=180s"]);
     assert.ok(existsSync(join(home, "stopped")), "the container was asked to stop");
-    await kubectl.ok(["delete", "pod", "alive", "crash", "--wait=false"]);
+    await kubectl.ok(["delete", "pod", "crash", "--wait=false"]);
   });
 
   test("Services: ClusterIP, NodePort, DNS, and the API from a pod", async () => {
