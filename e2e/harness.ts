@@ -134,7 +134,7 @@ export function kubectlPath(): string {
 
 // Debian's packages are for Debian's Python, whatever else is on the path.
 export const python = "/usr/bin/python3";
-export const hasPythonClient = spawnSync(python, ["-c", "import kubernetes"]).status === 0;
+export const hasPythonClient = (): boolean => spawnSync(python, ["-c", "import kubernetes"]).status === 0;
 
 const kubectlVersion = spawnSync("kubectl", ["version", "--client"], { encoding: "utf8" });
 export const hasKubectl = kubectlVersion.status === 0;

@@ -9,7 +9,7 @@ import { startHollowCluster } from "./hollow-cluster.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
 import { hasPythonClient, python, root, run } from "./harness.ts";
 
-describe("the Python client", { skip: hasPythonClient ? false : needs.debianPackages }, () => {
+describe("the Python client", { skip: hasPythonClient() ? false : needs.debianPackages }, () => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-python-"));
   let cluster: HollowCluster;
 

@@ -367,7 +367,7 @@ describe("one node", { skip }, () => {
       );
 
       await intoPodFromJavaScript(kubectl.kubeconfig, "open");
-      if (hasPythonClient) {
+      if (hasPythonClient()) {
         const program = [`${root}/e2e/python/into_pod.py`, "open", "8080"];
         assert.match(await must(python, program, { env: { KUBECONFIG: kubectl.kubeconfig } }), /all right/);
       }

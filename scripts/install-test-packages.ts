@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
+import { hasPythonClient } from "../e2e/harness.ts";
 import { bringEarlierCommits } from "../e2e/upgrade/releases.ts";
 import { clients, commandLines, objectStorage } from "./clients.ts";
 import { installedSystem } from "../e2e/packages/systems.test-suite.ts";
@@ -74,8 +75,4 @@ function bring(programs: Programs, what: string): void {
   } catch (error) {
     console.log(`their tests are skipped: ${(error as Error).message.split("\n")[0]}`);
   }
-}
-
-function hasPythonClient(): boolean {
-  return spawnSync("/usr/bin/python3", ["-c", "import kubernetes"]).status === 0;
 }
