@@ -6,11 +6,13 @@ import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Agent } from "node:http";
 import { dirname, join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { masterIn } from "#ingress/node/processes.ts";
 import { workerCount } from "#ingress/node/proxy.ts";
+import type { KubeObject } from "#kinds/object.ts";
 import { must } from "../e2e/harness.ts";
-import { ask, expectAnswers, startPod } from "../e2e/ingress/clients.ts";
+import { ask, eventually, expectAnswers, startPod } from "../e2e/ingress/clients.ts";
 import { ingress } from "../e2e/ingress/ingresses.ts";
 import { expectConditions, filter, gateway, route, rule } from "../e2e/ingress/scenarios.ts";
 import { addresses, service, startStage } from "../e2e/ingress/stage.ts";
@@ -40,13 +42,14 @@ const tls = [{ hosts: ["bench.test"], secretName: "bench" }];
 await stage.apply(secret, ...service("upstream", [upstreamPort]), gateway("gw"));
 await stage.apply(ingress("bench", ["bench.test/*=upstream"], { "ssl-redirect": "false" }, { tls }));
 for (const name of ["v1", "v2"]) await stage.apply(...service(name, [(await startPod(name)).port]));
-const numbered = (index: number, to: string) =>
-  route(`r${index}`, [rule("/", to)], { hostnames: [`r${index}.test`] });
 const filters = [filter("RequestHeaderModifier", { set: [{ name: "X-Mark", value: "1" }] })];
 await stage.apply(route("filtered", [rule("/", "upstream", { filters })], { hostnames: ["filtered.test"] }));
-await Promise.all(Array.from({ length: routes }, (_, index) => stage.apply(numbered(index, "v1"))));
-for (let index = 0; index < routes; index++)
-  await expectConditions(stage, "HTTPRoute", `default/r${index}`, "Accepted=True/Accepted");
+const numbered = {
+  HTTPRoutes: (index: number, to: string) =>
+    route(`r${index}`, [rule("/", to)], { hostnames: [`r${index}.test`] }),
+  Ingresses: (index: number, to: string) => ingress(`r${index}`, [`r${index}.test/*=${to}`]),
+};
+const removeRoutes = await create("HTTPRoutes");
 mkdirSync(scratch);
 writeFileSync(join(scratch, "pair.pem"), Object.values(secret["stringData"] as object).join("\n"));
 startNginx(
@@ -57,7 +60,30 @@ startNginx(
 const peer = startNginx("peer", workerCount, peerConfiguration());
 await expectAnswers(["bench.test/", 200], [`bench.test:${peerPorts.http}/`, 200]);
 await compareLoads();
-await timeChanges();
+const changeRows = [await timeChanges("HTTPRoutes")];
+await removeRoutes();
+await create("Ingresses");
+changeRows.push(await timeChanges("Ingresses"));
+printTable(
+  `A change among ${routes} routes, datastore in memory`,
+  ["", "median ms", "p99 ms", "ms of processor each, with API, status and client"],
+  changeRows,
+);
+
+/** Returns how to remove them. */
+async function create(sort: keyof typeof numbered): Promise<() => Promise<void>> {
+  const remove = stage.mark();
+  const all = Array.from({ length: routes }, (_, index) => numbered[sort](index, "v1"));
+  await Promise.all(all.map((each) => stage.apply(each)));
+  for (const each of all) await awaitStatus(each);
+  return remove;
+}
+
+async function awaitStatus({ kind, metadata: { name } }: KubeObject): Promise<void> {
+  if (kind === "HTTPRoute") return expectConditions(stage, kind, `default/${name}`, "Accepted=True/Accepted");
+  const status = { loadBalancer: { ingress: [{ ip: addresses.node }] } };
+  await eventually(status, async () => (await stage.get("Ingress", `default/${name}`))["status"]);
+}
 
 async function compareLoads(): Promise<void> {
   const sides = [
@@ -114,25 +140,23 @@ async function load(master: number, url: string, port: number, flag: string) {
   };
 }
 
-/** From before the write to the first answer of the new backend. */
-async function timeChanges(): Promise<void> {
+/** From before the write to the first answer of the new backend. The client shares the controller's thread, so it pauses. */
+async function timeChanges(sort: keyof typeof numbered): Promise<string[]> {
   const agent = new Agent({ keepAlive: true });
   const timesMs: number[] = [];
   const before = process.cpuUsage();
   for (let index = 0; index < changes; index++) {
+    const changed = numbered[sort](index, "v2");
     const startedMs = performance.now();
-    await stage.apply(numbered(index, "v2"));
-    while ((await ask(`r${index}.test/`, { agent })).pod !== "v2");
+    await stage.apply(changed);
+    while ((await ask(`r${index}.test/`, { agent })).pod !== "v2") await delay(1);
     timesMs.push(performance.now() - startedMs);
-    await expectConditions(stage, "HTTPRoute", `default/r${index}`, "Accepted=True/Accepted");
+    await awaitStatus(changed);
   }
   agent.destroy();
   const { user, system } = process.cpuUsage(before);
   const row = [percentile(timesMs, 0.5), percentile(timesMs, 0.99), (user + system) / 1000 / changes];
-  const header = ["median ms", "p99 ms", "ms of processor each, with API, status and client"];
-  printTable(`A change among ${routes} routes, datastore in memory`, header, [
-    row.map((each) => each.toFixed(0)),
-  ]);
+  return [sort, ...row.map((each) => each.toFixed(0))];
 }
 
 function sum(master: number, measure: (pid: number) => number): number {

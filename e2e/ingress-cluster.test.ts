@@ -1,9 +1,8 @@
 /** The add-on `ingress` in a lab of a control-plane node and a worker, asked from outside with curl and openssl. */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { masterIn } from "#ingress/node/processes.ts";
 import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
 import { giveNginxTo } from "../scripts/ingress-programs.ts";
 import { must, run, skipUnlessLong, waitFor } from "./harness.ts";
@@ -14,6 +13,11 @@ import { TestLab } from "./lab.ts";
 async function statusAt(address: string, url = "http://demo.test"): Promise<string> {
   const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
   return (await run("curl", [...flags, "--connect-to", `::${address}:`, url])).stdout;
+}
+
+/** As its node counts processes. */
+function masterOf(dir: string): string {
+  return readFileSync(join(dir, "run/nginx.pid"), "utf8").trim();
 }
 
 test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx }, async (context) => {
@@ -60,7 +64,7 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
   });
 
   await context.test("no request fails while a node's process dies and comes back", async () => {
-    const master = masterIn(dirs[1]!);
+    const master = masterOf(dirs[1]!);
     const statuses = new Set<string>();
     let isBack = false;
     const restart = lab.do("kill", "--keep-pods", worker.name).then(() => lab.do("start", worker.name));
@@ -70,8 +74,17 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     assert.deepEqual([...statuses], ["200/1.1"]);
     await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect=true"]);
     await waitFor("the change", async () => (await statusAt(worker.address)) === "308/1.1");
-    assert.equal(masterIn(dirs[1]!), master);
+    assert.equal(masterOf(dirs[1]!), master);
     await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect-"]);
+  });
+
+  await context.test("an adopted proxy that loses its master is replaced", async () => {
+    const master = masterOf(dirs[1]!);
+    await lab.do("exec", worker.name, "--", "sh", "-c", `kill -9 ${master}`);
+    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/app-root=/elsewhere"]);
+    await waitFor("the change", async () => (await statusAt(worker.address)) === "302/1.1");
+    assert.notEqual(masterOf(dirs[1]!), master);
+    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/app-root-"]);
   });
 
   await context.test(

@@ -79,7 +79,8 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     const stray = startShim(socket, "k8s.io", "given-up");
     const bundles = bundlesIn(join(dir, "containerd"), "state");
     const kept = [...readdirSync(bundles), "starting"].toSorted();
-    for (const id of ["starting", "given-up", ".half-removed"]) mkdirSync(join(bundles, id, "rootfs"), { recursive: true });
+    for (const id of ["starting", "given-up", ".half-removed"])
+      mkdirSync(join(bundles, id, "rootfs"), { recursive: true });
     await must("mount", ["-t", "tmpfs", "tmpfs", join(bundles, "given-up/rootfs")]);
     await must("ctr", ctr("containers", "delete", "given-up"));
     await until(() => !isAlive(stray) && !existsSync(join(bundles, "given-up")), "the strays' end");

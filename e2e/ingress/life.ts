@@ -74,6 +74,13 @@ export const lifeScenarios: Scenarios = {
     process.kill(-master!, "SIGKILL");
     await until(() => ![undefined, master].includes(masterIn(stage.dir)), "a new proxy");
     await expectAnswers(["/", "v2"]);
+    const second = masterIn(stage.dir);
+    process.kill(second!, "SIGKILL");
+    await until(
+      () => ![undefined, second].includes(masterIn(stage.dir)),
+      "a proxy in place of orphaned workers",
+    );
+    await expectAnswers(["/", "v2"]);
   },
 
   async "a port that is taken is said, and served once it is free"(stage) {

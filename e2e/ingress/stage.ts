@@ -153,7 +153,7 @@ export async function startStage() {
     mark(): () => Promise<void> {
       const from = created.length;
       return async () => {
-        for (const each of created.splice(from)) await remove(each);
+        await Promise.all(created.splice(from).map(remove));
       };
     },
     async tlsSecret(key: string, ...hosts: string[]): Promise<KubeObject> {

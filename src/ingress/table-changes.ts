@@ -4,7 +4,7 @@ import type { Table } from "./plan/model.ts";
 export const heartbeatMs = 60_000;
 
 /** An entry without a value is removed. */
-type Change = [key: string, value?: string];
+export type Change = [key: string, value?: string];
 
 export function changesBetween(old: Table, table: Table): Change[] {
   const changes: Change[] = [];

@@ -43,29 +43,25 @@ export class Locations {
     const keepsBody = retryCodes !== undefined || mirrors.length > 0;
     const bodyBytesMax = profile.bodyBytesMax ?? (keepsBody ? keptBodyBytesMax : 0);
     const common = [
-      'set $trivet_host ""',
       `client_max_body_size ${bodyBytesMax}`,
       keepsBody && "proxy_request_buffering on",
       mirrors.map((_, index) => `mirror mirror-${name}-${index}`),
       basicAuth && ['set $trivet_realm ""', 'set $trivet_users ""'],
       basicAuth && ["auth_basic $trivet_realm", "auth_basic_user_file files/$trivet_users"],
+      "set_by_lua_block $trivet_host { return Exchanges.arrive() }",
       externalAuth && [`auth_request auth-${name}`, lua("access", "Exchanges.admit()")],
       lua("header_filter", "Exchanges.respond()"),
       this.#pass(transport),
     ];
     const retrying = retryCodes && [
+      lua("rewrite", "Exchanges.attempt()"),
       `${moduleOf(transport)}_intercept_errors on`,
       "recursive_error_pages on",
       `error_page ${retryCodes.filter((code) => code !== 499).join(" ") || 599} = @${name}`,
     ];
     return [
-      block(
-        `location @${name}`,
-        lua("rewrite", `Exchanges.arrive(${retryCodes !== undefined})`),
-        retrying,
-        common,
-      ),
-      retryCodes && block(`location @${name}-last`, lua("rewrite", "Exchanges.arrive(false)"), common),
+      block(`location @${name}`, retrying, common),
+      retryCodes && block(`location @${name}-last`, common),
       mirrors.map((each, index) =>
         // A client's next request on the same connection waits for these.
         aside(`mirror-${name}-${index}`, `Exchanges.mirror(${index + 1})`, 2, each, this.#pass(each)),

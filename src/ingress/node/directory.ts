@@ -2,15 +2,18 @@
  * The proxy's directory. Root owns it, and nginx reads it by its group. It writes only below `run`, where root opens nothing,
  * and below `control` until it listens there.
  */
+import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
 import { join, resolve } from "node:path";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { readIfThere } from "#cluster/files.ts";
 import { placeholderFile, tableFileOf } from "../config/nginx.ts";
 import type { Table } from "../plan/model.ts";
+import type { Change } from "../table-changes.ts";
 import { prefaceScriptOf, proxyUid } from "./processes.ts";
 
 const logBytesMax = 1 << 20;
+const filePrefix = "file ";
 const scriptsDir = join(import.meta.dirname, "scripts");
 
 export class ProxyDirectory {
@@ -20,6 +23,9 @@ export class ProxyDirectory {
   readonly scripts = fs
     .readdirSync(scriptsDir)
     .map((name) => [name, fs.readFileSync(join(scriptsDir, name), "utf8")] as const);
+
+  /** How many characters may still be added to the table's file. */
+  #room = 0;
 
   constructor(path: string) {
     this.path = path;
@@ -67,14 +73,30 @@ export class ProxyDirectory {
 
   /** `isFresh`: files that are there may be a crash's, and are written too. */
   writeTable(table: Table, configuration: string, isFresh: boolean): void {
-    const lines: string[] = [];
+    const entries: Change[] = [];
     for (const [key, value] of table) {
-      const file = /^file (\w+)$/.exec(key)?.[1];
-      if (file === undefined) lines.push(`${key.replaceAll(/[\t\n]/g, " ")}\t${value}\n`);
-      else if (isFresh || !fs.existsSync(join(this.path, "files", file)))
-        this.write(`files/${file}`, JSON.parse(value) as string);
+      if (!key.startsWith(filePrefix)) entries.push([key, value]);
+      else {
+        const path = `files/${key.slice(filePrefix.length)}`;
+        if (!/^files\/\w+$/.test(path)) throw new Error("the table names a file that it must not");
+        if (isFresh || !fs.existsSync(join(this.path, path))) this.write(path, JSON.parse(value) as string);
+      }
     }
-    this.write(tableFileOf(configuration), lines.join(""));
+    const text = batchOf(entries);
+    this.write(tableFileOf(configuration), `${randomUUID()}\n${text}`);
+    this.#room = text.length;
+  }
+
+  /**
+   * Workers then read these alone. False where the table must be written anew: when its file has doubled, and for changes of files
+   * and certificates, so that no key stays on disk that is not served.
+   */
+  appendToTable(changes: Change[], configuration: string): boolean {
+    if (changes.some(([key]) => key.startsWith(filePrefix) || key.startsWith("certificate "))) return false;
+    const text = batchOf(changes);
+    this.#room -= text.length;
+    if (this.#room >= 0) fs.appendFileSync(join(this.path, tableFileOf(configuration)), text);
+    return this.#room >= 0;
   }
 
   /** Once the proxy has taken both on. */
@@ -85,7 +107,7 @@ export class ProxyDirectory {
         .filter((name) => name.startsWith(tableFileOf("")) && name !== tableFileOf(configuration)),
       ...fs
         .readdirSync(join(this.path, "files"))
-        .flatMap((name) => (table.has(`file ${name}`) ? [] : `files/${name}`)),
+        .flatMap((name) => (table.has(filePrefix + name) ? [] : `files/${name}`)),
     ];
     for (const name of stale) fs.rmSync(join(this.path, name));
   }
@@ -103,4 +125,9 @@ export class ProxyDirectory {
     fs.chownSync(path, uid, proxyUid);
     fs.chmodSync(path, mode);
   }
+}
+
+/** As `scripts/entries.lua` reads it. */
+function batchOf(changes: Change[]): string {
+  return `${changes.map(([key, value = ""]) => `${key.replaceAll(/[\t\n]/g, " ")}\t${value}\n`).join("")}\n`;
 }

@@ -54,13 +54,9 @@ export class Proxy {
       this.#nginx.runs &&
       !(await isAnyFree(last.states))
     ) {
-      if (changesBetween(last.table, table).length > 0) {
-        this.#directory.writeTable(table, last.configuration, false);
-        if ((await this.#nginx.announce()) === undefined) throw new Error("nginx does not answer");
-      }
+      await this.#change(last, table);
       this.#applied = { ...last, table };
     } else this.#applied = { table, frame, ...(await this.#configure(table, frame)) };
-    this.#directory.removeAllBut(table, this.#applied.configuration);
     this.#directory.limitLog();
     this.#nginx.watch();
     return this.#applied.states;
@@ -68,6 +64,15 @@ export class Proxy {
 
   release(): void {
     this.#nginx.release();
+  }
+
+  async #change(last: { table: Table; configuration: string }, table: Table): Promise<void> {
+    const changes = changesBetween(last.table, table);
+    if (changes.length === 0) return;
+    const isAppended = this.#directory.appendToTable(changes, last.configuration);
+    if (!isAppended) this.#directory.writeTable(table, last.configuration, false);
+    if ((await this.#nginx.announce()) === undefined) throw new Error("nginx does not answer");
+    if (!isAppended) this.#directory.removeAllBut(table, last.configuration);
   }
 
   #given(): Given | undefined {
@@ -100,6 +105,7 @@ export class Proxy {
       givenFile,
       JSON.stringify({ build, ports: ports.map(({ port }) => port) } satisfies Given),
     );
+    directory.removeAllBut(table, configuration);
     return { configuration, states };
   }
 }

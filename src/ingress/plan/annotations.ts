@@ -25,13 +25,8 @@ export class Annotations {
     this.#values = new Map(own.map(([name, value]) => [name.slice(prefix.length), value.trim()]));
   }
 
-  /** Goes on from what this one has read and noted, and leaves it as it is. */
-  fork(): Annotations {
-    const copy = new Annotations({ metadata: {} });
-    copy.problems.push(...this.problems);
-    copy.isUnsafe = this.isUnsafe;
-    for (const [name, value] of this.#values) if (!this.#read.has(name)) copy.#values.set(name, value);
-    return copy;
+  has(name: string): boolean {
+    return this.#values.has(name);
   }
 
   /** Undefined where it is absent or not of the form, which is noted. By default: what may stand in a header. */

@@ -145,7 +145,7 @@ export class Draft {
     };
     const table = new Map([["frame", JSON.stringify(frame)]]);
     for (const [key, value] of this.#entries) table.set(key, textOf(value));
-    for (const [key, candidates] of this.#sites) table.set(key, textOf(candidates.sort(byPrecedence)));
+    for (const [key, candidates] of this.#sites) table.set(key, siteText(candidates.sort(byPrecedence)));
     return table;
   }
 
@@ -197,6 +197,20 @@ export class Draft {
 
 export function answering(weight: number, status: number, before: Filter[] = []): Target {
   return { weight, filters: [...before, { type: "answer", status }] };
+}
+
+/** By a site's first candidate. Those of routes that have not changed are the last plan's, and both ports have an Ingress's. */
+const siteTexts = new WeakMap<Candidate, { candidates: Candidate[]; text: string }>();
+
+function siteText(candidates: Candidate[]): string {
+  const known = siteTexts.get(candidates[0]!);
+  const isSame =
+    known?.candidates.length === candidates.length &&
+    known.candidates.every((each, index) => each === candidates[index]);
+  if (isSame) return known.text;
+  const text = textOf(candidates);
+  siteTexts.set(candidates[0]!, { candidates, text });
+  return text;
 }
 
 /** Lua's parser refuses half a surrogate pair, and with it the entry that others' routes stand in. */

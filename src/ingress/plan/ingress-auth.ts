@@ -34,7 +34,7 @@ export function loginsOf(
   const url = annotations.text("auth-url", /^https?:\/\/[\w$.-]+(:\d+)?(\/[!-~]*)?$/, "a URL");
   const signIn = annotations.text("auth-signin", /^(https?:\/\/|\/)[!-~]*$/, "a URL");
   const headers = (annotations.list("auth-response-headers") ?? []).filter((name) => !isFraming(name));
-  if (url === undefined) return () => basic;
+  if (url === undefined) return always(basic);
   const returnTo = `${signIn?.includes("?") ? "&" : "?"}rd=$scheme://$http_host$escaped_request_uri`;
   return (host) => {
     const [, secure, named = "", port, uri = "/"] =
@@ -53,6 +53,15 @@ export function loginsOf(
       signIn ? { ...filter, signIn: /[?&]rd=/.test(signIn) ? signIn : signIn + returnTo } : filter,
     ];
   };
+}
+
+export function asksForLogin(annotations: Annotations): boolean {
+  return annotations.has("auth-type") || annotations.has("auth-url");
+}
+
+/** Made apart from the draft, which it would keep in memory for as long as its Ingress is known. */
+function always(filters: Filter[]): () => Filter[] {
+  return () => filters;
 }
 
 function basicAuthOf(draft: Draft, annotations: Annotations, namespace: string): Filter[] {

@@ -1,5 +1,6 @@
 /** One path of an Ingress, with its canary, as candidates on both ports. */
 import type { IngressBackend } from "kubernetes-types/networking/v1.js";
+import { equalJson } from "#base/json.ts";
 import { httpPort, httpsPort } from "../names.ts";
 import type { Annotations } from "./annotations.ts";
 import type { Backends } from "./backends.ts";
@@ -28,7 +29,28 @@ export interface Claim {
   canary?: Claim;
 }
 
+/** Candidates that are the last plan's are neither made nor written out again. */
+const known = new WeakMap<Claim, { choices: Choice[]; candidates: Candidate[]; toHttps: Candidate }>();
+
+type Choice = Pick<Candidate, "rule" | "headers">;
+
 export function serveClaim(draft: Draft, backends: Backends, claim: Claim, isSecured: boolean): void {
+  const { host, path } = claim;
+  const { options } = claim.ingress;
+  const choices = choicesOf(draft, backends, claim);
+  if (!equalJson(known.get(claim)?.choices, choices))
+    known.set(claim, { choices, ...candidatesOf(claim, choices) });
+  const { candidates, toHttps } = known.get(claim)!;
+  const redirects =
+    (options.httpsRedirect === "always" ||
+      (options.httpsRedirect === "withTls" && (isSecured || options.passesTls))) &&
+    !path.value.startsWith(challengePath);
+  for (const each of redirects ? [toHttps] : candidates) draft.addCandidate(httpPort, host, each);
+  for (const each of candidates) draft.addCandidate(httpsPort, host, each);
+  if (options.passesTls && host !== anyHostname) passTls(draft, backends, claim);
+}
+
+function candidatesOf(claim: Claim, choices: Choice[]): { candidates: Candidate[]; toHttps: Candidate } {
   const { host, path, isFallback } = claim;
   const { options } = claim.ingress;
   const common = {
@@ -36,7 +58,7 @@ export function serveClaim(draft: Draft, backends: Backends, claim: Claim, isSec
     ...(isFallback && { isFallback }),
     ...(host.startsWith("*.") && { isOneLabel: true as const }),
   };
-  const candidates = choicesOf(draft, backends, claim).map((each): Candidate => ({ ...common, ...each }));
+  const candidates = choices.map((each): Candidate => ({ ...common, ...each }));
   const answer = (filter: Filter): Candidate => ({
     ...common,
     rule: { targets: [{ weight: 1, filters: [filter] }] },
@@ -45,14 +67,7 @@ export function serveClaim(draft: Draft, backends: Backends, claim: Claim, isSec
     const toRoot = answer({ type: "answer", status: 302, location: options.appRoot });
     candidates.push({ ...toRoot, path: { type: "exact", value: "/" } });
   }
-  const redirects =
-    (options.httpsRedirect === "always" ||
-      (options.httpsRedirect === "withTls" && (isSecured || options.passesTls))) &&
-    !path.value.startsWith(challengePath);
-  const withoutTls = redirects ? [answer({ type: "redirect", status: 308, scheme: "https" })] : candidates;
-  for (const each of withoutTls) draft.addCandidate(httpPort, host, each);
-  for (const each of candidates) draft.addCandidate(httpsPort, host, each);
-  if (options.passesTls && host !== anyHostname) passTls(draft, backends, claim);
+  return { candidates, toHttps: answer({ type: "redirect", status: 308, scheme: "https" }) };
 }
 
 export function backendOf(backends: Backends, claim: Claim): Backend | Problem {
@@ -63,7 +78,7 @@ export function backendOf(backends: Backends, claim: Claim): Backend | Problem {
 }
 
 /** A canary gets the annotations of the Ingress that it stands beside. */
-function choicesOf(draft: Draft, backends: Backends, claim: Claim): Pick<Candidate, "rule" | "headers">[] {
+function choicesOf(draft: Draft, backends: Backends, claim: Claim): Choice[] {
   const { options, annotations, logins } = claim.ingress;
   const filters = [...options.guards, ...logins(claim.host), ...options.changes];
   const target = (of: Claim, weight: number): Target => {

@@ -10,10 +10,9 @@ import type { Addresses } from "./addresses.ts";
 import { Annotations } from "./annotations.ts";
 import type { Backends } from "./backends.ts";
 import type { Draft } from "./draft.ts";
-import { loginsOf } from "./ingress-auth.ts";
+import { asksForLogin, loginsOf } from "./ingress-auth.ts";
 import type { FindBackend } from "./ingress-auth.ts";
 import { optionsOf } from "./ingress-options.ts";
-import type { IngressOptions } from "./ingress-options.ts";
 import { backendOf, serveClaim } from "./ingress-paths.ts";
 import type { Claim, ReadIngress } from "./ingress-paths.ts";
 import type { Match } from "./model.ts";
@@ -22,8 +21,9 @@ import type { Status } from "./status.ts";
 import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
 import type { Ingress, View } from "./view.ts";
 
-/** A plan follows every change, and most Ingresses are those of the last. */
-const known = new WeakMap<Ingress, ReturnType<typeof readOptions>>();
+/** A plan follows every change, and most Ingresses are those of the last. One with a login depends on others, and is read anew. */
+const known = new WeakMap<Ingress, ReadIngress>();
+const knownClaims = new WeakMap<ReadIngress, { claims: Claim[]; problems: Problem[] }>();
 
 /** Before Gateways are judged, which may be newer. */
 export function claimHostnames({ view, owners }: Draft): void {
@@ -35,22 +35,22 @@ export function serveIngresses(draft: Draft, backends: Backends, addresses: Addr
   warnOfMissingClasses(draft);
   const claims = new Map<string, Claim>();
   const find = backendFinder(draft, backends, claims);
-  const all = ourIngresses(draft.view).map((object): ReadIngress => {
-    const { read, options } = known.getOrInsertComputed(object, readOptions);
-    const annotations = read.fork();
-    const logins = loginsOf(draft, annotations, namespaceOf(object), find);
-    annotations.refuseTheRest();
-    return { object, annotations, options, logins };
-  });
+  const all = ourIngresses(draft.view).map((object) => known.get(object) ?? read(draft, object, find));
   const [mains, canaries] = [
     all.filter((each) => !each.options.canary),
     all.filter((each) => each.options.canary),
   ];
-  for (const ingress of [...mains, ...canaries])
-    for (const claim of claimsOf(draft, ingress)) stake(draft, claims, claim);
-  const securedHosts = new Set(mains.flatMap((ingress) => serveCertificates(draft, ingress)));
+  for (const ingress of [...mains, ...canaries]) {
+    const own = knownClaims.getOrInsertComputed(ingress, claimsOf);
+    for (const problem of own.problems) draft.warn(ingress.object, problem);
+    for (const claim of own.claims) stake(draft, claims, claim);
+  }
+  const securedHosts = new Set(
+    mains.flatMap((each) => (each.object.spec?.tls ? serveCertificates(draft, each) : [])),
+  );
+  const hasWildcards = securedHosts.values().some((host) => host.startsWith("*"));
   const isSecured = (host: string): boolean =>
-    securedHosts.has(host) || securedHosts.has(host.replace(/^[^.]+/, "*"));
+    securedHosts.has(host) || (hasWildcards && securedHosts.has(host.replace(/^[^.]+/, "*")));
   for (const claim of claims.values()) serveClaim(draft, backends, claim, isSecured(claim.host));
   const [plain, secure] = [[httpPort], [httpPort, httpsPort]].map((ports) => reachOf(addresses, ports));
   for (const { object, annotations } of all) {
@@ -61,9 +61,14 @@ export function serveIngresses(draft: Draft, backends: Backends, addresses: Addr
   }
 }
 
-function readOptions(object: Ingress): { read: Annotations; options: IngressOptions } {
-  const read = new Annotations(object);
-  return { read, options: optionsOf(read, keyOf(object)) };
+function read(draft: Draft, object: Ingress, find: FindBackend): ReadIngress {
+  const annotations = new Annotations(object);
+  const options = optionsOf(annotations, keyOf(object));
+  const logins = loginsOf(draft, annotations, namespaceOf(object), find);
+  annotations.refuseTheRest();
+  const ingress = { object, annotations, options, logins };
+  if (!asksForLogin(annotations)) known.set(object, ingress);
+  return ingress;
 }
 
 function ourIngresses(view: View): Ingress[] {
@@ -89,10 +94,11 @@ function warnOfMissingClasses(draft: Draft): void {
 }
 
 /** The default backend takes what is left of the Ingress's hosts; without rules, of all. */
-function claimsOf(draft: Draft, ingress: ReadIngress): Claim[] {
+function claimsOf(ingress: ReadIngress): { claims: Claim[]; problems: Problem[] } {
   const { object, options } = ingress;
   const { rules = [], defaultBackend } = object.spec ?? {};
   const claims: Claim[] = [];
+  const problems: Problem[] = [];
   const add = (
     host: string | undefined,
     path: Match["path"],
@@ -106,11 +112,11 @@ function claimsOf(draft: Draft, ingress: ReadIngress): Claim[] {
     for (const each of http?.paths ?? []) {
       const path = pathOf(each, options.usesRegex);
       if (path) add(host, path, each.backend, false);
-      else draft.warn(object, new Problem("InvalidPath", `${each.path} is no regular expression`));
+      else problems.push(new Problem("InvalidPath", `${each.path} is no regular expression`));
     }
     if (defaultBackend) add(host, { type: "prefix", value: "" }, defaultBackend, true);
   }
-  return claims;
+  return { claims, problems };
 }
 
 function pathOf({ path = "/", pathType }: HTTPIngressPath, usesRegex: boolean): Match["path"] | undefined {
@@ -129,7 +135,8 @@ function stake(draft: Draft, claims: Map<string, Claim>, claim: Claim): void {
     draft.warn(ingress.object, new Problem(reason, message));
   if (ingress.options.canary) {
     // From another namespace, a canary could take over anybody's requests.
-    if (older && namespaceOf(older.ingress.object) === namespaceOf(ingress.object)) older.canary ??= claim;
+    if (older && namespaceOf(older.ingress.object) === namespaceOf(ingress.object))
+      claims.set(key, { canary: claim, ...older });
     else warn("CanaryAlone", `no other Ingress of the namespace serves ${what}`);
   } else if (older === undefined) claims.set(key, claim);
   else if (older.ingress !== ingress)

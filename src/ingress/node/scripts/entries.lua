@@ -1,9 +1,12 @@
--- The table that Trivet has written (plan/model.ts): a key, a tab and JSON on each line. Users' words reach the proxy only this
--- way, as data. An entry is decoded when a request first needs it, and keeps what was noted on it until its text changes.
+-- The table that Trivet has written (plan/model.ts). Users' words reach the proxy only this way, as data. An entry is decoded when
+-- a request first needs it, and keeps what was noted on it until its text changes.
+--
+-- The file's first line tells it from others of its name. Then come batches of changes, each ended by an empty line: a key, a tab
+-- and JSON on each line, or no JSON for what is removed. The first batch has all entries, and others are appended.
 local decode = require("cjson").decode
 local shared = ngx.shared.trivet
 
-local path, generation, looked_at
+local path, generation, looked_at, serial, offset
 local texts, values = {}, {}
 local entries = {}
 
@@ -11,16 +14,23 @@ local function read()
   local file = io.open(path)
   -- A later configuration has removed it, and this worker only finishes its connections.
   if not file then return end
-  local new = {}
-  for line in file:lines() do
-    local tab = line:find("\t", 1, true)
-    new[line:sub(1, tab - 1)] = line:sub(tab + 1)
-  end
+  local first, old = file:read("*l"), nil
+  if first == serial then file:seek("set", offset) else serial, offset, old, texts = first, #first + 1, texts, {} end
+  local rest = file:read("*a")
   file:close()
-  for key in pairs(values) do
-    if new[key] ~= texts[key] then values[key] = nil end
+  local from = 1
+  -- The last batch may not be whole yet.
+  for ending in rest:gmatch("()\n\n") do
+    for key, text in rest:sub(from, ending):gmatch("([^\t\n]+)\t([^\n]*)") do
+      texts[key] = text ~= "" and text or nil
+      if not old then values[key] = nil end
+    end
+    from = ending + 2
   end
-  texts = new
+  offset = offset + from - 1
+  for key in pairs(old and values or {}) do
+    if texts[key] ~= old[key] then values[key] = nil end
+  end
 end
 
 function entries.open(name)

@@ -17,15 +17,12 @@ local function present()
 end
 
 local function set_forwarded(exchange)
-  for name, value in pairs({
-    ["X-Real-IP"] = var.remote_addr,
-    ["X-Forwarded-For"] = var.remote_addr,
-    ["X-Forwarded-Proto"] = var.scheme,
-    ["X-Forwarded-Host"] = exchange.host,
-    ["X-Forwarded-Port"] = exchange.port,
-  }) do
-    req.set_header(name, value)
-  end
+  local client = var.remote_addr
+  req.set_header("X-Real-IP", client)
+  req.set_header("X-Forwarded-For", client)
+  req.set_header("X-Forwarded-Proto", var.scheme)
+  req.set_header("X-Forwarded-Host", exchange.host)
+  req.set_header("X-Forwarded-Port", exchange.port)
 end
 
 local function answer(exchange, status)
@@ -62,33 +59,36 @@ function exchanges.begin(exchange)
   return ngx.exec(exchange.profile)
 end
 
--- In the profile's location, before each attempt that an answer's code may lead to repeat.
-function exchanges.arrive(retries_codes)
+-- In the profile's location. Returns the backend's Host.
+function exchanges.arrive()
   local exchange = present()
-  if retries_codes then
-    if exchange.hasTried then
-      exchange.retriesLeft = exchange.retriesLeft - 1
-      local pause = exchange.rule.retry.backoffMs / 1000
-      if exchange.deadline and ngx.now() + pause >= exchange.deadline then return ngx.exit(504) end
-      if pause > 0 then ngx.sleep(pause) end
-    end
-    if exchange.retriesLeft <= 0 then return ngx.exec(exchange.profile .. "-last") end
-  end
   if exchange.basicAuth then var.trivet_realm, var.trivet_users = exchange.basicAuth.realm, exchange.basicAuth.users end
-  ngx.ctx.exchange, var.trivet_host = exchange, exchange.host
+  return exchange.host
+end
+
+-- Before each attempt that an answer's code may lead to repeat.
+function exchanges.attempt()
+  local exchange = present()
+  if exchange.hasTried then
+    exchange.retriesLeft = exchange.retriesLeft - 1
+    local pause = exchange.rule.retry.backoffMs / 1000
+    if exchange.deadline and ngx.now() + pause >= exchange.deadline then return ngx.exit(504) end
+    if pause > 0 then ngx.sleep(pause) end
+  end
+  if exchange.retriesLeft <= 0 then return ngx.exec(exchange.profile .. "-last") end
+end
+
+local function seconds(milliseconds, limit)
+  milliseconds = math.min(milliseconds or math.huge, limit)
+  return milliseconds < math.huge and math.max(milliseconds, 1) / 1000 or nil
 end
 
 function exchanges.balance()
-  local ctx = ngx.ctx
-  if ctx.aside then return endpoints.connect(ctx.aside) end
-  local exchange = ctx.exchange
+  if ngx.is_subrequest then return endpoints.connect(ngx.ctx.aside) end
+  local exchange = present()
   local timeouts = exchange.rule.timeouts or none
   local limit = math.min(timeouts.attemptMs or math.huge, exchange.deadline and (exchange.deadline - ngx.now()) * 1000 or math.huge)
-  local function seconds(milliseconds)
-    milliseconds = math.min(milliseconds or math.huge, limit)
-    return milliseconds < math.huge and math.max(milliseconds, 1) / 1000 or nil
-  end
-  balancer.set_timeouts(seconds(timeouts.connectMs or 3000), seconds(timeouts.sendMs), seconds(timeouts.readMs))
+  balancer.set_timeouts(seconds(timeouts.connectMs or 3000, limit), seconds(timeouts.sendMs, limit), seconds(timeouts.readMs, limit))
   local has_failed = balancer.get_last_failure()
   if has_failed then exchange.retriesLeft = exchange.retriesLeft - 1 end
   if exchange.retriesLeft > 0 and limit > 1 then balancer.set_more_tries(1) end
