@@ -1,7 +1,7 @@
 /**
  * The node agent beside upstream's kubelet, on two hosts of one lab that have the same containerd, network and control plane.
  * Trivet's side is a whole worker, with its Service proxy and DNS; beside the kubelet runs kube-proxy. They rest at the same
- * time, and start pods in turns. Five minutes; `--quick` has a tenth of the pods.
+ * time, and start pods in turns. Six minutes; `--quick` has a tenth of the pods.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
