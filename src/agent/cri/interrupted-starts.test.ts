@@ -15,9 +15,19 @@ test("only a start that was given up before the program could run is undone", ()
     "failed to create containerd task: mkdir /bin/sh/start shim: signal: killed: not a directory: unknown": false,
   };
   for (const [message, verdict] of Object.entries(verdicts)) {
-    assert.equal(isInterrupted({ phase: "exited", reason: "StartError", message }), verdict, message);
-    assert.equal(isInterrupted({ phase: "exited", reason: "Error", message }), false);
+    assert.equal(
+      isInterrupted({ phase: "exited", reason: "StartError", message, startedAtMs: 0 }),
+      verdict,
+      message,
+    );
+    assert.equal(isInterrupted({ phase: "exited", reason: "Error", message, startedAtMs: 0 }), false);
   }
+});
+
+test("a container of unknown state is undone only if it never had a status", () => {
+  const unknown = (reason: string, startedAtMs: number) =>
+    isInterrupted({ phase: "unknown", reason, message: "", startedAtMs });
+  assert.deepEqual([unknown("Unknown", 0), unknown("Unknown", 5), unknown("", 0)], [true, false, false]);
 });
 
 test("while the runtime does not answer, what was last seen as made is not given up as failed", async () => {

@@ -23,7 +23,10 @@ export function isInterrupted({
   phase,
   reason,
   message,
-}: Pick<ContainerView, "phase" | "reason" | "message">): boolean {
+  startedAtMs,
+}: Pick<ContainerView, "phase" | "reason" | "message" | "startedAtMs">): boolean {
+  // containerd has died between the container's record and its first status.
+  if (phase === "unknown") return reason === "Unknown" && startedAtMs === 0;
   // The cause comes last. Before it may stand the pod's own words: its command, its paths.
   const givenUp =
     /^failed to (?!start containerd task).*(?:context canceled|start shim: .*signal: killed)(?:: unknown)?$/s;

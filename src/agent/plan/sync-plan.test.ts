@@ -41,6 +41,19 @@ describe("a new pod", () => {
   });
 });
 
+test("a container of unknown state is stopped, and none is started before its end is known", () => {
+  for (const restartPolicy of ["Never", "Always"]) {
+    const { stops, starts } = plan(
+      podOf({ restartPolicy }),
+      viewOf([instance("main", { phase: "unknown" })]),
+    );
+    assert.deepEqual(
+      [stops, starts],
+      [['Container is in "unknown" state, try killing it before restart'], []],
+    );
+  }
+});
+
 describe("a sandbox that died", () => {
   const dead = sandbox({ ready: false });
 

@@ -104,6 +104,11 @@ export function planPodSync(given: SyncInput): SyncPlan {
       probe: undefined,
       isAbrupt: true,
     });
+  // It may still run, or have done its work. Once it is stopped, the runtime knows how it has ended.
+  for (const container of view.containers.filter(({ phase }) => phase === "unknown")) {
+    const message = 'Container is in "unknown" state, try killing it before restart';
+    plan.stop.push({ container, message, probe: undefined });
+  }
   if (plan.stop.length > 0) return plan;
   planEphemeral(input, plan);
   const init = planInit(input, sandbox, plan);
