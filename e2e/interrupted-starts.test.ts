@@ -88,7 +88,7 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     assert.deepEqual(staying.map(isAlive), [true, true, true, true]);
   });
 
-  test("a snapshot that a dead containerd has made for nobody is removed; those of pods and of others stay", async () => {
+  test("a snapshot and a network that a dead containerd has made for nobody go; those of pods and of others stay", async () => {
     const snapshots = async (): Promise<string[]> =>
       (await must("ctr", ctr("snapshots", "list"))).match(/^\w+(?= .* Active)/gm) ?? [];
     const prepare = (key: string) => must("ctr", ctr("snapshots", "prepare", key));
@@ -96,12 +96,19 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     await prepare("others");
     const staying = [...(await snapshots()), young];
     await prepare(stray);
+    const networks = join(dir, "containerd/state/io.containerd.grpc.v1.cri/netns");
+    const inhabited = readdirSync(networks);
+    assert.equal(inhabited.length, 1);
+    writeFileSync(join(networks, "cni-stray"), "");
+    await must("unshare", [`--net=${join(networks, "cni-stray")}`, "true"]);
     const { pid } = containerd;
     process.kill(pid, "SIGKILL");
     await until(() => containerd.pid !== pid, "the next containerd");
     await waitFor("its answer", () => prepare(young));
     await waitFor("the stray snapshot's end", async () => !(await snapshots()).includes(stray));
     assert.deepEqual((await snapshots()).toSorted(), staying.toSorted());
+    await until(() => !existsSync(join(networks, "cni-stray")), "the stray network's end");
+    assert.deepEqual(readdirSync(networks), inhabited);
   });
 
   test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {

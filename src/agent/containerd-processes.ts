@@ -32,6 +32,18 @@ export function runtimeProcesses(): RuntimeProcess[] {
     });
 }
 
+/** The inodes of the network namespaces that have a process. Undefined if some process can't be looked at. */
+export function inhabitedNetworks(): Set<number> | undefined {
+  const inodes = new Set<number>();
+  for (const pid of readdirSync("/proc").filter(Number))
+    try {
+      inodes.add(statSync(`/proc/${pid}/ns/net`).ino);
+    } catch {
+      if (isAlive(Number(pid))) return undefined;
+    }
+  return inodes;
+}
+
 export function findDaemon(dir: string): number | undefined {
   return processesOf(join(dir, "config.toml"))[0];
 }

@@ -2,15 +2,17 @@
  * Removes what containerd loses when it, or its caller, is killed while a sandbox or container is made or removed. It makes
  * a snapshot, a record, a bundle and a shim in this order, and removes the record last. So a bundle or shim without a record is
  * nobody's, however young; a snapshot is so once its maker has died, and containerd would keep it for a day or longer.
+ * So is a network namespace that no sandbox has got to.
  */
-import { readdir } from "node:fs/promises";
+import { existsSync, readdirSync } from "node:fs";
+import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { commandLineOf, sendSignal } from "#client/host-processes.ts";
 import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 import { unmountBelow } from "#volumes/mounts.ts";
-import { bundlesIn, deleteContainer, findShims } from "./containerd-processes.ts";
+import { bundlesIn, deleteContainer, findShims, inhabitedNetworks } from "./containerd-processes.ts";
 import { errorText } from "./cri/runtime-client.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 
@@ -33,6 +35,8 @@ export class Sweeper {
   #timer: Timer | undefined;
   /** What was begun before this time will not be finished. Undefined once its snapshots are gone. */
   #breakMs: number | undefined;
+  /** Paths of the network namespaces of that time. */
+  #oldNetworks: string[] = [];
   #closed = false;
 
   constructor(options: SweeperOptions) {
@@ -41,7 +45,9 @@ export class Sweeper {
 
   /** containerd, or its caller, is about to begin anew. */
   noteBreak(): void {
+    const networks = join(this.#options.dir, "state", "io.containerd.grpc.v1.cri", "netns");
     this.#breakMs = this.#options.clock.nowMs();
+    this.#oldNetworks = existsSync(networks) ? readdirSync(networks).map((name) => join(networks, name)) : [];
   }
 
   sweepSoon(): void {
@@ -69,6 +75,7 @@ export class Sweeper {
     await this.#endShims(isLost);
     await this.#removeBundles(isLost);
     await this.#removeSnapshots(isLost);
+    await this.#removeNetworks();
   }
 
   async #endShims(isLost: IsLost): Promise<void> {
@@ -108,6 +115,20 @@ export class Sweeper {
       logger.info("a snapshot without a container was removed", { id });
     }
     if (this.#breakMs === breakMs) this.#breakMs = undefined;
+  }
+
+  /** That of a sandbox which has died goes too: containerd gives its address back all the same, as after a reboot. */
+  async #removeNetworks(): Promise<void> {
+    const paths = this.#oldNetworks;
+    const inhabited = paths.length > 0 ? inhabitedNetworks() : undefined;
+    if (inhabited === undefined) return;
+    for (const path of paths) {
+      const found = await stat(path).catch(ignoring("ENOENT"));
+      if (found === undefined || inhabited.has(found.ino)) continue;
+      await unmountBelow(path);
+      await removeTree(path);
+    }
+    if (this.#oldNetworks === paths) this.#oldNetworks = [];
   }
 
   async #kill(id: string): Promise<void> {
