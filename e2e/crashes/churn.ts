@@ -1,4 +1,4 @@
-/** Keeps pods coming and going, and notes whatever their statuses say that must not be. */
+/** Keeps pods coming and going, and notes what their statuses say of ends and restarts. */
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { createInformer } from "#client/informer.ts";
@@ -9,12 +9,12 @@ import type { Pod } from "#controllers/kubernetes.ts";
 import { isPodFinished, isPodReady } from "#controllers/pod.ts";
 import { quiet } from "../containers.ts";
 import { waitFor } from "../harness.ts";
+import { Verdict } from "./verdict.ts";
 import { namespace, podOf } from "./workload.ts";
 import type { Life } from "./workload.ts";
 
 export class Churn {
-  /** By pod, the first thing that was wrong with it. */
-  readonly findings = new Map<string, string>();
+  readonly verdict = new Verdict();
   readonly pods: Informer<Pod>;
   /** How many pods there have been. */
   count = 0;
@@ -37,8 +37,7 @@ export class Churn {
     });
     this.pods.onChange((pod, old) => {
       if (!isDeepStrictEqual(pod?.status.containerStatuses, old?.status.containerStatuses)) this.changes++;
-      const finding = pod && faultOf(pod);
-      if (finding) this.findings.getOrInsert(pod.metadata.name ?? "", finding);
+      if (pod) this.verdict.observe(pod);
     });
   }
 
@@ -87,14 +86,4 @@ export class Churn {
     const pod = this.pods.get(`${namespace}/${name}`);
     return pod !== undefined && holds(pod);
   }
-}
-
-function faultOf({ metadata, status }: Pod): string | undefined {
-  if (metadata.deletionTimestamp !== undefined) return undefined;
-  const [container] = status.containerStatuses ?? [];
-  const end = container?.lastState?.terminated ?? container?.state?.terminated;
-  if (container !== undefined && container.restartCount > 0) return `restarted after ${JSON.stringify(end)}`;
-  if (end !== undefined && (end.exitCode !== 0 || !metadata.name?.startsWith("once")))
-    return `ended: ${JSON.stringify(end)}`;
-  return status.phase === "Failed" ? `failed: ${status.reason} ${status.message}` : undefined;
 }

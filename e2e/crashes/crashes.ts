@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
-import { mkdirSync, readFileSync, readdirSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { createInformer } from "#client/informer.ts";
@@ -41,13 +41,13 @@ export interface Crashes {
   pods: number;
 }
 
-/** In the lab that is up, on a node that has no pods. Resolves with how many pods there were. */
-export async function survive(crashes: Crashes): Promise<number> {
+/** In the lab that is up, on a node that has no pods. Resolves with a summary. */
+export async function survive(crashes: Crashes): Promise<string> {
   const lab = await openLab();
   return withApi(lab, (api) => play(lab, api, crashes));
 }
 
-async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Crashes): Promise<number> {
+async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Crashes): Promise<string> {
   for (const path of [startsDirectory, staticDirectory])
     mkdirSync(lab.pathOf(node, path), { recursive: true });
   const before = await tracesOn(lab, node, []);
@@ -96,10 +96,10 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
       () => [],
       (error: Error) => [error.message],
     );
-    const faults = [...churn.findings].map(([pod, finding]) => `${pod} ${finding}`);
-    faults.push(...startedTwice(lab.pathOf(node, startsDirectory)), ...(await stopDriver(lab, node)));
-    assert.deepEqual([...faults, ...leftOver], []);
-    return churn.count;
+    const { cutStarts, lostCodes } = churn.verdict;
+    const faults = churn.verdict.faults(lab.pathOf(node, startsDirectory));
+    assert.deepEqual([...faults, ...(await stopDriver(lab, node)), ...leftOver], []);
+    return `${churn.count} pods came and went; containerd cut ${cutStarts.size} starts short and lost ${lostCodes.size} exit codes`;
   } finally {
     await churn.stop();
     churn.pods.stop();
@@ -128,12 +128,6 @@ async function stopDriver(lab: Lab, node: string): Promise<string[]> {
   signal(driver!, "SIGTERM");
   await waitForExit(driver!, 60_000);
   return readFileSync(logFile, "utf8").match(/^violation: (?!.* is being worked on).*/gm) ?? [];
-}
-
-function startedTwice(directory: string): string[] {
-  return readdirSync(directory)
-    .filter((name) => readFileSync(join(directory, name), "utf8").split("started").length > 2)
-    .map((name) => `${name} was started twice`);
 }
 
 async function untilNone(what: string, look: () => Promise<string[]>): Promise<void> {

@@ -17,6 +17,6 @@ describe("a node that crashes", { skip: skipUnlessRoot }, () => {
   for (const victim of ["agent", "containerd"] as const)
     test(`${kills} kills of its ${victim} restart nothing and leave nothing`, async (t) => {
       const victims = Array.from({ length: kills }, () => victim);
-      t.diagnostic(`${await survive({ node: "n2", victims, pods: 20 })} pods came and went`);
+      t.diagnostic(await survive({ node: "n2", victims, pods: 20 }));
     });
 });

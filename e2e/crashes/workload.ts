@@ -12,7 +12,7 @@ import { csiDrivers, secrets, storageClasses } from "#controllers/kubernetes.ts"
 import type { Pod } from "#controllers/kubernetes.ts";
 
 export const namespace = "crashes";
-/** On the node: a file for each container, with a line for each of its starts. */
+/** On the node: a file for each container, with a line for each of its starts, and one when it is done. */
 export const startsDirectory = "/var/lib/crashes/starts";
 export const staticDirectory = "/var/lib/crashes/static";
 
@@ -108,7 +108,7 @@ export function podOf(number: number, life: Life, node: string): Omit<Pod, "stat
   const own = [0, 1].map((at) => ({ name: `own-${at}`, source: kinds[(2 * number + at) % kinds.length] }));
   const name = `${life}-${number}`;
   const present = own.map((each) => `test -e /${each.name}`).join(" && ");
-  const rest = life === "once" ? "sleep 1" : "exec demo";
+  const rest = life === "once" ? `sleep 1; echo done >> /starts/${name}` : "exec demo";
   const container = {
     name: "main",
     image: demoImage,
