@@ -1,14 +1,17 @@
 /** Local volumes on a worker, on real loop devices, as a user meets them. Each test goes on where the one before it ended. */
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { demoImage } from "#cli/demo.ts";
 import { findProgram } from "#client/host-paths.ts";
+import { openLab } from "#lab/lab.ts";
 import { survive } from "./crashes/crashes.ts";
-import { hasKubectl, must, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
+import { must, skipUnlessCurrentKubectl, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
-const hasTools = hasKubectl && ["mkfs.ext4", "mkfs.xfs"].every(findProgram);
+const hasTools = ["mkfs.ext4", "mkfs.xfs"].every(findProgram);
+const skip = skipUnlessRoot || skipUnlessCurrentKubectl || (!hasTools && needs.debianPackages);
 const worker = "n2";
 
 function claim(name: string, storage: string, spec: object = {}): object {
@@ -28,13 +31,12 @@ function pod(
   return { apiVersion: "v1", kind: "Pod", metadata: { name }, spec };
 }
 
-describe("local volumes", { skip: skipUnlessRoot || (!hasTools && needs.debianPackages) }, () => {
+describe("local volumes", { skip }, () => {
   let lab: TestLab;
   const kubectl = (...args: string[]): Promise<string> => lab.kubectl.ok(args);
   const sh = (name: string, script: string): Promise<string> =>
     kubectl("exec", name, "--", "sh", "-ec", script);
-  const ready = (...names: string[]) =>
-    kubectl("wait", "--for=condition=Ready", "--timeout=180s", "pod", ...names);
+  const ready = (...names: string[]) => until("condition=Ready", "pod", ...names);
   const field = (object: string, path: string) => kubectl("get", object, "-o", `jsonpath={${path}}`);
   const mebibytesOf = async (name: string) => Number((await sh(name, "df -Pm /data")).split(/\s+/).at(-6));
   const nobody = { runAsUser: 65534, runAsGroup: 65534 };
@@ -51,12 +53,11 @@ describe("local volumes", { skip: skipUnlessRoot || (!hasTools && needs.debianPa
     );
   }
 
-  function grown(name: string, storage: string): Promise<boolean> {
-    return waitFor(
-      `${name} has ${storage}`,
-      async () => (await field(`pvc/${name}`, ".status.capacity.storage")) === storage,
-    );
-  }
+  /** One kubectl that watches, in the place of many that ask. */
+  const until = (condition: string, ...what: string[]) =>
+    kubectl("wait", `--for=${condition}`, "--timeout=180s", ...what);
+  const grown = (name: string, storage: string) =>
+    until(`jsonpath={.status.capacity.storage}=${storage}`, "pvc", name);
 
   async function loopDevices(): Promise<string[]> {
     const all = (await must("losetup", ["--noheadings", "--output", "BACK-FILE"])).split("\n");
@@ -112,10 +113,7 @@ describe("local volumes", { skip: skipUnlessRoot || (!hasTools && needs.debianPa
       metadata: { name: "moment" },
       spec,
     });
-    await waitFor(
-      "the snapshot",
-      async () => (await field("volumesnapshot/moment", ".status.readyToUse")) === "true",
-    );
+    await until("jsonpath={.status.readyToUse}=true", "volumesnapshot/moment");
     await sh("plain", "echo three > /data/file");
     const dataSource = { apiGroup: "snapshot.storage.k8s.io", kind: "VolumeSnapshot", name: "moment" };
     await lab.kubectl.apply(
@@ -164,7 +162,7 @@ describe("local volumes", { skip: skipUnlessRoot || (!hasTools && needs.debianPa
   test("deleted claims leave nothing", async () => {
     await kubectl("delete", "pods,pvc,volumesnapshots", "--all");
     await waitFor("the volumes are gone", async () => (await field("pv", ".items[*].metadata.name")) === "");
-    assert.equal(await lab.do("exec", worker, "--", "ls", "/var/lib/trivet/storage"), "");
+    assert.equal(readdirSync((await openLab()).pathOf(worker, "/var/lib/trivet/storage")).join(), "");
     assert.deepEqual(await loopDevices(), []);
   });
 
