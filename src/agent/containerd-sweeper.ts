@@ -1,8 +1,7 @@
 /**
  * Removes what containerd loses when it, or its caller, is killed while a sandbox or container is made or removed. It makes
  * a snapshot, a record, a bundle and a shim in this order, and removes the record last. So a bundle or shim without a record is
- * nobody's, however young; a snapshot is so once its maker has died, and containerd would keep it for a day or longer.
- * So is a network namespace that no sandbox has got to.
+ * nobody's, however young. A snapshot without a record, or a network namespace without a process, is nobody's once its maker has died.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
