@@ -7,6 +7,7 @@ import type { ReleaseFacts } from "#release/manifest.ts";
 import type { DatastoreFlags } from "./datastore.ts";
 import type { ImageOverview, ShareOutcome } from "./image-texts.ts";
 import type { Progress } from "./progress.ts";
+import type { ClientWithin } from "./shared-lists.ts";
 
 export interface ServeOptions {
   dataDir: string;
@@ -38,8 +39,8 @@ export interface Hooks {
   images(): Promise<ImageHooks>;
   /** Asks the state in this file, which may be in use. */
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
-  /** What would not survive the failure of a node, in the cluster of this kubeconfig file. Ends within seconds. */
-  checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport>;
+  /** What would not survive the failure of a node. Ends within seconds. */
+  checkResilience(within: ClientWithin, isFencing: boolean): Promise<ResilienceReport>;
   releaseFacts(): Promise<ReleaseFacts>;
   /** Of the node's replica; undefined where it has none. */
   storedFormat(dataDir: string): Promise<number | undefined>;

@@ -1,30 +1,21 @@
 /** The problems of nodes, workloads and claims in `trivet status`: few lines, however large the cluster. */
 import { StatusError } from "#base/errors.ts";
-import { createClient } from "#client/client.ts";
-import { httpsTransport } from "#client/https-transport.ts";
-import { readKubeconfig } from "#client/kubeconfig.ts";
 import { objectProblems } from "#problems/objects.ts";
 import type { Problem } from "#problems/problem.ts";
-import type { CommandContext } from "./context.ts";
 import { printable } from "./printable.ts";
-import { ownKubeconfigPath } from "#cluster/api-servers.ts";
+import type { ClientWithin } from "./shared-lists.ts";
 
 const shownMax = 8;
-const deadlineMs = 2_000;
+const firstAnswerMs = 2_000;
+const listsMs = 8_000;
 
 /** From the node's own copy. Where that does not answer in time, the rest of the status is shown without them. */
-export async function readProblems(context: CommandContext, dataDir: string): Promise<Problem[]> {
-  const transport = httpsTransport({
-    ...readKubeconfig(ownKubeconfigPath(dataDir)).transport,
-    connectTimeoutMs: deadlineMs,
-  });
-  const userAgent = `trivet-status/${context.version}`;
-  const client = createClient({ transport: transport.handler, userAgent, deadlineMs });
-  const list = async (group: string, plural: string): Promise<never[]> =>
-    (await client.list<never>({ group, version: "v1", plural }, { resourceVersion: "0" })).items;
+export async function readProblems(within: ClientWithin): Promise<Problem[]> {
+  const list = async (group: string, plural: string, deadlineMs = listsMs): Promise<never[]> =>
+    (await within(deadlineMs).list<never>({ group, version: "v1", plural }, { resourceVersion: "0" })).items;
   try {
-    const [nodes, pods, deployments, claims, storageClasses] = await Promise.all([
-      list("", "nodes"),
+    const nodes = await list("", "nodes", firstAnswerMs);
+    const [pods, deployments, claims, storageClasses] = await Promise.all([
       list("", "pods"),
       list("apps", "deployments"),
       list("", "persistentvolumeclaims"),
@@ -34,8 +25,6 @@ export async function readProblems(context: CommandContext, dataDir: string): Pr
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     return [{ severity: "warning", title: "not checked", cause: error.message, nextStep: "Ask again." }];
-  } finally {
-    await transport.close();
   }
 }
 

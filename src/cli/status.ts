@@ -2,6 +2,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { stringify } from "yaml";
 import { statusLines as backupLines } from "#backup/status-lines.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
 import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
@@ -10,8 +12,8 @@ import { callManagement, NotRunningError } from "./management-client.ts";
 import { problemLines, readProblems } from "./problems.ts";
 import { findNode, managerOf, runningVersion } from "./process-control.ts";
 import { resilienceLines } from "./resilience-status.ts";
-import type { Resilience } from "./resilience-status.ts";
 import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
+import { sharingLists } from "./shared-lists.ts";
 import { releaseLines, releaseStatus } from "./upgrade/release-status.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
 import { workerNotReadyReason } from "./worker-status.ts";
@@ -19,6 +21,8 @@ import { parseTimeoutMs } from "./system.ts";
 import type { NodeStatus } from "./node-status.ts";
 
 export type StatusFormat = "pretty" | "json" | "yaml" | "short";
+
+const connectTimeoutMs = 2_000;
 
 export async function readStatus(dataDir: string): Promise<NodeStatus> {
   return callManagement<NodeStatus>(dataDir, "GET", "status", undefined, 10_000);
@@ -82,13 +86,8 @@ export async function statusCommand(
   let status: NodeStatus;
   try {
     status = await readStatus(options.dataDir);
-    if (options.format !== "short") {
-      const [resilience, problems] = await Promise.all([
-        resilienceOf(context, options.dataDir, status),
-        status.highAvailability.failuresToQuorumLoss < 0 ? [] : readProblems(context, options.dataDir),
-      ]);
-      Object.assign(status, { resilience }, problems.length === 0 ? {} : { problems });
-    }
+    if (options.format !== "short")
+      Object.assign(status, await checkWorkloads(context, options.dataDir, status));
   } catch (error) {
     if (!(error instanceof NotRunningError)) throw error;
     status = stoppedStatus(identity.name, context.version, options.dataDir);
@@ -100,21 +99,27 @@ export async function statusCommand(
   if (!status.ready && options.waitReady !== true) process.exitCode = 1;
 }
 
-/** Never rejects: the rest of the status is needed most when this part can't be had. */
-async function resilienceOf(
-  context: CommandContext,
+/** The rest of the status is needed most when this part can't be had, so it says what it could not check. */
+async function checkWorkloads(
+  { hooks, version }: CommandContext,
   dataDir: string,
   status: NodeStatus,
-): Promise<Resilience> {
+): Promise<Pick<NodeStatus, "resilience" | "problems">> {
   if (status.highAvailability.failuresToQuorumLoss < 0)
-    return { notChecked: "the datastore has no majority" };
+    return { resilience: { notChecked: "the datastore has no majority" } };
+  const reach = readKubeconfig(ownKubeconfigPath(dataDir)).transport;
+  const transport = httpsTransport({ ...reach, connectTimeoutMs });
+  const within = sharingLists({ transport: transport.handler, userAgent: `trivet-status/${version}` });
   try {
-    return await context.hooks.checkResilience(
-      ownKubeconfigPath(dataDir),
-      status.addons.enabled.includes("fencing"),
-    );
-  } catch (error) {
-    return { notChecked: (error as Error).message };
+    const [resilience, problems] = await Promise.all([
+      hooks
+        .checkResilience(within, status.addons.enabled.includes("fencing"))
+        .catch(({ message }: Error) => ({ notChecked: message })),
+      readProblems(within),
+    ]);
+    return problems.length === 0 ? { resilience } : { resilience, problems };
+  } finally {
+    await transport.close();
   }
 }
 

@@ -10,10 +10,7 @@ import {
   unreachableTolerationSeconds,
 } from "#base/pod-failover.ts";
 import type { ResilienceReport } from "#base/resilience-report.ts";
-import { version } from "#base/version.ts";
-import { createClient } from "#client/client.ts";
-import { httpsTransport } from "#client/https-transport.ts";
-import { readKubeconfig } from "#client/kubeconfig.ts";
+import type { ClientWithin } from "#cli/shared-lists.ts";
 import { ObjectStore } from "#client/object-store.ts";
 import type { Client } from "#client/types.ts";
 import type { View } from "#controllers/controller.ts";
@@ -31,25 +28,7 @@ const analysisMs = 3_000;
 const cached = { resourceVersion: "0" };
 
 /** Rejects with a StatusError where not even nodes and settings can be read. */
-export async function checkResilience(kubeconfig: string, isFencing: boolean): Promise<ResilienceReport> {
-  const transport = httpsTransport({
-    ...readKubeconfig(kubeconfig).transport,
-    connectTimeoutMs: firstAnswerMs,
-  });
-  const within = (deadlineMs: number): Client =>
-    createClient({ transport: transport.handler, userAgent: `trivet-status/${version}`, deadlineMs });
-  try {
-    return await readReport(within, isFencing);
-  } finally {
-    await transport.close();
-  }
-}
-
-/** `within`: a client whose calls have this deadline. */
-export async function readReport(
-  within: (deadlineMs: number) => Client,
-  isFencing: boolean,
-): Promise<ResilienceReport> {
+export async function readReport(within: ClientWithin, isFencing: boolean): Promise<ResilienceReport> {
   const client = within(firstAnswerMs);
   const [{ items: all }, settings] = await Promise.all([
     client.list<Node>(nodes, cached),

@@ -21,8 +21,8 @@ const context: CommandContext = {
     serve: async (options) => (await import("./serve.ts")).serve(options),
     images: async () => (await import("./images.ts")).imageHooks,
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
-    checkResilience: async (kubeconfig, isFencing) =>
-      (await import("./resilience.ts")).checkResilience(kubeconfig, isFencing),
+    checkResilience: async (within, isFencing) =>
+      (await import("./resilience.ts")).readReport(within, isFencing),
     releaseFacts: async () => (await import("./release-facts.ts")).releaseFacts(),
     storedFormat: async (dataDir) =>
       (await import("#store/stored-format.ts")).readStoredFormat(join(dataDir, "replica/state.db")),
