@@ -63,6 +63,8 @@ export interface DispatcherOptions {
 
 const applyType = "application/apply-patch";
 const gzipThresholdBytes = 128 * 1024;
+/** For the dashboard, whose first view is several lists. */
+const leanThresholdBytes = 8 * 1024;
 
 export class Dispatcher {
   readonly #options: DispatcherOptions;
@@ -336,7 +338,9 @@ function knownPart(info: RequestInfo, resource: Resource | undefined): RequestIn
 async function compress(http: HttpRequest, response: HttpResponse): Promise<HttpResponse> {
   const { body } = response;
   const isLarge =
-    body instanceof LongList || (body instanceof Uint8Array && body.length >= gzipThresholdBytes);
+    body instanceof LongList ||
+    (body instanceof Uint8Array &&
+      body.length >= (http.query.includes("managedFields=false") ? leanThresholdBytes : gzipThresholdBytes));
   if (!isLarge || http.method !== "GET" || !/\bgzip\b/.test(http.headers["accept-encoding"] ?? ""))
     return response;
   return {

@@ -20,6 +20,8 @@ export interface ListInParts {
 }
 
 const turnMs = 1;
+/** Each piece is packed in another thread and wakes the client, which costs more than a turn's work. */
+const pieceLength = 64 * 1024;
 
 export function piecesInTurns(
   list: ListInParts,
@@ -62,8 +64,10 @@ async function* textPieces(list: ListInParts, form: TextForm, clock: Clock): Asy
   for (const [index, entry] of list.entries.entries()) {
     text += (index === 0 ? "" : form.between) + form.item(list.make(entry));
     if (clock.monotonicMs() < turnEndsMs) continue;
-    yield Buffer.from(text);
-    text = "";
+    // Where there is too little yet, the reader still says when to go on.
+    const isEnough = text.length >= pieceLength;
+    yield Buffer.from(isEnough ? text : "");
+    if (isEnough) text = "";
     await nextTurn();
     turnEndsMs = clock.monotonicMs() + turnMs;
   }
