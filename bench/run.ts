@@ -62,6 +62,7 @@ const aliases = new Map([
 ]);
 /** Their labs are on a host of namespaces, which goes with them and leaves the machine's own lab alone. */
 const onOwnHost = [
+  "dashboard",
   "ingress",
   "idle",
   "upgrade",

@@ -1,6 +1,6 @@
 /**
  * The dashboard in a real browser, on one real node, enabled as a user enables it. The cases in `dashboard/` run in
- * their order and leave a picture of each page; `browser.ts` says where, and how they are compared.
+ * their order and leave a picture of each page; `pictures.ts` says where, and how they are compared.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { launchBrowser, skipUnlessBrowser, Visitor } from "./dashboard/browser.t
 import { changingCases } from "./dashboard/changing.ts";
 import { containerCases } from "./dashboard/containers.ts";
 import { lookingCases } from "./dashboard/looking.ts";
+import { prometheusCases } from "./dashboard/prometheus.ts";
 import { rightsCases } from "./dashboard/rights.ts";
 import type { Scene } from "./dashboard/scene.ts";
 import { namespace, openShop, tokenOf } from "./dashboard/shop.ts";
@@ -29,7 +30,6 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
     trivet: (...args) =>
       run(launcher, args, { env: { TRIVET_DATA_DIR: dataDir, HOME: home, SUDO_USER: "root" } }),
     shop: (words) => kubectl.ok(["-n", namespace, ...words.split(" ")]),
-    webPod: () => scene.shop("get pods -l app=web -o jsonpath={.items[0].metadata.name}"),
   } as Scene;
   async function trivet(...args: string[]): Promise<void> {
     const { code, stderr } = await scene.trivet(...args);
@@ -49,6 +49,7 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
     endings.push(() => trivet("reset", "--yes"));
     await trivet("up", "--authentication-config", config);
     await openShop(kubectl, 2);
+    scene.webPod = await scene.shop("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
     scene.browser = await launchBrowser();
     endings.push(() => scene.browser.close());
     scene.alice = await Visitor.of(scene.browser, server);
@@ -70,6 +71,7 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
   lookingCases(scene);
   changingCases(scene);
   containerCases(scene);
+  prometheusCases(scene);
   rightsCases(scene);
 
   test("a node is drained within its budgets, and uncordoned", { skip: skipUnlessLong }, async () => {
@@ -77,7 +79,7 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
     await scene.shop("create poddisruptionbudget web --selector=app=web --min-available=2");
     await alice.go("list/nodes");
     await alice.page.locator("tbody a").click();
-    await alice.sees(await scene.webPod());
+    await alice.sees(scene.webPod);
     await alice.inspect("node");
     await alice.press("Drain");
     await alice.press("Drain");

@@ -48,6 +48,8 @@ async function takePictures(): Promise<void> {
       await alice.sees(each);
     await alice.press("Check");
     await page.getByText("Asks the scheduler").waitFor({ state: "detached" });
+    // The lab's nodes share this machine, which their start has kept busy.
+    await alice.sees(/^Processor[1-4]?\d %$/, ".gauge");
     await page.mouse.move(0, 0);
     await page.screenshot({ path: `${root}/docs/dashboard-overview.png` });
   } finally {

@@ -24,7 +24,7 @@ const missing = [
   ...["zsh", "fish"].filter((shell) => findProgram(shell) === undefined),
   ...(findProgram("etcd") === undefined ? ["etcd-server"] : []),
   ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
-  ...(findProgram("chromium") === undefined ? ["chromium"] : []),
+  ...(findProgram("chromium-headless-shell") === undefined ? ["chromium-headless-shell"] : []),
   ...(findProgram("openssl") === undefined ? ["openssl"] : []),
   ...(findProgram("mkfs.xfs") === undefined ? ["xfsprogs"] : []),
   ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),

@@ -1,24 +1,17 @@
 /** A real browser on the dashboard, and what is asked of every page: no complaint, no barrier, and a picture. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
 import axe from "axe-core";
-import pixelmatch from "pixelmatch";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { chromium } from "playwright-core";
-import { PNG } from "pngjs";
 import { needs } from "#base/needs.test-suite.ts";
 import { patienceMs } from "../harness.ts";
+import { keepPicture } from "./pictures.ts";
 
-const browserPath = "/usr/bin/chromium";
+/** Chromium without its own windows and menus, which would take a third of the time. */
+const browserPath = process.env["TRIVET_BROWSER"] ?? "/usr/bin/chromium-headless-shell";
 export const skipUnlessBrowser = existsSync(browserPath) ? false : needs.debianPackages;
 export const desk = { width: 1360, height: 860 };
-
-const pictures = process.env["TRIVET_PICTURES"] ?? join(tmpdir(), "trivet-dashboard-pictures");
-/** Pictures of an earlier run, from which these may differ only by names, times and figures. */
-const earlierPictures = process.env["TRIVET_PICTURES_LIKE"];
-const changedShareMax = 0.03;
 
 export function launchBrowser(): Promise<Browser> {
   const args = ["--no-sandbox", "--disable-gpu"];
@@ -79,6 +72,11 @@ export class Visitor {
     }
   }
 
+  /** By what it says to who can't see it. */
+  async seesChart(words: RegExp): Promise<void> {
+    await this.page.getByLabel(words).locator("canvas").waitFor();
+  }
+
   /** A button of the open dialog, or else of the page. */
   async press(name: string): Promise<void> {
     const dialog = this.page.locator("dialog[open]");
@@ -88,9 +86,9 @@ export class Visitor {
       .click();
   }
 
-  /** Keeps a picture, and has axe-core look for barriers by WCAG 2.2 AA and its own best practices. */
+  /** Keeps and compares a picture, and has axe-core look for barriers by WCAG 2.2 AA and its own best practices. */
   async inspect(name: string): Promise<void> {
-    await this.#keepPicture(name);
+    const changed = await keepPicture(this.page, name);
     if (await this.page.evaluate("typeof axe === 'undefined'")) await this.page.evaluate(axe.source);
     const { violations } = await this.page.evaluate<axe.AxeResults>(
       "axe.run({ preload: false, resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } })",
@@ -103,6 +101,7 @@ export class Visitor {
     );
     const found = [
       ...barriers,
+      ...(changed === undefined ? [] : [changed]),
       ...this.#complaints.splice(0),
       ...(tooWide > 0 ? [`${tooWide} px too wide`] : []),
     ];
@@ -112,20 +111,5 @@ export class Visitor {
   async close(): Promise<void> {
     await this.page.context().close();
     assert.deepEqual(this.#complaints, []);
-  }
-
-  async #keepPicture(name: string): Promise<void> {
-    mkdirSync(pictures, { recursive: true });
-    const bytes = await this.page.screenshot({ path: join(pictures, `${name}.png`), caret: "initial" });
-    const earlierPath = earlierPictures && join(earlierPictures, `${name}.png`);
-    if (!earlierPath || !existsSync(earlierPath)) return;
-    const [now, before] = [PNG.sync.read(bytes), PNG.sync.read(readFileSync(earlierPath))];
-    const { width, height } = now;
-    const marked = new PNG({ width, height });
-    const share = pixelmatch(now.data, before.data, marked.data, width, height) / (width * height);
-    const markedPath = join(pictures, `${name}.changes.png`);
-    writeFileSync(markedPath, PNG.sync.write(marked));
-    if (share > changedShareMax)
-      this.#complaints.push(`${Math.round(100 * share)} % of the picture differ: ${markedPath}`);
   }
 }

@@ -60,6 +60,8 @@ export function changingCases(scene: Scene): void {
     await alice.press("Delete");
     await becomes("get deployment idle --ignore-not-found", "");
     await alice.go("object/cronjobs.batch/shop/report");
+    await alice.press("Suspend");
+    await alice.sees("Resume", "button");
     await alice.press("Run now");
     await alice.page.getByRole("heading", { name: /^report-manual-/, level: 1 }).waitFor();
   });

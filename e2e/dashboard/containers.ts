@@ -44,7 +44,7 @@ export function containerCases(scene: Scene): void {
 
   test("a shell outlasts rubbish and a reload", async () => {
     const { alice } = scene;
-    await alice.go(`object/pods/shop/${await scene.webPod()}/shell`);
+    await alice.go(`object/pods/shop/${scene.webPod}/shell`);
     await alice.press("Start a shell");
     await run("kept=$((6 * 7)); printf '\\033[38;2;255;160;0mis %s\\033[m\\n' $kept", "is 42");
     await alice.inspect("shell");
@@ -59,9 +59,36 @@ export function containerCases(scene: Scene): void {
     await alice.sees("Start a shell");
   });
 
+  test("a shell opens and takes each key once, although answers and files get lost", async () => {
+    const { alice } = scene;
+    // As when an address of the browser's machine changes, which each pod that comes or goes does here.
+    const lost = new Set<string>();
+    await alice.page.route(/\/shells\/|later\.js|xterm\.js/, async (route) => {
+      const kind = `${route.request().method()} ${route
+        .request()
+        .url()
+        .replace(/=.*|\?-.*/, "")
+        .split("/")
+        .at(-1)}`;
+      if (lost.has(kind)) return route.continue();
+      lost.add(kind);
+      await route.fetch();
+      return route.abort("connectionreset");
+    });
+    await alice.page.reload();
+    await alice.press("Start a shell");
+    await run("echo once $((1 + 1))", /# echo once \$\(\(1 \+ 1\)\)\s*once 2/);
+    assert.ok(
+      lost.has("POST exec") && lost.has("POST exec?id") && lost.has("GET xterm.js"),
+      [...lost].join(),
+    );
+    await alice.page.unrouteAll({ behavior: "ignoreErrors" });
+    await alice.press("End the shell");
+  });
+
   test("a debug container sees the pod's processes", { skip: skipUnlessLong }, async () => {
     const { alice } = scene;
-    await alice.go(`object/pods/shop/${await scene.webPod()}/shell`);
+    await alice.go(`object/pods/shop/${scene.webPod}/shell`);
     await alice.press("Add a debug container");
     await alice.page.getByLabel("Image").fill(demoImage);
     await alice.press("Debug");

@@ -61,9 +61,9 @@ export function lookingCases(scene: Scene): void {
     );
     await kubectl.ok(["wait", "--for=condition=Established", "crd/teas.example.com"]);
     await alice.go("kinds");
-    await page.getByRole("link", { name: "Teas" }).waitFor();
+    await page.getByRole("main").getByRole("link", { name: "Teas" }).waitFor();
     await alice.inspect("kinds");
-    await page.getByRole("link", { name: "Teas" }).click();
+    await page.getByRole("main").getByRole("link", { name: "Teas" }).click();
     await alice.sees("There are none here.");
     const tea = (name: string, price: number) => object("example.com/v1", "Tea", name, { price });
     await kubectl.apply(tea("assam", 100), tea("sencha", 9), tea(longName, 20));
@@ -77,11 +77,14 @@ export function lookingCases(scene: Scene): void {
     await alice.sees("1 of 3");
     const [listed] = await Promise.all([page.waitForResponse(/\/pods\?limit/), alice.go("list/pods")]);
     assert.doesNotMatch(await listed.text(), /managedFields/, "they would be most of what is sent");
-    await page
-      .getByRole("row", { name: /web-.* 1\/1 Running/ })
-      .first()
-      .waitFor();
+    await alice.sees(/web-.*1\/1Running.*[KM]iB/, "tr");
     await alice.inspect("list");
+    await page.keyboard.press("/");
+    await page.keyboard.type("app=web\n");
+    await page.locator("tbody a:focus").waitFor();
+    for (const key of ["ArrowDown", "l"]) await page.keyboard.press(key);
+    await alice.sees("<b>ok</b>");
+    await alice.sees("Teas", "nav a");
   });
 
   test("a node that is slow to answer is said to be, and the page recovers without a complaint", async () => {
@@ -91,6 +94,20 @@ export function lookingCases(scene: Scene): void {
     await alice.inspect("lost");
     await alice.page.unrouteAll();
     await alice.sees("Live from");
+  });
+
+  test("a list whose watch is refused says so, and one whose watch has ended catches up", async () => {
+    const { alice } = scene;
+    let answer = { status: 503, json: { message: "too busy" } as object };
+    await alice.page.route(/configmaps\?watch/, (route) => route.fulfill(answer));
+    await alice.go("list/configmaps");
+    await alice.sees("This does not follow the cluster at present, and keeps trying: too busy");
+    await scene.shop("create configmap meanwhile");
+    answer = { status: 410, json: {} };
+    await alice.sees("meanwhile");
+    await alice.page.unrouteAll();
+    await scene.shop("delete configmap meanwhile");
+    await alice.page.getByText(/meanwhile|too busy/).waitFor({ state: "detached" });
   });
 
   test("the search finds kinds, names, labels and addresses, by keyboard alone", async () => {
@@ -115,18 +132,24 @@ export function lookingCases(scene: Scene): void {
 
   test("curves of nodes, pods and the API come from the node, and longer ones from a Prometheus", async () => {
     const { alice, kubectl } = scene;
-    const chart = (name: RegExp) => alice.page.getByRole("img", { name }).locator("canvas").waitFor();
     await alice.go("curves");
-    await chart(/^Processor\. .+ now/);
-    await chart(/^API requests .*answered: [\d.]+\/s now/);
-    await chart(/^Network, received\. .+ now/);
+    await alice.seesChart(/^Processor\. .+ now/);
+    await alice.seesChart(/^API requests .*answered: [\d.]+\/s now/);
+    await alice.seesChart(/^Network, received\. .+ now/);
     await alice.inspect("curves");
     const node = await scene.shop("get nodes -o jsonpath={.items[0].metadata.name}");
     const sampled = await scene.shop(
-      `get --raw /api/v1/nodes/${node}/proxy/stats/summary?only_cpu_and_memory=true&with_network=true`,
+      `get --raw /api/v1/nodes/${node}/proxy/stats/summary?only_counters=true`,
     );
     assert.match(sampled, /"podRef".*"rxBytes"/s);
-    assert.doesNotMatch(sampled, /usedBytes/, "no disk is measured for curves");
+    assert.doesNotMatch(
+      sampled,
+      /usedBytes|containers/,
+      "neither disks nor the runtime are asked for curves",
+    );
+
+    await alice.go("object/deployments.apps/shop/web/curves");
+    await alice.seesChart(/^Memory\.( [\w-]+: [\d.]+ [KM]iB now, [^:]+ at most\.){2}$/);
 
     // Prometheus is played at the browser's door.
     await alice.page.route(/prometheus:9090\/proxy\/api\/v1\/query/, (route) => {
@@ -150,10 +173,10 @@ export function lookingCases(scene: Scene): void {
         spec: { ports: [{ port: 9090 }] },
       })),
     );
-    await alice.go(`object/pods/shop/${await scene.webPod()}/curves`);
-    await chart(/^Memory\. used: .* requested: 8 MiB/);
+    await alice.go(`object/pods/shop/${scene.webPod}/curves`);
+    await alice.seesChart(/^Memory\. used: .* requested: 8 MiB/);
     await alice.page.getByLabel("How far back").selectOption("24");
-    await chart(/^Memory\. used: 7 MiB now/);
+    await alice.seesChart(/^Memory\. used: 7 MiB now/);
     assert.equal(await alice.page.getByText("Your session has ended").count(), 0);
     await alice.page.unrouteAll();
   });
@@ -173,6 +196,9 @@ export function lookingCases(scene: Scene): void {
     await alice.go("list/events");
     await alice.page.getByRole("row").nth(3).waitFor();
     await alice.inspect("zoomed-list");
+    await alice.page.getByLabel("Filter").fill("deployment/web");
+    await alice.page.locator("tbody a", { hasText: "deployment/web" }).first().click();
+    await alice.sees("Available: True");
     await alice.page.setViewportSize(desk);
   });
 }

@@ -83,7 +83,7 @@ export function rightsCases(scene: Scene): void {
     await bob.sees('cannot list resource "pods" in API group "" in the namespace "default"');
     await bob.page.getByRole("textbox", { name: "Namespace" }).fill("shop");
     await bob.page.keyboard.press("Enter");
-    await bob.sees(await scene.webPod());
+    await bob.sees(scene.webPod);
     await bob.close();
   });
 
@@ -112,7 +112,7 @@ export function rightsCases(scene: Scene): void {
   test("kubectl proxy refuses shells until its user says otherwise", async (t) => {
     async function startShell(server: string): Promise<Visitor> {
       const owner = await Visitor.of(scene.browser, server);
-      await owner.go(`object/pods/shop/${await scene.webPod()}/shell`);
+      await owner.go(`object/pods/shop/${scene.webPod}/shell`);
       await owner.press("Start a shell");
       return owner;
     }
@@ -124,7 +124,7 @@ export function rightsCases(scene: Scene): void {
     const allowed = await startShell(server);
     await allowed.page.locator(".xterm-rows", { hasText: /[#$]\s/ }).waitFor();
     await allowed.close();
-    const exec = await fetch(`${server}/api/v1/namespaces/shop/pods/${await scene.webPod()}/exec`);
+    const exec = await fetch(`${server}/api/v1/namespaces/shop/pods/${scene.webPod}/exec`);
     assert.equal(await exec.text(), "Forbidden\n");
   });
 
@@ -157,7 +157,7 @@ export function rightsCases(scene: Scene): void {
         headers: token === "" ? {} : { authorization: `Bearer ${token}` },
         ...(data && { data }),
       });
-    const pod = await scene.webPod();
+    const pod = scene.webPod;
     const shells = shellPath({ namespace: "shop", pod, way: "exec" });
     const shell = `${shells}?id=${String(await (await ask(alice, "POST", shells, { container: "main" })).json())}`;
     const own = "/trivet/dashboard/api";
@@ -169,6 +169,9 @@ export function rightsCases(scene: Scene): void {
       [403, "GET", `${own}/curves?of=pod/shop/${pod}`],
       [403, "GET", `${own}/curves?of=api`],
       [403, "GET", `${own}/load`],
+      [403, "GET", `${own}/pods?namespace=shop`],
+      [403, "GET", `${own}/usage/nodes`],
+      [403, "GET", `${own}/usage/pods?namespace=shop`],
     ] as const) {
       const codes = [await ask(mallory, method, path, data), await ask("", method, path, data)];
       assert.deepEqual(

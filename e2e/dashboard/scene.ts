@@ -12,5 +12,5 @@ export interface Scene {
   /** kubectl in the shop's namespace, with words that have no blanks in them. */
   shop(words: string): Promise<string>;
   /** Of one of the pods of the Deployment `web`. */
-  webPod(): Promise<string>;
+  webPod: string;
 }

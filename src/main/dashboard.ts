@@ -5,7 +5,9 @@ import type { ApiServer } from "#api/server.ts";
 import { readConfigFile } from "#apiconfig/input-file.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { tokenIssuer } from "#cluster/identity.ts";
+import { collectWhenNextIdle } from "#replica/idle-collection.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
+import { storedOf } from "#resources/stored.ts";
 import { startDashboard } from "#web/dashboard.ts";
 import { Errands } from "#web/server/errands.ts";
 import type { ConfiguredIssuer } from "#web/server/sign-on.ts";
@@ -28,6 +30,8 @@ export async function startNodeDashboard(node: DashboardNode, context: AddonCont
     api,
     directory: join(dataDir, "dashboard"),
     members: () => members,
+    onOpened: collectWhenNextIdle,
+    pods: storedOf(api.registry.builtIn("", "pods")).cache,
     issuers: () => issuersOf(node),
     errands: new Errands(new URL("./dashboard-process.ts", import.meta.url), [dataDir], api.handler),
   });

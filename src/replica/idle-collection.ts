@@ -12,11 +12,18 @@ const idleShare = 0.05;
 /** A collection takes 20 to 60 ms: it has to be worth that. */
 const worthBytes = 12 << 20;
 
+/** After the last collection. */
+let keptBytes = 0;
+
+/** For work that leaves less than is worth a collection, and has promised to leave nothing. */
+export function collectWhenNextIdle(): void {
+  keptBytes = 0;
+}
+
 /** Of the thread that calls, for as long as that runs. Does nothing unless Node was started with --expose-gc. */
 export function collectWhenIdle(): void {
   const { gc } = globalThis;
   if (gc === undefined) return;
-  let keptBytes = 0;
   let before = performance.eventLoopUtilization();
   setInterval(() => {
     const now = performance.eventLoopUtilization();

@@ -7,6 +7,8 @@ import type { Errands } from "./server/errands.ts";
 import { Files } from "./server/files.ts";
 import { guard } from "./server/guard.ts";
 import { Links } from "./server/links.ts";
+import type { PodCache } from "./server/pod-feed.ts";
+import { PodFeed } from "./server/pod-feed.ts";
 import type { Services } from "./server/routes.ts";
 import { routesOf } from "./server/routes.ts";
 import type { SamplerOptions } from "./server/sampler.ts";
@@ -25,6 +27,9 @@ export interface DashboardOptions extends Omit<SamplerOptions, "requestTotals">,
   /** The cluster's API servers, with host:port. */
   members(): readonly { name: string; apiAddress: string }[];
   errands: Errands;
+  pods: PodCache;
+  /** A first view leaves some megabytes of garbage. */
+  onOpened(): void;
 }
 
 export function startDashboard(options: DashboardOptions): { close(): void } {
@@ -33,12 +38,17 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
   const links = new Links(clock);
   const shells = new Shells(clock);
   const sampler = new Sampler({ ...options, requestTotals: api.requestTotals });
-  const routes = routesOf({ ...options, ring: sampler.ring, links, shells });
+  const feed = new PodFeed(options.pods, api.handler, clock);
+  const routes = routesOf({ ...options, feed, sampler, links, shells });
   const servers = () => options.members().filter(({ apiAddress }) => /^[\w.:[\]-]+$/.test(apiAddress));
   const isMember = (origin: string): boolean =>
     servers().some(({ name, apiAddress }) =>
       [apiAddress, apiAddress.replace(/^.*(?=:)/, name)].some((host) => origin === `https://${host}`),
     );
+
+  // Work that is done ahead is tried again for the page that needs it, and that is told.
+  const unprepared = (error: unknown) =>
+    options.logger.debug("the dashboard is not prepared", { error: String(error) });
 
   const serve: HttpHandler = async (request) => {
     const { method, path, query } = request;
@@ -53,9 +63,14 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
     if (method !== "GET" && method !== "HEAD")
       throw new StatusError("MethodNotAllowed", "only GET and HEAD are allowed");
     if (name !== "") return files.file(name, request);
-    return files.page(servers().map(({ apiAddress }) => `https://${apiAddress}`));
+    const page = await files.page(servers().map(({ apiAddress }) => `https://${apiAddress}`));
+    // While the browser reads the page.
+    setImmediate(() => void feed.prepare().catch(unprepared));
+    options.onOpened();
+    return page;
   };
 
+  files.version().catch(unprepared);
   api.setFilter(guard(isMember, links));
   const addRoute = (prefix: string, handler: HttpHandler) =>
     api.addRoute({
@@ -71,7 +86,7 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
     close() {
       for (const remove of removals) remove();
       api.setFilter(undefined);
-      for (const each of [sampler, shells, errands]) each.close();
+      for (const each of [files, feed, sampler, shells, errands]) each.close();
     },
   };
 }

@@ -1,7 +1,7 @@
 /** The page's pure parts. The rest of it is tested in a browser: `e2e/dashboard.test.ts`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { matcherOf, sortedBy } from "./page/list/rows.ts";
+import { inOrderOf, matcherOf, sortedBy } from "./page/list/rows.ts";
 import { linesMax, LogBuffer } from "./page/logs/log-buffer.ts";
 import { merge } from "./page/object/merge.ts";
 import { relationsOf } from "./page/object/relations.ts";
@@ -77,7 +77,11 @@ test("rows are filtered by words and labels, and numbers in names sort as number
     matcherOf(typed)(row),
   );
   assert.deepEqual(verdicts, [true, true, false, true, false]);
-  assert.deepEqual(sortedBy(["web-10", "web-9"], String, false), ["web-9", "web-10"]);
+  assert.deepEqual(sortedBy(["web-10", "web-9"], String, String, false), ["web-9", "web-10"]);
+  assert.deepEqual(
+    sortedBy(inOrderOf(["c", "x", "b"], ["a", "b", "c"]), () => 1, String, true),
+    ["a", "b", "c"],
+  );
 });
 
 test("relations leave out other users of the same claim, and end where owners form a circle", () => {

@@ -1,4 +1,23 @@
 /** What the page and its node say to each other below /trivet/dashboard/api/. Failures are a Status, as in the Kubernetes API. */
+import type { Problem } from "#problems/problem.ts";
+import type { Tone } from "./page/format.ts";
+
+/** Without those that have done their work. */
+export interface PodsAtAGlance {
+  /** Those that have no node yet are of "". */
+  nodes: PodsOfNode[];
+  problems: Problem[];
+  /** How many that are not well were not looked into. */
+  unread: number;
+}
+
+export interface PodsOfNode {
+  node: string;
+  count: number;
+  ready: number;
+  /** The first few. */
+  unwell: { name: string; state: string; tone: Tone }[];
+}
 
 export interface Curves {
   /** Seconds since the epoch. */
@@ -9,6 +28,12 @@ export interface Curves {
 
 /** In cores, bytes, bytes per second, per second, and seconds. */
 export type SeriesName = "cpu" | "memory" | "received" | "sent" | "requests" | "failures" | "latency";
+
+/** The latest reading of a pod or a node. */
+export interface Usage {
+  cpu?: number | undefined;
+  memory: number;
+}
 
 /**
  * All about a shell goes to SHELLS/namespaces/N/pods/P/exec or /attach, and not below the dashboard's own path:

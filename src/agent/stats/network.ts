@@ -34,3 +34,8 @@ export async function networkUsage(pid: number): Promise<DeviceUsage[]> {
     })
     .filter(({ device }) => device !== "lo" && !device.startsWith("veth"));
 }
+
+/** eth0, or else the first device, stands for all. */
+export function mainDevice(devices: readonly DeviceUsage[]): DeviceUsage | undefined {
+  return devices.find(({ device }) => device === "eth0") ?? devices[0];
+}

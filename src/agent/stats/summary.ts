@@ -13,7 +13,7 @@ import type { Pod } from "../types.ts";
 import { cgroupStalls, stallsOf, swapLimitBytes } from "./cgroup-usage.ts";
 import { diskUsage } from "./disks.ts";
 import type { DiskUsage } from "./disks.ts";
-import { networkUsage } from "./network.ts";
+import { mainDevice, networkUsage } from "./network.ts";
 import type { DeviceUsage } from "./network.ts";
 import type { ClaimUsage, StorageReader } from "./storage.ts";
 import type { ContainerUsage, NodeView, PodNetwork, Usage, UsageReader } from "./usage.ts";
@@ -24,7 +24,7 @@ export interface SummarySources extends NodeView {
   containerdSocket: string;
 }
 
-/** All that `only_cpu_and_memory` leaves out, but the network. It walks through pods' volumes. */
+/** All that `only_cpu_and_memory` leaves out. It walks through pods' volumes. */
 interface Details {
   nodeDisk: DiskUsage;
   imageDisk: DiskUsage;
@@ -40,17 +40,15 @@ interface Survey {
   networks: readonly PodNetwork[] | undefined;
 }
 
-/** `withNetwork` is Trivet's own: for who wants traffic beside processor and memory, and no disks. */
 export async function statsSummary(
   context: AgentContext,
   sources: SummarySources,
   onlyCpuAndMemory: boolean,
-  withNetwork = false,
 ): Promise<unknown> {
   const { usage } = sources;
   const byPod = Map.groupBy(await usage.containers(), ({ pod }) => pod);
   const details = onlyCpuAndMemory ? undefined : await readDetails(context, sources, [...byPod.keys()]);
-  const networks = details || withNetwork ? await usage.network() : undefined;
+  const networks = details && (await usage.network());
   const survey = { context, usage, details, networks, time: timestamp(context.clock.nowMs()) };
   const pods = [];
   for (const [pod, containers] of byPod) pods.push(await podSummary(survey, pod, containers));
@@ -190,7 +188,6 @@ async function processCount({ cgroups }: AgentContext, running: readonly Contain
   return (await Promise.all(running.map(({ pod, id }) => cgroups.processes(pod, id)))).flat().length;
 }
 
-/** eth0, or else the first device, stands for all. */
 function networkOf(devices: readonly DeviceUsage[], time: string): object {
   const interfaces = devices.map(({ device, counts }) => ({
     name: device,
@@ -199,6 +196,6 @@ function networkOf(devices: readonly DeviceUsage[], time: string): object {
     txBytes: counts["transmit_bytes"],
     txErrors: counts["transmit_errors"],
   }));
-  const main = interfaces.find(({ name }) => name === "eth0") ?? interfaces[0];
+  const main = interfaces.find(({ name }) => name === mainDevice(devices)?.device);
   return { time, ...main, interfaces };
 }

@@ -5,6 +5,7 @@ import type { Family } from "#base/exposition.ts";
 import { own } from "#base/member.ts";
 import type { AgentContext } from "../context.ts";
 import { isRunning } from "../plan/runtime-view.ts";
+import { counterSummary } from "../stats/counters.ts";
 import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metrics.ts";
 import { statsSummary } from "../stats/summary.ts";
 import type { SummarySources } from "../stats/summary.ts";
@@ -83,7 +84,8 @@ async function facts(context: AgentContext, sources: Sources, url: URL): Promise
       return { kubeletconfig: (await import("./configz.ts")).configuration(context, sources) };
     case "/stats/summary": {
       const isSet = (name: string) => url.searchParams.get(name) === "true";
-      return statsSummary(context, sources, isSet("only_cpu_and_memory"), isSet("with_network"));
+      if (isSet("only_counters")) return counterSummary(context, sources);
+      return statsSummary(context, sources, isSet("only_cpu_and_memory"));
     }
     default:
       return undefined;

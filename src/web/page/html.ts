@@ -23,6 +23,7 @@ export const tags = new Proxy({} as Tags, {
 
 /** Strokes on a grid of 24. */
 const icons = {
+  brand: "M3 7h18L12 20zM3 6a1 1 0 1 0 .01 0M21 6a1 1 0 1 0 .01 0M12 19a1 1 0 1 0 .01 0",
   overview: "M4 6h16L12 20z",
   curves: "M3 17l5-6 4 3 4-8 5 7",
   history: "M4 12a8 8 0 1 0 2.5-5.8M4 4v4.5h4.5M12 8v4.5l3 2",

@@ -27,7 +27,7 @@ export const texts = {
     theme: "Switch between dark and light",
     searchKeys: "Ctrl K",
     allNamespaces: "All namespaces",
-    groups: { workloads: "Workloads", around: "Network and data", cluster: "Cluster" },
+    groups: { workloads: "Workloads", around: "Network and data", cluster: "Cluster", custom: "Custom" },
     noSuchPage: "There is no such page",
     broken: (reason: string) => `This page can't be shown: ${reason}`,
   },
@@ -36,6 +36,7 @@ export const texts = {
     through: (node: string) => `Live from ${node}`,
     none: "Not connected",
     noAnswer: "The node does not answer.",
+    unconfirmed: "The node has not answered. It may have done this all the same: look before you try again.",
     lost: "No node answers, so this is the last that was heard. The page keeps trying. To go on with another node, the browser must trust the cluster's CA, and this page's address must be a node's.",
     moved: (from: string, to: string) => `${from} has stopped serving. The dashboard goes on with ${to}.`,
     partMissing: "A part of the dashboard can't be loaded. If the node has been upgraded, reload the page.",
@@ -72,6 +73,7 @@ export const texts = {
   },
 
   problems: {
+    looking: "Looking for problems…",
     none: "All is well",
     noneSeen: "All is well with what you may see",
     count: (count: number) => counted(count, "problem"),
@@ -153,7 +155,10 @@ export const texts = {
     wide: "All columns",
     count: (shown: number, all: number) =>
       (shown === all ? "" : `${shown.toLocaleString("en")} of `) + all.toLocaleString("en"),
+    usage: "What it used at the last reading",
+    keys: "/ filters, the arrows choose a row, and there: Y for YAML, L for logs, S for a shell, C for curves.",
     none: "There are none here.",
+    stale: (reason: string) => `This does not follow the cluster at present, and keeps trying: ${reason}`,
     noMatch: "Nothing matches.",
     unknownKind: "The cluster does not serve this kind.",
   },
@@ -219,6 +224,10 @@ export const texts = {
     noRevision: "It has no earlier revision.",
     rolledBack: (name: string, revision: number) => `${name} goes back to revision ${revision}.`,
     runNow: "Run now",
+    suspend: "Suspend",
+    resume: "Resume",
+    suspended: (name: string, isSuspended: boolean) =>
+      `${name} starts ${isSuspended ? "no more Jobs" : "Jobs again"}.`,
     cordon: "Cordon",
     uncordon: "Uncordon",
     cordoned: (name: string, isCordoned: boolean) =>
@@ -304,7 +313,7 @@ export const texts = {
     awaiting: (name: string, reason = "") => `Waiting for ${name} to start. ${reason}`,
     ended: (reason: string) => (reason === "" ? "The shell has ended." : `The shell has ended: ${reason}`),
     nodeGone: "the node that held it does not answer",
-    inputLost: (reason: string) => `What you typed last may not have arrived. ${reason}`,
+    inputWaits: (reason: string) => `What you typed last is kept until the node takes it. ${reason}`,
   },
 
   curves: {
@@ -330,10 +339,9 @@ export const texts = {
       hours === 1
         ? "The last hour"
         : `${hours > 24 ? counted(hours / 24, "day") : counted(hours, "hour")}, from Prometheus`,
-    nothingYet: "No readings yet. They are taken every 30 seconds.",
+    nothingYet: "No curve yet: it takes three readings, which come 30 seconds apart.",
     inWords: (line: string, last: string, most: string) => `${line}: ${last} now, ${most} at most.`,
-    moreNodes: (count: number) =>
-      `${counted(count, "more node has its", "more nodes have their")} curves on their own pages.`,
+    more: (count: number) => `${counted(count, "more has", "more have")} curves on their own pages.`,
   },
 
   history: {

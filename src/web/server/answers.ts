@@ -67,11 +67,17 @@ export async function may(client: Client, access: Access): Promise<boolean> {
 }
 
 /** Of a route that is not for everybody. */
-export function userOf({ user, headers }: HttpRequest): HttpUser {
+export function signedIn({ user }: HttpRequest): HttpUser {
   if (user === undefined || user.groups.includes("system:unauthenticated"))
     throw new StatusError("Unauthorized", "Unauthorized");
+  return user;
+}
+
+/** The same, where the route can't act as another. */
+export function userOf(request: HttpRequest): HttpUser {
+  const user = signedIn(request);
   // These routes would act as the real user, with more rights than were asked for.
-  if ("impersonate-user" in headers)
+  if ("impersonate-user" in request.headers)
     throw new StatusError("Forbidden", "curves, shells and history are not available under impersonation");
   return user;
 }

@@ -1,5 +1,6 @@
 /**
- * Writes the page's files, packed, below the directory that it is given, and prints what the node must know of them.
+ * Writes the page's files, packed, below the directory that it is given, and prints their version: it names
+ * their folder, is part of their addresses, and is the same on all nodes of one release.
  * A process of its own, since Node's TypeScript parser never leaves the one that has used it.
  */
 import { createHash } from "node:crypto";
@@ -8,14 +9,8 @@ import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { forBrowser, readSources } from "./compile.ts";
 
-export interface Compiled {
-  /** Names the files' directory and is part of their addresses. The same on all nodes of one release. */
-  version: string;
-  first: string[];
-}
-
 const directory = process.argv[2]!;
-const { files, first } = readSources();
+const files = readSources();
 const version = createHash("sha256")
   .update(JSON.stringify([...files]))
   .digest("hex")
@@ -29,4 +24,4 @@ if (!existsSync(join(directory, version))) {
   }
   renameSync(join(directory, "new"), join(directory, version));
 }
-console.log(JSON.stringify({ version, first } satisfies Compiled));
+console.log(version);

@@ -1,23 +1,23 @@
 /**
- * Turns the page's source into what a browser gets: each module that the entry reaches, without its types and with
- * relative paths for what it imports. Nothing is bundled or minified, so the browser's debugger shows the source.
+ * Turns the page's source into what a browser gets. The first view is one file and all other views are another; the
+ * large libraries stay the modules that they are. Nothing is minified, so the browser's debugger shows the source.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { findPackageJSON, stripTypeScriptTypes } from "node:module";
 import { dirname, join, relative } from "node:path";
+import type { Module } from "./join.ts";
+import { joinModules } from "./join.ts";
 
-export interface Sources {
-  /** By the name under which it is served. */
-  files: Map<string, { text: string; hasTypes: boolean }>;
-  /** The modules of the first view, the entry first. */
-  first: string[];
-}
+/** What one file is made of, still with its types. Several modules are joined. */
+export type Source = (Module & { hasTypes: boolean })[];
 
 type Exports = string | { [condition: string]: Exports | undefined };
 
 const root = join(import.meta.dirname, "../../..");
 const page = join(import.meta.dirname, "../page");
 const entry = join(page, "main.ts");
+const later = join(page, "later.ts");
+const mainName = "main.js";
 const librarySheets = {
   "terminal.css": "@xterm/xterm/css/xterm.css",
   "plot.css": "uplot/dist/uPlot.min.css",
@@ -29,25 +29,35 @@ const staticImport =
 /** Only Trivet's own modules have these. */
 const dynamicImport = /(?<!typeof )(\bimport\()(")([^"\n]+)\2/g;
 
-/** Quick: types are stripped apart, and only when something has changed. */
-export function readSources(): Sources {
-  const files: Sources["files"] = new Map();
-  const [now, later] = [new Set([entry]), new Set<string>()];
-  function read(path: string, found: Set<string>): void {
-    const link = (into: Set<string>) => (_: string, head: string, quote: string, specifier: string) => {
-      const target = resolve(specifier, path);
-      into.add(target);
-      return `${head}${quote}./${relative(dirname(servedName(path)), servedName(target))}${quote}`;
-    };
-    const linked = readFileSync(path, "utf8").replaceAll(staticImport, link(found));
-    const text = isOwn(path) ? linked.replaceAll(dynamicImport, link(later)) : linked;
-    files.set(servedName(path), { text, hasTypes: path.endsWith(".ts") });
+/** By the names under which they are served. Quick: types are stripped apart, and only when something has changed. */
+export function readSources(): Map<string, Source> {
+  const files = new Map<string, Source>();
+  const [joined, apart] = [new Set<string>(), new Set<string>()];
+  function withImports(path: string): Source {
+    if (joined.has(path)) return [];
+    joined.add(path);
+    const before: Source = [];
+    const module = read(path, (target, isStatic) => {
+      if (isStatic) before.push(...withImports(target));
+      else if (target !== later) apart.add(target);
+      return isStatic ? servedName(target) : `./${target === later ? "later.js" : servedName(target)}`;
+    });
+    return [...before, module];
   }
-  for (const path of now) read(path, now);
-  for (const path of later) if (!now.has(path)) read(path, later);
+  files.set(mainName, withImports(entry));
+  files.set("later.js", withImports(later));
+  for (const path of apart) {
+    const module = read(path, (target) => {
+      apart.add(target);
+      return `./${relative(dirname(servedName(path)), servedName(target))}`;
+    });
+    files.set(module.name, [module]);
+  }
 
   const plain = (name: string, ...paths: string[]) =>
-    files.set(name, { text: paths.map((path) => readFileSync(path, "utf8")).join("\n"), hasTypes: false });
+    files.set(name, [
+      { name, text: paths.map((path) => readFileSync(path, "utf8")).join("\n"), hasTypes: false },
+    ]);
   const styles = join(page, "styles");
   plain(
     "style.css",
@@ -57,11 +67,24 @@ export function readSources(): Sources {
   );
   plain("icon.svg", join(page, "icon.svg"));
   for (const [name, specifier] of Object.entries(librarySheets)) plain(name, resolve(specifier, entry));
-  return { files, first: [...now].map(servedName) };
+  return files;
 }
 
-export function forBrowser({ text, hasTypes }: { text: string; hasTypes: boolean }): string {
-  return hasTypes ? stripTypeScriptTypes(text) : text;
+export function forBrowser(source: Source): string {
+  const modules = source.map(({ name, text, hasTypes }) => ({
+    name,
+    text: hasTypes ? stripTypeScriptTypes(text) : text,
+  }));
+  return modules.length === 1 ? modules[0]!.text : joinModules(modules, `./${mainName}`);
+}
+
+/** `nameOf` gets the path of each module that it imports, and says what is to stand for it. */
+function read(path: string, nameOf: (target: string, isStatic: boolean) => string): Source[number] {
+  const link = (isStatic: boolean) => (_: string, head: string, quote: string, specifier: string) =>
+    head + quote + nameOf(resolve(specifier, path), isStatic) + quote;
+  const linked = readFileSync(path, "utf8").replaceAll(staticImport, link(true));
+  const text = isOwn(path) ? linked.replaceAll(dynamicImport, link(false)) : linked;
+  return { name: servedName(path), text, hasTypes: path.endsWith(".ts") };
 }
 
 /** Trivet itself may lie below node_modules, and its libraries beside it. */

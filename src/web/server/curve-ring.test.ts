@@ -19,6 +19,15 @@ test("counters become rates; a silence and a restart leave gaps; the oldest go",
   });
 });
 
+test("curves reach back by time, and the latest reading has rates too", () => {
+  const ring = filled(
+    new CurveRing(9, 9),
+    [0, 5, 10, 30].map((cpu) => ({ a: { cpu, memory: 7 } })),
+  );
+  assert.deepEqual(ring.curvesOf("a", 10_000).times, [20, 30]);
+  assert.deepEqual([ring.latestOf("a"), ring.latestOf("b")], [{ cpu: 2, memory: 7 }, {}]);
+});
+
 test("a subject that is gone is kept for one round, unless another needs its room", () => {
   const some = { memory: 1 };
   assert.deepEqual(filled(new CurveRing(3, 9), [{ a: some }, {}, {}]).keys(), ["a"]);

@@ -55,22 +55,29 @@ export class CurveRing {
     return [...this.#subjects.keys()];
   }
 
-  /** The oldest first, at most the `count` latest. */
-  curvesOf(key: string, count = this.#slots): Curves {
-    const length = Math.min(this.#turn + 1, this.#slots, count);
-    const slots = Array.from({ length }, (_, at) => (this.#turn - length + 1 + at) % this.#slots);
+  /** The oldest first, back to `spanMs` before the latest. */
+  curvesOf(key: string, spanMs = Infinity): Curves {
+    const length = Math.min(this.#turn + 1, this.#slots);
+    const sinceSeconds = this.#times[this.#turn % this.#slots]! - spanMs / 1000;
+    const slots = Array.from({ length }, (_, at) => (this.#turn - length + 1 + at) % this.#slots).filter(
+      (slot) => this.#times[slot]! >= sinceSeconds,
+    );
     const { names = [], values } = this.#subjects.get(key) ?? {};
     const series = names.map((name, index) => [
       name,
-      slots.map((slot) => {
-        const value = values![index * this.#slots + slot]!;
-        return Number.isFinite(value) ? Number(value.toPrecision(4)) : null;
-      }),
+      slots.map((slot) => rounded(values![index * this.#slots + slot]!)),
     ]);
     return {
       times: slots.map((slot) => this.#times[slot]!),
       series: Object.fromEntries(series) as Curves["series"],
     };
+  }
+
+  /** Of the last turn, which has no rate yet for a subject that is new. */
+  latestOf(key: string): Reading {
+    const { names = [], values } = this.#subjects.get(key) ?? {};
+    const valueOf = (index: number) => values![index * this.#slots + (this.#turn % this.#slots)]!;
+    return Object.fromEntries(names.map((name, index) => [name, rounded(valueOf(index)) ?? undefined]));
   }
 
   #create(key: string, reading: Reading): Subject | undefined {
@@ -81,4 +88,8 @@ export class CurveRing {
     this.#subjects.set(key, subject);
     return subject;
   }
+}
+
+function rounded(value: number): number | null {
+  return Number.isFinite(value) ? Number(value.toPrecision(4)) : null;
 }

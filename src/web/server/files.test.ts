@@ -29,8 +29,8 @@ test("the page has nothing inline, and its policy lets nothing in from outside o
 
 test("the first view's files are few and small, and without the large libraries", async () => {
   const packed = await Promise.all(named.map((name) => read(name, { "accept-encoding": "gzip" })));
-  assert.ok(Buffer.concat(packed).length < 80_000 && named.length < 40);
-  assert.doesNotMatch(html, /codemirror|xterm|uplot|yaml/);
+  assert.ok(Buffer.concat(packed).length < 60_000 && named.length <= 3);
+  assert.doesNotMatch(String(await read(named.at(-1)!)), /codemirror|xterm|uplot|lib_yaml/);
 });
 
 test("every module that the page can reach is served", async () => {

@@ -1,6 +1,6 @@
 /**
  * Serves the page and its files to anyone: they hold no data of the cluster but its API servers' addresses.
- * They are compiled when first asked for and then read from disk, so the node keeps nothing of them.
+ * They are compiled once for each release and then read from disk, so the node keeps nothing of them.
  */
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -12,7 +12,6 @@ import { gunzipSync } from "node:zlib";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
 import { mount } from "./answers.ts";
-import type { Compiled } from "./compile-process.ts";
 
 const compileTimeoutMs = 120_000;
 const fileName = /^[0-9a-f]{16}(\/[\w@][\w.-]{0,99}){1,10}$/;
@@ -24,7 +23,9 @@ const contentTypes: Readonly<Record<string, string>> = {
 
 export class Files {
   readonly #directory: string;
-  #compiled: Promise<Compiled> | undefined;
+  readonly #closed = new AbortController();
+  /** Their version. */
+  #compiled: Promise<string> | undefined;
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -42,14 +43,16 @@ export class Files {
       "cross-origin-resource-policy": "same-origin",
       "cache-control": "no-store",
     };
-    return { status: 200, headers, body: Buffer.from(html(await this.#current(), origins, nonce)) };
+    return { status: 200, headers, body: Buffer.from(html(await this.version(), origins, nonce)) };
   }
 
-  async file(name: string, request: HttpRequest): Promise<HttpResponse> {
+  /** The page puts a mark behind the version when it tries a module again. */
+  async file(marked: string, request: HttpRequest): Promise<HttpResponse> {
+    const name = marked.replace(/^(\w+)-\d+\//, "$1/");
     const contentType = contentTypes[extname(name)];
     const missing = new StatusError("NotFound", "the dashboard has no such file");
     if (contentType === undefined || !fileName.test(name)) throw missing;
-    await this.#current();
+    await this.version();
     const packed = await readFile(join(this.#directory, name)).catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT" || error.code === "ENOTDIR" ? missing : error;
     });
@@ -64,20 +67,25 @@ export class Files {
     return { status: 200, headers, body: takesPacked ? packed : gunzipSync(packed) };
   }
 
-  async #current(): Promise<Compiled> {
+  /** Compiles them where that is needed. */
+  async version(): Promise<string> {
     const asked = (this.#compiled ??= this.#compile());
-    const compiled = await asked;
-    if (existsSync(join(this.#directory, compiled.version))) return compiled;
+    const version = await asked;
+    if (existsSync(join(this.#directory, version))) return version;
     if (this.#compiled === asked) this.#compiled = undefined;
     return (this.#compiled ??= this.#compile());
   }
 
-  async #compile(): Promise<Compiled> {
+  close(): void {
+    this.#closed.abort();
+  }
+
+  async #compile(): Promise<string> {
     const script = join(import.meta.dirname, "./compile-process.ts");
     try {
-      const options = { timeout: compileTimeoutMs };
+      const options = { timeout: compileTimeoutMs, signal: this.#closed.signal };
       const { stdout } = await promisify(execFile)(process.execPath, [script, this.#directory], options);
-      return JSON.parse(stdout) as Compiled;
+      return stdout.trim();
     } catch (cause) {
       this.#compiled = undefined;
       const reason =
@@ -107,7 +115,7 @@ function policy(origins: readonly string[], nonce: string): string {
   ].join("; ");
 }
 
-function html({ version, first }: Compiled, origins: readonly string[], nonce: string): string {
+function html(version: string, origins: readonly string[], nonce: string): string {
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -117,8 +125,7 @@ function html({ version, first }: Compiled, origins: readonly string[], nonce: s
 <title>Trivet</title>
 <link rel="icon" href="${version}/icon.svg" type="image/svg+xml">
 <link rel="stylesheet" href="${version}/style.css" nonce="${nonce}">
-${first.map((name) => `<link rel="modulepreload" href="${version}/${name}">`).join("\n")}
-<script type="module" src="${version}/${first[0]}"></script>
+<script type="module" src="${version}/main.js"></script>
 <body><noscript>The dashboard needs JavaScript.</noscript></body>
 </html>
 `;

@@ -32,6 +32,8 @@ export interface Viewer {
 const changesMax = 500;
 const linesMax = 30;
 const writingMs = 20_000;
+/** A controller counts them; nobody has changed that. */
+const rollouts = "metadata.annotations.deployment.kubernetes.io/revision:";
 
 export async function pastOf(viewer: Viewer, scope: Partial<PastObject>): Promise<Past> {
   const { client, journal } = viewer;
@@ -182,7 +184,9 @@ function difference(before: KubeObject | undefined, after: KubeObject | undefine
     const { uid: _uid, creationTimestamp: _created, ...lasting } = metadata;
     return { ...rest, metadata: lasting };
   };
-  const lines = describeDifference(content(before), content(after));
+  const lines = describeDifference(content(before), content(after)).filter(
+    (line) => !line.startsWith(rollouts),
+  );
   return lines.length > linesMax
     ? [...lines.slice(0, linesMax), `and ${lines.length - linesMax} more`]
     : lines;

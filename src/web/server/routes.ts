@@ -2,12 +2,14 @@
 import { StatusError } from "#base/errors.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import { createClient } from "#client/client.ts";
-import type { Errand } from "../protocol.ts";
+import type { Errand, Usage } from "../protocol.ts";
 import type { Access } from "./answers.ts";
 import { fieldsOf, json, may, userOf } from "./answers.ts";
 import type { CurveRing } from "./curve-ring.ts";
 import type { Errands } from "./errands.ts";
 import type { Links } from "./links.ts";
+import type { PodFeed } from "./pod-feed.ts";
+import type { Sampler } from "./sampler.ts";
 import type { Upgrade } from "./shell.ts";
 import type { Shells } from "./shells.ts";
 import type { ConfiguredIssuer } from "./sign-on.ts";
@@ -16,7 +18,8 @@ import { authorizationEndpoint, redeem } from "./sign-on.ts";
 export interface Services {
   api: { handler: HttpHandler; upgrade: Upgrade };
   issuers: () => Promise<ConfiguredIssuer[]>;
-  ring: CurveRing;
+  sampler: Sampler;
+  feed: PodFeed;
   errands: Errands;
   links: Links;
   shells: Shells;
@@ -26,8 +29,7 @@ type Route = (request: HttpRequest, query: URLSearchParams) => Promise<HttpRespo
 
 /** Anyone can start one, and each holds a connection to the issuer. */
 const signOnsMax = 16;
-/** Of all nodes at once, a quarter of an hour. */
-const sparkPoints = 30;
+const hourMs = 3_600_000;
 
 export function routesOf(services: Services): Map<string, Route> {
   return new Map(
@@ -35,6 +37,8 @@ export function routesOf(services: Services): Map<string, Route> {
       ...signOnRoutes(services),
       ...curveRoutes(services),
       ...errandRoutes(services),
+      "GET pods": (request: HttpRequest, query: URLSearchParams) =>
+        services.feed.serve(request, query.get("namespace") ?? ""),
       async "POST links"(request: HttpRequest) {
         userOf(request);
         return services.links.create(request);
@@ -75,7 +79,7 @@ function signOnRoutes({ issuers }: Services): Record<string, Route> {
   };
 }
 
-function curveRoutes({ api, ring }: Services): Record<string, Route> {
+function curveRoutes({ api, sampler }: Services): Record<string, Route> {
   async function demand(request: HttpRequest, access: Access): Promise<void> {
     const client = createClient({
       transport: api.handler,
@@ -86,6 +90,11 @@ function curveRoutes({ api, ring }: Services): Record<string, Route> {
     const what = "path" in access ? access.path : access.resource;
     throw new StatusError("Forbidden", `these curves are for those who may ${access.verb} ${what}`);
   }
+  function allOf(prefix: string, valueOf: (ring: CurveRing, key: string) => unknown): HttpResponse {
+    const ring = sampler.look();
+    const keys = ring.keys().filter((key) => key.startsWith(prefix));
+    return json(Object.fromEntries(keys.map((key) => [key, valueOf(ring, key)])));
+  }
   return {
     async "GET curves"(request, query) {
       const key = query.get("of") ?? "";
@@ -95,16 +104,27 @@ function curveRoutes({ api, ring }: Services): Record<string, Route> {
       else if (type === "pod")
         await demand(request, { verb: "get", resource: "pods", namespace: first, name: second });
       else throw new StatusError("BadRequest", "there are curves of api, node/NAME and pod/NAMESPACE/NAME");
-      return json(ring.curvesOf(key));
+      return json(sampler.look().curvesOf(key, hourMs));
     },
     async "GET load"(request) {
       await demand(request, { verb: "list", resource: "nodes" });
-      const keys = ring.keys().filter((key) => key.startsWith("node/"));
-      return json(
-        Object.fromEntries(keys.map((key) => [key.slice("node/".length), ring.curvesOf(key, sparkPoints)])),
-      );
+      return allOf("node/", (ring, key) => ring.curvesOf(key, hourMs / 4));
+    },
+    async "GET usage/nodes"(request) {
+      await demand(request, { verb: "list", resource: "nodes" });
+      return allOf("node/", usageOf);
+    },
+    async "GET usage/pods"(request, query) {
+      const namespace = query.get("namespace") ?? "";
+      await demand(request, { verb: "list", resource: "pods", namespace });
+      return allOf(namespace === "" ? "pod/" : `pod/${namespace}/`, usageOf);
     },
   };
+}
+
+function usageOf(ring: CurveRing, key: string): Usage | undefined {
+  const { cpu, memory } = ring.latestOf(key);
+  return memory === undefined ? undefined : { cpu, memory };
 }
 
 function errandRoutes({ errands }: Services): Record<string, Route> {

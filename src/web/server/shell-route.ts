@@ -10,6 +10,7 @@ import type { Shells } from "./shells.ts";
 
 /** Below the time after which proxies give a silent request up. */
 const outputWaitMs = 25_000;
+const pieceLengthMax = 64;
 /** Without escapes, so that a proxy's filter and this server read the same in it. */
 const placePattern =
   /^\/namespaces\/(?<namespace>[\w-]{1,63})\/pods\/(?<pod>[\w.-]{1,253})\/(?<way>exec|attach)$/;
@@ -35,8 +36,10 @@ export function shellRoute(upgrade: Upgrade, shells: Shells): HttpHandler {
       const signal = AbortSignal.any([request.signal, AbortSignal.timeout(outputWaitMs)]);
       return json(await shell.read(Number(query.get("offset")) || 0, signal));
     }
-    if (method === "POST") shell.write(Buffer.from(fieldsOf(request, { input: "string" }).input));
-    else if (method === "PUT") {
+    if (method === "POST") {
+      const { input, piece } = fieldsOf(request, { input: "string", piece: "string" });
+      shell.write(Buffer.from(input), piece.slice(0, pieceLengthMax));
+    } else if (method === "PUT") {
       const { columns, rows } = fieldsOf(request, { columns: "number", rows: "number" });
       if (![columns, rows].every((each) => Number.isInteger(each) && each > 0 && each < 1 << 16))
         throw new StatusError("BadRequest", "a terminal has 1 to 65535 columns and rows");

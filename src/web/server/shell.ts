@@ -10,22 +10,24 @@ import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
 import { statusError } from "#client/status-error.ts";
 import type { ShellOutput, ShellPlace } from "../protocol.ts";
+import { Scrollback } from "./scrollback.ts";
 
 export type Upgrade = (request: HttpRequest, socket: Socket) => void;
 
 const channels = { input: 0, outcome: 3, size: 4 };
-/** What a reloaded page is shown again; and as much may be unread before the container has to wait. */
+/** What a reloaded page is shown again at least; and as much may be unread before the container has to wait. */
 const keptBytes = 128 << 10;
 const inputBytesMax = 1 << 20;
+const piecesKept = 16;
 const handshakeTimeout = 30_000;
 const bestShell = "export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh";
 
 export class Shell {
   readonly #socket: WebSocket;
-  #output = Buffer.alloc(0);
-  /** Offsets in all that was ever printed. */
-  #start = 0;
+  readonly #output = new Scrollback();
+  /** Up to where a page has read. */
   #read = 0;
+  #lastPieces: string[] = [];
   #outcome = "the connection to the container was lost";
   #hasEnded = false;
   #wake: (() => void) | undefined;
@@ -42,20 +44,23 @@ export class Shell {
   /** What came from `offset` on. Waits for something until `signal` aborts, or until another reader comes. */
   async read(offset: number, signal: AbortSignal): Promise<ShellOutput> {
     this.#wake?.();
-    if (offset >= this.#end && !this.#hasEnded && !signal.aborted)
+    if (offset >= this.#output.end && !this.#hasEnded && !signal.aborted)
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
         signal.addEventListener("abort", () => resolve(), { once: true });
       });
-    const data = this.#output.subarray(Math.max(0, offset - this.#start)).toString("base64");
-    this.#read = this.#end;
+    const data = this.#output.from(offset).toString("base64");
+    this.#read = this.#output.end;
     this.#socket.resume();
-    return { data, offset: this.#end, ...(this.#hasEnded && { end: this.#outcome }) };
+    return { data, offset: this.#read, ...(this.#hasEnded && { end: this.#outcome }) };
   }
 
-  write(data: Uint8Array): void {
+  /** `piece` names it, so that a page which got no answer can send it again. */
+  write(data: Uint8Array, piece: string): void {
+    if (this.#lastPieces.includes(piece)) return;
     if (this.#socket.bufferedAmount + data.length > inputBytesMax)
       throw new StatusError("TooManyRequests", "the container does not take that much input");
+    this.#lastPieces = [...this.#lastPieces.slice(-piecesKept), piece];
     this.#socket.send(Buffer.concat([Buffer.of(channels.input), data]));
   }
 
@@ -68,20 +73,14 @@ export class Shell {
     this.#socket.terminate();
   }
 
-  get #end(): number {
-    return this.#start + this.#output.length;
-  }
-
   #take(channel: number | undefined, data: Buffer): void {
     if (data.length === 0) return;
     if (channel === channels.outcome) {
       this.#outcome = messageOf(data.toString()) ?? "";
       return;
     }
-    const dropped = Math.max(0, Math.min(this.#read, this.#end - keptBytes) - this.#start);
-    this.#output = Buffer.concat([this.#output.subarray(dropped), data]);
-    this.#start += dropped;
-    if (this.#end - this.#read > keptBytes) this.#socket.pause();
+    this.#output.add(data, Math.min(this.#read, this.#output.end - keptBytes));
+    if (this.#output.end - this.#read > keptBytes) this.#socket.pause();
     this.#wake?.();
   }
 }

@@ -1,5 +1,5 @@
 /** Requests to whichever node the page talks to at present, with the credentials of who looks. */
-import { Store } from "../state.ts";
+import { pause, Store } from "../state.ts";
 import { texts } from "../texts.ts";
 
 export class ApiError extends Error {
@@ -25,6 +25,8 @@ export const token = new Store<string | undefined>(undefined);
 /** The server has refused the credentials that it took before. */
 export const hasExpired = new Store(false);
 
+const words = texts.connection;
+const retryPausesMs = [0, 100, 400];
 const proxied = /^api\/v1\/namespaces\/[^/]+\/(pods|services)\/[^/]+\/proxy\//;
 
 export interface Call {
@@ -38,41 +40,68 @@ export interface Call {
   /** In the place of the present server or token; "" is no token. */
   root?: string;
   bearer?: string;
+  /** Whether it may arrive twice. All that the page sends may, but a POST that does not say so. */
+  isRepeatable?: boolean;
 }
 
 /** `path` has no slash at its start. Rejects with an ApiError in the server's own words. */
-export async function request(path: string, call: Call = {}): Promise<Response> {
+export function request(path: string, call: Call = {}): Promise<Response> {
+  return exchange(path, call, async (response) => response);
+}
+
+export function json<T>(path: string, call: Call = {}): Promise<T> {
+  return exchange(path, call, (response) => response.json() as Promise<T>);
+}
+
+/**
+ * A browser drops its connections whenever an address of its machine changes. Where a node runs on the same machine,
+ * that is at the start and the end of each pod; so what may be repeated is, within its time.
+ */
+async function exchange<T>(path: string, call: Call, read: (response: Response) => Promise<T>): Promise<T> {
   const { body, timeoutMs = 40_000, bearer = token.value, root = server.value } = call;
+  const { method = body === undefined ? "GET" : "POST", isRepeatable = method !== "POST" } = call;
   const headers: Record<string, string> = { accept: call.accept ?? "application/json" };
   if (bearer) headers["authorization"] = `Bearer ${bearer}`;
   if (body !== undefined) headers["content-type"] = call.contentType ?? "application/json";
-  const signals = [call.signal ?? [], timeoutMs === Infinity ? [] : AbortSignal.timeout(timeoutMs)].flat();
-  const method = call.method ?? (body === undefined ? "GET" : "POST");
-  const send = () =>
-    fetch(root + path, {
+  const signal = AbortSignal.any(
+    [call.signal ?? [], timeoutMs === Infinity ? [] : AbortSignal.timeout(timeoutMs)].flat(),
+  );
+  async function send(): Promise<T> {
+    const response = await fetch(root + path, {
       method,
       headers,
       body: body === undefined ? null : JSON.stringify(body),
-      signal: AbortSignal.any(signals),
+      signal,
       credentials: "include",
       cache: "no-store",
       // A pod behind a proxy could send the request, with its token, to any other path.
       redirect: "error",
     });
-  // A browser drops its connections when its machine's network changes, and reading twice does no harm.
-  const response = await (method === "GET" ? send().catch(send) : send()).catch(noAnswer);
-  if (response.ok) return response;
-  // What a pod answers says nothing about the session.
-  const isOfSession = call.bearer === undefined && bearer === token.value && !proxied.test(path);
-  if (response.status === 401 && isOfSession) hasExpired.set(true);
-  throw new ApiError(
-    response.status,
-    messageOf(await response.text().catch(noAnswer)) || `HTTP ${response.status}`,
-  );
+    if (response.ok) return read(response);
+    // What a pod answers says nothing about the session.
+    const isOfSession = call.bearer === undefined && bearer === token.value && !proxied.test(path);
+    if (response.status === 401 && isOfSession) hasExpired.set(true);
+    throw new ApiError(response.status, messageOf(await response.text()) || `HTTP ${response.status}`);
+  }
+  for (const pauses = isRepeatable ? [...retryPausesMs] : []; ; await pause(pauses.shift()!, signal)) {
+    try {
+      return await send();
+    } catch (error) {
+      if (error instanceof ApiError) throw error;
+      if (error instanceof TypeError && pauses.length > 0) continue;
+      throw new ApiError(0, method === "GET" || call.isRepeatable ? words.noAnswer : words.unconfirmed);
+    }
+  }
 }
 
-export async function json<T>(path: string, call?: Call): Promise<T> {
-  return (await request(path, call)).json().catch(noAnswer) as Promise<T>;
+/** The same for modules. A browser remembers those that have failed, so each further try gets a mark for their addresses. */
+export async function importing<T>(load: (mark: string) => Promise<T>): Promise<T> {
+  for (const [at, pauseMs] of retryPausesMs.entries()) {
+    const loaded = await load(at === 0 ? "" : `-${Date.now()}`).catch(() => undefined);
+    if (loaded !== undefined) return loaded;
+    await pause(pauseMs, new AbortController().signal);
+  }
+  throw new Error(words.partMissing);
 }
 
 /** The dashboard's own routes. */
@@ -130,7 +159,7 @@ function overSocket(path: string, signal: AbortSignal, onText: (text: string) =>
 }
 
 function noAnswer(): never {
-  throw new ApiError(0, texts.connection.noAnswer);
+  throw new ApiError(0, words.noAnswer);
 }
 
 function messageOf(text: string): string {

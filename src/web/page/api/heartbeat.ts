@@ -6,7 +6,9 @@ import type { ClusterStatus } from "#problems/datastore.ts";
 import { isVisible, pause, Store } from "../state.ts";
 import { hasCode, hasExpired, json, request, server } from "./connection.ts";
 
-const beatMs = 2_000;
+/** What an open page costs its node is mostly this. */
+const beatMs = 5_000;
+const soonMs = 1_000;
 const patienceMs = 4_000;
 
 /** Undefined also for those who may not see it. */
@@ -27,6 +29,7 @@ export async function keepBeating(signal: AbortSignal): Promise<void> {
   let maySee = true;
   while (!signal.aborted) {
     let isServing = true;
+    const asked = server.value;
     try {
       const call = { signal, timeoutMs: patienceMs };
       const status = await json<ClusterStatus>(maySee ? "trivet/v1/status" : "version", call);
@@ -38,7 +41,7 @@ export async function keepBeating(signal: AbortSignal): Promise<void> {
       else if (!hasCode(error, 401)) isServing = await move(signal);
     }
     if (!signal.aborted) isLost.set(!isServing);
-    await pause(beatMs, signal);
+    await pause(isServing && server.value === asked ? beatMs : soonMs, signal);
     await isVisible.until(Boolean, signal);
     await hasExpired.until((expired) => !expired, signal);
   }

@@ -2,6 +2,8 @@
 import { useLayoutEffect, useMemo } from "preact/hooks";
 import type { KubeObject } from "#kinds/object.ts";
 import { isVisible, pause, Store, useStore } from "../state.ts";
+import { texts } from "../texts.ts";
+import type { Call } from "./connection.ts";
 import { ApiError, hasCode, hasExpired, json, stream, withQuery } from "./connection.ts";
 
 export interface Column {
@@ -32,6 +34,8 @@ export const tableType = "application/json;as=Table;v=v1;g=meta.k8s.io";
 const pageSize = 2_000;
 /** Changes that come together are drawn together. */
 const gatherMs = 30;
+/** A list is drawn before it is watched, which misses nothing. */
+const firstWatchMs = 100;
 const retryMs = 1_000;
 /** For what can't be watched, or may not be listed yet. */
 const againMs = 15_000;
@@ -108,11 +112,11 @@ class LiveList {
     while (!signal.aborted) {
       let waitMs = retryMs;
       try {
-        if (this.#version === undefined) await this.#list(signal);
-        else if (this.store.value.error !== undefined) this.#publish();
-        await isVisible.until(Boolean, signal);
+        if (this.#version === undefined) await this.#list(signal).then(() => pause(firstWatchMs, signal));
         const beganMs = performance.now();
-        await this.#watch(signal);
+        // It has not been refused again.
+        const mended = this.store.value.error && setTimeout(() => this.#publish(), retryMs);
+        await this.#watch(signal).finally(() => clearTimeout(mended));
         // One that ends at once is not asked for again at once.
         waitMs = beganMs + retryMs - performance.now();
       } catch (error) {
@@ -123,6 +127,11 @@ class LiveList {
         if (isRefused || hasCode(error, 410, 504)) this.#version = undefined;
         if (!wasWatch && !hasCode(error, 401, 410))
           this.store.set({ ...(isRefused ? unknown : this.store.value), error: error as Error });
+        else if (hasCode(error, 429, 500, 502, 503))
+          this.store.set({
+            ...this.store.value,
+            error: new Error(texts.list.stale((error as Error).message)),
+          });
       }
       await pause(waitMs, signal);
       await hasExpired.until((expired) => !expired, signal);
@@ -145,22 +154,14 @@ class LiveList {
     }
   }
 
-  async #watch(ended: AbortSignal): Promise<void> {
-    const hidden = new AbortController();
-    const unsubscribe = isVisible.subscribe(() => hidden.abort());
+  async #watch(signal: AbortSignal): Promise<void> {
     const query = { watch: true, allowWatchBookmarks: true, resourceVersion: this.#version };
-    const signal = AbortSignal.any([ended, hidden.signal]);
-    let rest = "";
     let refusal: ApiError | undefined;
-    await stream(withQuery(this.#path, query), { ...this.#accept, signal }, (text) => {
-      const lines = (rest + text).split("\n");
-      rest = lines.pop()!;
-      for (const line of lines) {
-        const { type, object } = JSON.parse(line) as { type: string; object: Page };
-        if (type === "ERROR") refusal = new ApiError(Number(object["code"]), String(object["message"]));
-        else this.#take(type, object);
-      }
-    }).finally(unsubscribe);
+    await linesWhileVisible(withQuery(this.#path, query), { ...this.#accept, signal }, (line) => {
+      const { type, object } = JSON.parse(line) as { type: string; object: Page };
+      if (type === "ERROR") refusal = new ApiError(Number(object["code"]), String(object["message"]));
+      else this.#take(type, object);
+    });
     if (refusal !== undefined) throw refusal;
   }
 
@@ -178,6 +179,23 @@ class LiveList {
     this.#timer = undefined;
     this.store.set({ items: [...this.#items.values()], columns: this.#columns });
   }
+}
+
+/** Passes on the lines of a stream, which begins once the tab is seen and ends when it is hidden. */
+export async function linesWhileVisible(
+  path: string,
+  call: Call & { signal: AbortSignal },
+  onLine: (line: string) => void,
+): Promise<void> {
+  await isVisible.until(Boolean, call.signal);
+  const hidden = new AbortController();
+  const unsubscribe = isVisible.subscribe(() => hidden.abort());
+  let rest = "";
+  await stream(path, { ...call, signal: AbortSignal.any([call.signal, hidden.signal]) }, (text) => {
+    const lines = (rest + text).split("\n");
+    rest = lines.pop()!;
+    for (const line of lines) onLine(line);
+  }).finally(unsubscribe);
 }
 
 export function keyOf({ metadata }: KubeObject): string {

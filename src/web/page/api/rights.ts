@@ -61,6 +61,7 @@ function review(kind: string, spec: object): Status | undefined {
   const apiVersion = "authorization.k8s.io/v1";
   json<{ status: Status }>(`apis/${apiVersion}/${kind.toLowerCase()}s`, {
     body: { apiVersion, kind, spec },
+    isRepeatable: true,
   }).then(
     ({ status }) => {
       Object.assign(known, { status, staleMs: performance.now() + freshMs });

@@ -9,11 +9,13 @@ import { keep, recall } from "./vault.ts";
 /** Undefined while nobody is signed in. */
 export const user = new Store<string | undefined>(undefined);
 
+hasExpired.subscribe(() => hasExpired.value && void keep("token", undefined));
+
 export async function resumeSession(): Promise<void> {
   token.set(await recall("token"));
-  const name = await whoAmI({});
+  // Whether a token still holds, the first answers tell.
+  const name = (token.value && sessionStorage.getItem("user")) ?? (await whoAmI({}));
   hasExpired.set(false);
-  if (name === undefined) token.set(undefined);
   user.set(name);
 }
 
@@ -49,7 +51,7 @@ async function whoAmI(call: Call): Promise<string | undefined> {
   try {
     const { status } = await json<{ status: { userInfo: { username: string } } }>(
       "apis/authentication.k8s.io/v1/selfsubjectreviews",
-      { ...call, body },
+      { ...call, body, isRepeatable: true },
     );
     return status.userInfo.username === "system:anonymous" ? undefined : status.userInfo.username;
   } catch (error) {

@@ -39,16 +39,19 @@ export async function recall(name: string): Promise<string | undefined> {
 
 async function loadKey(): Promise<CryptoKey | undefined> {
   try {
+    const opening = indexedDB.open("trivet");
+    opening.onupgradeneeded = () => opening.result.createObjectStore("keys");
+    const database = await resultOf(opening);
+    const keys = (mode: IDBTransactionMode) => database.transaction("keys", mode).objectStore("keys");
+    const known = () => resultOf(keys("readonly").get("vault")) as Promise<CryptoKey | undefined>;
+    const found = await known();
+    if (found !== undefined) return found;
     const fresh = await crypto.subtle.generateKey({ name: "AES-GCM", length: 256 }, false, [
       "encrypt",
       "decrypt",
     ]);
-    const opening = indexedDB.open("trivet");
-    opening.onupgradeneeded = () => opening.result.createObjectStore("keys");
-    const keys = (await resultOf(opening)).transaction("keys", "readwrite").objectStore("keys");
-    const known = (await resultOf(keys.get("vault"))) as CryptoKey | undefined;
-    if (known === undefined) await resultOf(keys.put(fresh, "vault"));
-    return known ?? fresh;
+    // Another tab may have been quicker.
+    return await resultOf(keys("readwrite").add(fresh, "vault")).then(() => fresh, known);
   } catch {
     return undefined;
   }

@@ -80,9 +80,12 @@ export function useSpan(): [Span, View] {
   const [hours, setHours] = useState(1);
   const may = useMay();
   const mayAsk = may("list", "services");
+  // One that is starting or busy is found later.
+  const found = useRef<string | undefined>(undefined);
   const prometheus = useLoaded(
-    async (signal) => (mayAsk ? findPrometheus(signal) : undefined),
+    async (signal) => (found.current ??= mayAsk ? await findPrometheus(signal) : undefined),
     [mayAsk],
+    2 * refreshMs,
   ).value;
   const options = [1, 6, 24, 168].map((each) => [String(each), texts.curves.span(each)] as const);
   const control =

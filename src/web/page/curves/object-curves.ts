@@ -1,4 +1,4 @@
-/** The curves of one pod or node, beside what it has asked for and what it may have. */
+/** The curves of one pod or node, beside what it has asked for and what it may have; and those of a workload's pods. */
 import { h } from "preact";
 import { quantityMilliValue } from "#kinds/quantity.ts";
 import type { View } from "../html.ts";
@@ -10,12 +10,28 @@ import { texts } from "../texts.ts";
 import { failure } from "../widgets.ts";
 import type { Line } from "./chart.ts";
 import { Chart, refreshMs, useSpan } from "./chart.ts";
+import { SideBySide } from "./side-by-side.ts";
 import { loadCurves } from "./sources.ts";
 
 const { div } = tags;
 const words = texts.curves;
 
 export function ObjectCurves({ subject }: { subject: Subject }): View {
+  return h(subject.kind.id === "pods" || subject.kind.id === "nodes" ? OwnCurves : PodsCurves, { subject });
+}
+
+function PodsCurves({ subject }: { subject: Subject }): View {
+  const [span, control] = useSpan();
+  const all = (usePodsOf(subject).items ?? [])
+    .filter(({ status }) => status?.phase === "Running")
+    .map(({ metadata: { namespace, name = "" } }) => ({
+      key: `pod/${namespace}/${name}`,
+      label: name.replace(`${subject.name}-`, ""),
+    }));
+  return div(".stack", div(".tools", control), h(SideBySide, { all, span }));
+}
+
+function OwnCurves({ subject }: { subject: Subject }): View {
   const key =
     subject.kind.id === "nodes" ? `node/${subject.name}` : `pod/${subject.namespace}/${subject.name}`;
   const [span, control] = useSpan();

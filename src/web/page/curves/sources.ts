@@ -34,7 +34,7 @@ export async function loadCurves(
 ): Promise<Curves> {
   if (hours === 1 || prometheus === undefined) return own(withQuery("curves", { of: key }), { signal });
   const step = (hours * 3600) / points;
-  const end = Math.floor(Date.now() / 1000 / step) * step;
+  const end = Math.floor(Date.now() / 1000);
   const times = Array.from({ length: points + 1 }, (_, at) => end - (points - at) * step);
   const series = Object.entries(queriesOf(key, `${Math.max(300, step)}s`)).map(async ([name, query]) => {
     const path = withQuery(`${prometheus}/query_range`, { query, start: times[0], end, step });

@@ -1,12 +1,12 @@
 /** The frame around every page: who is signed in, which page the address names, and what is said about the connection. */
 import { Fragment, h } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
-import { hasExpired, server } from "../api/connection.ts";
+import { hasExpired, importing, server } from "../api/connection.ts";
 import { isLost, keepBeating, lastMove } from "../api/heartbeat.ts";
 import { discover, kinds } from "../api/kinds.ts";
 import { resumeSession, user } from "../api/session.ts";
 import type { View } from "../html.ts";
-import { tags } from "../html.ts";
+import { icon, tags } from "../html.ts";
 import type * as laterViews from "../later.ts";
 import { Overview } from "../overview/overview.ts";
 import { route } from "../route.ts";
@@ -28,7 +28,7 @@ export function App(): View | null {
     ".welcome",
     div(
       ".card",
-      h1(".brand", texts.frame.brand),
+      h1(".brand", icon("brand"), texts.frame.brand),
       p({}, texts.signIn.lead),
       failure(resumed.error),
       h(SignIn, {}),
@@ -45,7 +45,7 @@ function Frame(): View {
   const content = useRef<HTMLElement>(null);
   // The overview has the wire to itself until it is shown.
   const needsLater = isSettled || isSearching || parts[0] !== "";
-  const later = useLoaded(async () => (needsLater ? import("../later.ts") : undefined), [needsLater]);
+  const later = useLoaded(async () => (needsLater ? importing(importLater) : undefined), [needsLater]);
   const discovery = useLoaded(discover, [useStore(server), isExpired], discoveryMs);
   const known = useStore(kinds);
   const place = parts.slice(0, 4).join("/");
@@ -86,6 +86,10 @@ function Frame(): View {
     isSearching && later.value && h(later.value.Search, { onClose: () => setSearching(false) }),
     isExpired && h(Dialog, { title: texts.signIn.expired }, p({}, texts.signIn.expiredLead), h(SignIn, {})),
   );
+}
+
+function importLater(mark: string): Promise<typeof laterViews> {
+  return mark === "" ? import("../later.ts") : import(`./later.js?${mark}`);
 }
 
 function pageOf(views: typeof laterViews, [name, id = "", namespace = "", object = "", tab = ""]: string[]) {

@@ -1,4 +1,4 @@
-/** The bar above and the menu beside every page. The menu has the usual kinds that the user may list. */
+/** The bar above and the menu beside every page. The menu has the usual and the custom kinds that the user may list. */
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { server, token } from "../api/connection.ts";
@@ -28,6 +28,9 @@ export const usualKinds = {
   around: ["services", "ingresses.networking.k8s.io", "configmaps", "secrets", "persistentvolumeclaims"],
   cluster: ["nodes", "namespaces", "events"],
 };
+
+const builtInGroups = /^(|apps|autoscaling|batch|policy|(?!gateway\.).+\.k8s\.io)$/;
+const inGroupMax = 12;
 
 export const shortcutHrefs: Readonly<Record<string, string>> = {
   1: href(""),
@@ -62,7 +65,7 @@ export function TopBar(props: {
       },
       icon("menu"),
     ),
-    a({ class: "brand", href: href("") }, frame.brand),
+    a({ class: "brand", href: href("") }, icon("brand"), frame.brand),
     button(
       {
         class: "search-button",
@@ -109,13 +112,16 @@ export function Navigation(): View {
   const [page = "", shownKind] = useStore(route);
   const scope = useStore(namespace);
   const may = useMay();
-  useStore(kinds);
+  const custom = (useStore(kinds) ?? [])
+    .filter(({ group }) => !builtInGroups.test(group))
+    .map(({ id }) => id);
   const link = (name: string, symbol: IconName, text: string) =>
     a({ href: href(name), "aria-current": page === name ? "page" : undefined }, icon(symbol), text);
-  const groups = Object.entries(usualKinds).map(([group, ids]) => {
+  const groups = Object.entries({ ...usualKinds, custom }).map(([group, ids]) => {
     const links = ids
       .flatMap((id) => kindById(id) ?? [])
       .filter(({ id, namespaced }) => may("list", id, namespaced ? scope : ""))
+      .slice(0, inGroupMax)
       .map((kind) =>
         a(
           { href: href("list", kind.id), "aria-current": shownKind === kind.id ? "page" : undefined },
@@ -124,7 +130,11 @@ export function Navigation(): View {
       );
     return (
       links.length > 0 &&
-      div({ key: group, class: "group" }, p({}, texts.frame.groups[group as keyof typeof usualKinds]), links)
+      div(
+        { key: group, class: "group" },
+        p({}, texts.frame.groups[group as keyof typeof texts.frame.groups]),
+        links,
+      )
     );
   });
   return nav(

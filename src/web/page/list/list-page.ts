@@ -14,7 +14,7 @@ import { checkbox, filterBox } from "./controls.ts";
 import { matcherOf } from "./rows.ts";
 import { Table } from "./table.ts";
 
-const { div, span } = tags;
+const { div, p, span } = tags;
 /** By kind, for who comes back from an object. */
 const filters = new Map<string, string>();
 
@@ -38,7 +38,7 @@ function List({ kind }: { kind: Kind }): View {
   filters.set(kind.id, typed);
   const words = texts.list;
   return div(
-    ".page.filling",
+    { class: "page filling", onKeyDown: enterRows },
     h(
       Heading,
       { title: titleOf(kind) },
@@ -54,6 +54,14 @@ function List({ kind }: { kind: Kind }): View {
       ? error === undefined && empty(texts.loading)
       : rows.length === 0
         ? empty(typed === "" ? words.none : words.noMatch)
-        : h(Table, { kind, rows, columns, isWide, showsNamespace: kind.namespaced && scope === "" }),
+        : [h(Table, { kind, namespace: scope, rows, columns, isWide }), p(".hint.keys", words.keys)],
   );
+}
+
+/** From the filter, once the key has had its own effect there. */
+function enterRows({ key, target, currentTarget }: KeyboardEvent): void {
+  if ((key === "ArrowDown" || key === "Enter") && (target as HTMLElement).matches("[type=search]"))
+    requestAnimationFrame(() =>
+      (currentTarget as HTMLElement).querySelector<HTMLElement>("tbody a")?.focus(),
+    );
 }

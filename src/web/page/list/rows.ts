@@ -49,20 +49,29 @@ export function durationMs(text: string): number | undefined {
   );
 }
 
-/** Numbers within texts count as numbers. Rows that are equal keep their order. */
+/** Numbers within texts count as numbers. Rows that are equal stand by their keys. */
 export function sortedBy<T>(
   rows: readonly T[],
   valueOf: (row: T) => string | number,
+  keyOf: (row: T) => string,
   isDescending: boolean,
 ): T[] {
-  const sign = isDescending ? -1 : 1;
+  const compare = (a: string | number, b: string | number) =>
+    a === b
+      ? 0
+      : typeof a === "number" && typeof b === "number"
+        ? a - b
+        : collator.compare(String(a), String(b));
   return rows
     .map((row) => ({ row, value: valueOf(row) }))
-    .sort(({ value: a }, { value: b }) =>
-      a === b
-        ? 0
-        : sign *
-          (typeof a === "number" && typeof b === "number" ? a - b : collator.compare(String(a), String(b))),
+    .sort(
+      (a, b) => (isDescending ? -1 : 1) * compare(a.value, b.value) || compare(keyOf(a.row), keyOf(b.row)),
     )
     .map(({ row }) => row);
+}
+
+/** Those that were there before as they stood, and then the new ones: what is nearly sorted is sorted in one pass. */
+export function inOrderOf<T>(before: readonly T[], rows: readonly T[]): T[] {
+  const fresh = new Set(rows);
+  return [...before.filter((row) => fresh.delete(row)), ...fresh];
 }

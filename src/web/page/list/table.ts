@@ -1,88 +1,95 @@
-/** A live table with kubectl's columns, of any length. Arrow keys go from row to row. */
-import { useMemo, useState } from "preact/hooks";
-import { formatDuration } from "#kinds/time.ts";
+/** A live table with kubectl's columns, of any length. Arrow keys go from row to row, and letters to a row's views. */
+import { useMemo, useRef, useState } from "preact/hooks";
+import { own, withQuery } from "../api/connection.ts";
 import type { Kind } from "../api/kinds.ts";
-import { titleOf } from "../api/kinds.ts";
+import { kinds, titleOf } from "../api/kinds.ts";
 import type { Column, Row } from "../api/live.ts";
 import { keyOf } from "../api/live.ts";
 import { toneOf } from "../format.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
 import { objectHref } from "../route.ts";
-import { useNow } from "../state.ts";
-import { texts } from "../texts.ts";
+import { useLoaded, useNow } from "../state.ts";
 import { pill } from "../widgets.ts";
-import { cellText, durationMs, sortedBy } from "./rows.ts";
+import type { Shown, Usages } from "./columns.ts";
+import { shownColumns, textOf, widthOf } from "./columns.ts";
+import { inOrderOf, sortedBy } from "./rows.ts";
 import { useWindow } from "./window.ts";
 
 const { a, button, div, span, table, tbody, td, th, thead, tr } = tags;
-/** Widths follow so many rows, so that columns stand still while the rest scrolls by. */
-const measuredRows = 300;
-
-interface Shown {
-  name: string;
-  description: string;
-  /** A number in a column of ages is the moment since which it counts, negated. */
-  valueOf: (row: Row) => string | number;
-  isAge: boolean;
-}
+const usageMs = 15_000;
+const noUsages: Usages = {};
+const tabKeys = new Map(Object.entries({ y: "yaml", l: "logs", s: "shell", c: "curves" }));
 
 export interface TableProps {
   kind: Kind;
+  /** "" where the rows are of all namespaces, or of none. */
+  namespace: string;
   rows: readonly Row[];
   columns: readonly Column[];
-  showsNamespace: boolean;
   isWide: boolean;
 }
 
-export function Table({ kind, rows, columns, showsNamespace, isWide }: TableProps): View {
+export function Table({ kind, namespace, rows, columns, isWide }: TableProps): View {
+  const usages = useUsages(kind, namespace);
+  const showsNamespace = kind.namespaced && namespace === "";
   const shown = useMemo(
-    () => shownColumns(columns, showsNamespace, isWide),
-    [columns, showsNamespace, isWide],
+    () => shownColumns(columns, { showsNamespace, isWide, usages }),
+    [columns, showsNamespace, isWide, usages],
   );
   const [order, setOrder] = useState({ name: shown[0]?.name, isDescending: false });
-  const sorted = useMemo(() => {
+  const last = useRef<Row[]>([]);
+  const sorted = (last.current = useMemo(() => {
     const column = shown.find(({ name }) => name === order.name) ?? shown[0];
-    return sortedBy(rows, (row) => column?.valueOf(row) ?? "", order.isDescending);
-  }, [rows, shown, order]);
+    return sortedBy(
+      inOrderOf(last.current, rows),
+      (row) => column?.valueOf(row) ?? "",
+      keyOf,
+      order.isDescending,
+    );
+  }, [rows, shown, order]));
   const nowMs = useNow(1_000);
   const { scroller, measure, start, end, abovePx, belowPx } = useWindow(sorted.length);
   const widths = useMemo(() => shown.map((column) => widthOf(column, rows)), [rows, shown]);
-  const linked = shown.find(({ name }) => name === "Name" || name === "Object") ?? shown[0];
+  const linked =
+    shown.find(({ name }) => name === "Object") ?? shown.find(({ name }) => name === "Name") ?? shown[0];
 
-  const head = shown.map(({ name, description }, at) => {
+  const head = shown.map(({ name, description, isLargestFirst = false }, at) => {
     const isSorted = name === order.name;
-    const onClick = () => setOrder({ name, isDescending: isSorted && !order.isDescending });
+    const isDescending = isSorted ? !order.isDescending : isLargestFirst;
     return th(
       {
         scope: "col",
         style: { width: `${widths[at]}ch` },
         "aria-sort": isSorted ? (order.isDescending ? "descending" : "ascending") : undefined,
       },
-      button({ title: description, onClick }, name),
+      button({ title: description, onClick: () => setOrder({ name, isDescending }) }, name),
     );
   });
-  const body = sorted.slice(start, end).map((row, at) =>
-    tr(
-      { key: keyOf(row), "aria-rowindex": start + at + 2 },
-      shown.map((column) => {
-        const value = column.valueOf(row);
-        const text =
-          column.isAge && typeof value === "number"
-            ? formatDuration(Math.max(0, nowMs + value))
-            : String(value);
+  // Preact leaves alone what it is given again, so scrolling draws only the rows that come into view.
+  const drawn = useMemo(
+    () => new Map<Row, { index: number; view: View }>(),
+    [shown, Math.floor(nowMs / 1000)],
+  );
+  const body = sorted.slice(start, end).map((row, at) => {
+    const index = start + at;
+    if (drawn.get(row)?.index !== index) {
+      const cells = shown.map((column) => {
+        const text = textOf(column, row, nowMs);
         const content =
           column === linked
-            ? a({ href: objectHref(kind.id, row.metadata) }, text || row.metadata.name)
+            ? a({ href: hrefOf(kind, row, text) }, text || row.metadata.name)
             : cell(column, text);
         return td({ title: text.length > 30 ? text : undefined }, content);
-      }),
-    ),
-  );
+      });
+      drawn.set(row, { index, view: tr({ key: keyOf(row), "aria-rowindex": index + 2 }, cells) });
+    }
+    return drawn.get(row)!.view;
+  });
   const spacer = (key: string, heightPx: number) =>
     heightPx > 0 && tr({ key, "aria-hidden": "true", style: { height: `${heightPx}px` } });
   return div(
-    { class: "table", ref: scroller, onScroll: measure, onKeyDown: stepThroughRows },
+    { class: "table", ref: scroller, onScroll: measure, onKeyDown: onRowKey },
     table(
       { "aria-label": titleOf(kind), "aria-rowcount": sorted.length + 1 },
       thead({}, tr({ "aria-rowindex": 1 }, head)),
@@ -91,34 +98,25 @@ export function Table({ kind, rows, columns, showsNamespace, isWide }: TableProp
   );
 }
 
-function shownColumns(columns: readonly Column[], showsNamespace: boolean, isWide: boolean): Shown[] {
-  const shown = columns.flatMap(({ name, description, type, priority }, at): Shown[] => {
-    if (priority > 0 && !isWide && name !== "Node") return [];
-    const isAge = type === "date" || /^(Age|(Last|First) Seen|Last Schedule)$/.test(name);
-    const valueOf = ({ cells, metadata, receivedMs }: Row): string | number => {
-      if (name === "Age" && metadata.creationTimestamp) return -Date.parse(metadata.creationTimestamp);
-      const value = cells[at];
-      const ageMs = isAge ? durationMs(cellText(value)) : undefined;
-      return ageMs !== undefined
-        ? ageMs - receivedMs
-        : typeof value === "number" && !isAge
-          ? value
-          : cellText(value);
-    };
-    return [{ name, description, isAge, valueOf }];
-  });
-  const namespace = {
-    name: texts.namespace,
-    description: "",
-    isAge: false,
-    valueOf: (row: Row) => row.metadata.namespace ?? "",
-  };
-  return showsNamespace ? shown.toSpliced(1, 0, namespace) : shown;
+/** Undefined for kinds that use nothing. */
+function useUsages({ id }: Kind, namespace: string): Usages | undefined {
+  const isUsing = id === "pods" || id === "nodes";
+  const { value = noUsages } = useLoaded(
+    async (signal) =>
+      isUsing ? own<Usages>(withQuery(`usage/${id}`, { namespace }), { signal }) : undefined,
+    [id, namespace],
+    isUsing ? usageMs : undefined,
+  );
+  return isUsing ? value : undefined;
 }
 
-function widthOf({ name, isAge, valueOf }: Shown, rows: readonly Row[]): number {
-  const lengths = isAge ? [6] : rows.slice(0, measuredRows).map((row) => String(valueOf(row)).length);
-  return Math.min(name === "Message" ? 90 : 48, Math.max(name.length + 1, ...lengths)) + 6;
+/** An event's row leads to what it is about, which it names as "pod/web". */
+function hrefOf(kind: Kind, { metadata }: Row, text: string): string {
+  const [type, name] = kind.kind === "Event" ? text.split("/") : [];
+  const about = name && kinds.value?.find((each) => each.kind.toLowerCase() === type);
+  return about
+    ? objectHref(about.id, { name, namespace: about.namespaced ? metadata.namespace : "" })
+    : objectHref(kind.id, metadata);
 }
 
 function cell({ name }: Shown, text: string): View | string {
@@ -128,16 +126,15 @@ function cell({ name }: Shown, text: string): View | string {
   return tone === undefined ? text : pill(tone, text);
 }
 
-function stepThroughRows(event: KeyboardEvent): void {
+function onRowKey(event: KeyboardEvent): void {
+  const { key, ctrlKey, metaKey, altKey } = event;
   const row = (event.target as HTMLElement).closest("tr");
+  const [link, tab] = [row?.querySelector("a"), tabKeys.get(key)];
   const next =
-    event.key === "ArrowDown"
-      ? row?.nextElementSibling
-      : event.key === "ArrowUp"
-        ? row?.previousElementSibling
-        : undefined;
-  const link = next?.querySelector("a");
-  if (!link) return;
+    key === "ArrowDown" ? row?.nextElementSibling : key === "ArrowUp" && row?.previousElementSibling;
+  if (ctrlKey || metaKey || altKey) return;
+  if (next) next.querySelector("a")?.focus();
+  else if (link && tab) location.hash = `${link.hash}/${tab}`;
+  else return;
   event.preventDefault();
-  link.focus();
 }

@@ -1,7 +1,7 @@
 /** Long lists draw only what is in view. All their rows have one height, which the style sheet gives as --row. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-const spareRows = 12;
+const spareRows = 8;
 
 export function useWindow(count: number) {
   const scroller = useRef<HTMLDivElement>(null);

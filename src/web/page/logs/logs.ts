@@ -47,9 +47,12 @@ export function Logs({ subject }: { subject: Subject }): View {
     if (isFollowing) scroller.current!.scrollTop = scroller.current!.scrollHeight;
     measure();
   }, [lines, isFollowing]);
+  const wasAway = useRef(false);
   const onScroll = (): void => {
     const { scrollTop, scrollHeight, clientHeight } = scroller.current!;
-    if (scrollHeight - scrollTop - clientHeight > 60) setFollowing(false);
+    const isAway = scrollHeight - scrollTop - clientHeight > 60;
+    if (isAway !== wasAway.current) setFollowing(!isAway);
+    wasAway.current = isAway;
     measure();
   };
   const afresh =

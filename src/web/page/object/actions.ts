@@ -12,7 +12,7 @@ import { action, announce, empty, failure } from "../widgets.ts";
 import type { DialogProps } from "./confirmation.ts";
 import { Confirmation } from "./confirmation.ts";
 import { Drain } from "./drain.ts";
-import { cordon, remove, restart, revisionsOf, runJob, scale } from "./operations.ts";
+import { cordon, remove, restart, revisionsOf, runJob, scale, suspend } from "./operations.ts";
 import type { Subject } from "./subject.ts";
 
 const { div, input, label, p, span, strong } = tags;
@@ -26,11 +26,14 @@ export function Actions({ subject }: { subject: Subject }): View {
   const may = useMay();
   const mayPatch = may("patch", kind.id, namespace, name);
   const rollsOut = mayPatch && /^(deployments|statefulsets|daemonsets)\.apps$/.test(kind.id);
-  const isCordoned = (object["spec"] as { unschedulable?: boolean } | undefined)?.unschedulable === true;
+  const spec = object["spec"] as { unschedulable?: boolean; suspend?: boolean } | undefined;
+  const [isCordoned, isSuspended] = [spec?.unschedulable === true, spec?.suspend === true];
   const ask = (dialog: keyof typeof dialogs, look?: string) =>
     action(words[dialog], () => setAsked(dialog), look);
   const switchCordon = () =>
     task.run(() => cordon(subject, !isCordoned).then(() => announce(words.cordoned(name, !isCordoned))));
+  const switchSuspension = () =>
+    task.run(() => suspend(subject, !isSuspended).then(() => announce(words.suspended(name, !isSuspended))));
   const run = () =>
     task.run(async () => (location.hash = objectHref("jobs.batch", (await runJob(subject)).metadata)));
   return div(
@@ -39,6 +42,9 @@ export function Actions({ subject }: { subject: Subject }): View {
     rollsOut && ask("restart"),
     rollsOut && ask("rollBack"),
     kind.id === "cronjobs.batch" && may("create", "jobs.batch", namespace) && action(words.runNow, run),
+    kind.id === "cronjobs.batch" &&
+      mayPatch &&
+      action(isSuspended ? words.resume : words.suspend, switchSuspension),
     kind.id === "nodes" && mayPatch && action(isCordoned ? words.uncordon : words.cordon, switchCordon),
     kind.id === "nodes" && mayPatch && may("create", "pods/eviction") && ask("drain"),
     kind.verbs.includes("delete") && may("delete", kind.id, namespace, name) && ask("delete", "danger"),

@@ -66,7 +66,7 @@ export function Ports({ subject }: { subject: Subject }): View | undefined {
     task.run(async () => {
       const scheme = /https/.test(label) || port === 443 || port === 8443 ? "https:" : "";
       const path = `api/v1/namespaces/${namespace}/${kind.plural}/${scheme}${name}:${port}/proxy/`;
-      await own("links", { body: { path: `/${path}` } });
+      await own("links", { body: { path: `/${path}` }, isRepeatable: true });
       open(server.value + path, "_blank", "noopener");
     });
   const onSubmit = (event: Event): void => {

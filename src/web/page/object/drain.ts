@@ -74,7 +74,7 @@ function losesSomething({ metadata, spec, status }: Pod): boolean {
 async function evict({ metadata: { namespace, name = "" } = {} }: Pod): Promise<string | undefined> {
   const body = { apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name } };
   try {
-    await json(builtInPath("v1", "pods", namespace, name, "eviction"), { body });
+    await json(builtInPath("v1", "pods", namespace, name, "eviction"), { body, isRepeatable: true });
   } catch (error) {
     if (hasCode(error, 429)) return `${name}: ${(error as Error).message}`;
     if (!hasCode(error, 404)) throw error;

@@ -50,7 +50,7 @@ const tabs: Record<keyof typeof texts.object.tabs, Tab> = {
     isOffered: ({ kind, namespace, name }, may) =>
       kind.id === "pods" && may("create", "pods/exec", namespace, name),
   },
-  curves: { view: ObjectCurves, isOffered: ({ kind }) => kind.id === "pods" || kind.id === "nodes" },
+  curves: { view: ObjectCurves, isOffered: (subject) => podsPathOf(subject) !== undefined },
   history: {
     view: ObjectHistory,
     isOffered: ({ kind, namespace, object }, may) =>

@@ -3,7 +3,7 @@ import type { ControllerRevision, ReplicaSet } from "kubernetes-types/apps/v1.d.
 import type { CronJob } from "kubernetes-types/batch/v1.d.ts";
 import type { PodTemplateSpec } from "kubernetes-types/core/v1.d.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { json, withQuery } from "../api/connection.ts";
+import { hasCode, json, withQuery } from "../api/connection.ts";
 import { builtInPath, pathOf } from "../api/kinds.ts";
 import type { Subject } from "./subject.ts";
 
@@ -29,9 +29,15 @@ export function cordon(subject: Subject, isCordoned: boolean): Promise<unknown> 
   return patch(subject, "merge", { spec: { unschedulable: isCordoned || null } });
 }
 
-export function remove({ kind, namespace, name, object }: Subject): Promise<unknown> {
+export function suspend(subject: Subject, isSuspended: boolean): Promise<unknown> {
+  return patch(subject, "merge", { spec: { suspend: isSuspended } });
+}
+
+export async function remove({ kind, namespace, name, object }: Subject): Promise<void> {
   const body = { propagationPolicy: "Background", preconditions: { uid: object.metadata.uid } };
-  return json(pathOf(kind, namespace, name), { method: "DELETE", body });
+  await json(pathOf(kind, namespace, name), { method: "DELETE", body }).catch((error: unknown) => {
+    if (!hasCode(error, 404)) throw error;
+  });
 }
 
 export function runJob({ namespace, name, object }: Subject): Promise<KubeObject> {

@@ -163,8 +163,5 @@ function Events({
 function PodsOfNode({ subject }: { subject: Subject }): View | undefined {
   const { items: rows = [], columns } = useRows(podsPathOf(subject));
   if (rows.length === 0) return undefined;
-  return div(
-    ".bounded",
-    h(Table, { kind: kindById("pods")!, rows, columns, showsNamespace: true, isWide: false }),
-  );
+  return div(".bounded", h(Table, { kind: kindById("pods")!, namespace: "", rows, columns, isWide: false }));
 }

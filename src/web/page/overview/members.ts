@@ -58,7 +58,7 @@ export function roleOf({ name, role, witness }: Member, leader: string): string 
 
 /** A new `revision` sends a pulse from the leader to all who replicate. */
 function drawing(members: readonly Member[], leader: string, revision: number | undefined): View {
-  const places = placesOf(members);
+  const places = placesOf(members, leader);
   const shown = members.filter(({ name }) => places.has(name));
   const head = shown.find(({ name }) => name === leader);
   const voters = shown.filter(({ role }) => role === "voter");

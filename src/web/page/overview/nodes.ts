@@ -1,9 +1,8 @@
 /** Each node with its role, health and load, and a square for each of its pods. */
 import type { Node } from "kubernetes-types/core/v1.d.ts";
-import { useMemo } from "preact/hooks";
 import { quantityMilliValue } from "#kinds/quantity.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
-import type { Curves } from "#web/protocol.ts";
+import type { Curves, PodsOfNode } from "#web/protocol.ts";
 import { own } from "../api/connection.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
@@ -12,23 +11,20 @@ import { useLoaded } from "../state.ts";
 import { texts } from "../texts.ts";
 import { card, pill } from "../widgets.ts";
 import { roleOf } from "./members.ts";
-import type { PodGlance } from "./pods.ts";
 
-const { a, div, i, li, path, span, strong, svg, ul } = tags;
+const { a, circle, div, li, path, span, strong, svg, title: tooltip, ul } = tags;
 const nodesMax = 12;
-const squaresMax = 48;
+const squaresMax = 144;
 const loadMs = 15_000;
-const toneOrder = ["bad", "busy", "good"];
 
 export function Nodes(props: {
   nodes: readonly Node[];
-  pods: readonly PodGlance[];
+  pods: readonly PodsOfNode[];
   status: ClusterStatus | undefined;
 }): View {
   const { nodes, pods, status } = props;
   const { members = [], leader = "" } = status?.highAvailability ?? {};
   const load = useLoaded((signal) => own<Record<string, Curves>>("load", { signal }), [], loadMs).value;
-  const podsByNode = useMemo(() => Map.groupBy(pods, ({ node }) => node), [pods]);
   const rank = (node: Node) =>
     (isReady(node) ? 2 : 0) - Number(members.some(({ name }) => name === node.metadata?.name));
   const shown =
@@ -44,7 +40,7 @@ export function Nodes(props: {
       : "node-role.kubernetes.io/control-plane" in labels
         ? words.controlPlane
         : words.worker;
-    const series = isReady(node) ? load?.[name]?.series : undefined;
+    const series = isReady(node) ? load?.[`node/${name}`]?.series : undefined;
     return li(
       { key: name },
       div(".who", a({ href: objectHref("nodes", { name }), title: name }, name), span(".hint", role)),
@@ -57,8 +53,10 @@ export function Nodes(props: {
             : pill("good", words.ready),
       gauge(texts.curves.cpu, series?.cpu, node.status?.capacity?.["cpu"]),
       gauge(texts.curves.memory, series?.memory, node.status?.capacity?.["memory"]),
-      // A silent node's pods keep the status that it last gave them.
-      squares((podsByNode.get(name) ?? []).map((pod) => (isReady(node) ? pod : { ...pod, tone: "bad" }))),
+      squares(
+        pods.find((each) => each.node === name),
+        isReady(node),
+      ),
     );
   });
   return card(
@@ -68,7 +66,7 @@ export function Nodes(props: {
   );
 }
 
-function isReady(node: Node): boolean {
+export function isReady(node: Node): boolean {
   return node.status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
 }
 
@@ -95,18 +93,34 @@ function gauge(title: string, values: (number | null)[] = [], capacity: string =
   );
 }
 
-function squares(pods: readonly PodGlance[]): View {
-  const shown = pods
-    .toSorted((first, second) => toneOrder.indexOf(first.tone) - toneOrder.indexOf(second.tone))
-    .slice(0, squaresMax);
+/** Those without a name are one shape, which is quick to draw. A silent node's pods keep the status that it last gave them. */
+function squares(pods: PodsOfNode | undefined, isHeard: boolean): View {
+  const { count = 0, unwell = [] } = pods ?? {};
+  const unready = isHeard ? count - (pods?.ready ?? 0) : count;
+  const inRow = count > 36 ? 24 : 12;
+  const places = Array.from({ length: Math.min(count, squaresMax) }, (_, at) => ({
+    x: 5 * (at % inRow),
+    y: 5 * Math.floor(at / inRow),
+  }));
+  const shape = (tone: string, some: typeof places) =>
+    path({ class: tone, d: some.map(({ x, y }) => `M${x} ${y}h4v4h-4z`).join("") });
   return div(
     ".pods",
-    span(".hint", texts.nodes.pods(pods.length, pods.filter(({ tone }) => tone !== "good").length)),
-    div(
-      { "aria-hidden": "true" },
-      shown.map(({ metadata, tone, state }) =>
-        i({ key: metadata.uid, class: tone, title: `${metadata.name}: ${state}` }),
+    span(".hint", texts.nodes.pods(count, unready)),
+    svg(
+      {
+        viewBox: `0 0 ${5 * inRow} ${(5 * inRow) / 4}`,
+        preserveAspectRatio: "xMinYMin",
+        "aria-hidden": "true",
+      },
+      unwell.map(({ name, state, tone }, at) =>
+        circle(
+          { class: tone, cx: places[at]!.x + 2, cy: places[at]!.y + 2, r: 2 },
+          tooltip({}, `${name}: ${state}`),
+        ),
       ),
+      shape(isHeard ? "busy" : "bad", places.slice(unwell.length, unready)),
+      shape("good", places.slice(unready)),
     ),
   );
 }

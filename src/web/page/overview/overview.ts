@@ -3,7 +3,7 @@ import type { Deployment } from "kubernetes-types/apps/v1.d.ts";
 import type { Node, PersistentVolumeClaim } from "kubernetes-types/core/v1.d.ts";
 import type { StorageClass } from "kubernetes-types/storage/v1.d.ts";
 import { h } from "preact";
-import { useEffect, useMemo } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import { formatAge } from "#kinds/time.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
 import { statusProblems } from "#problems/datastore.ts";
@@ -20,7 +20,7 @@ import { useNow, useStore } from "../state.ts";
 import { texts } from "../texts.ts";
 import { card, empty, failure, Heading } from "../widgets.ts";
 import { Members } from "./members.ts";
-import { Nodes } from "./nodes.ts";
+import { isReady, Nodes } from "./nodes.ts";
 import { usePods } from "./pods.ts";
 import { ProblemList, Risks } from "./problem-list.ts";
 
@@ -41,7 +41,7 @@ export function Overview({ onShown }: { onShown: () => void }): View {
   );
   const objects = {
     nodes: nodes.items ?? [],
-    pods: pods.troubled,
+    pods: [],
     deployments: deployments.items ?? [],
     claims: claims.items ?? [],
     storageClasses: classes.items,
@@ -49,11 +49,13 @@ export function Overview({ onShown }: { onShown: () => void }): View {
   const problems = failuresFirst([
     ...(status ? statusProblems(status) : []),
     ...objectProblems(objects, nowMs),
+    ...(pods.value?.problems ?? []),
   ]);
-  const sources = [pods, nodes, deployments, claims];
+  const sources = [{ items: pods.value, error: pods.error }, nodes, deployments, claims];
   const isKnown = sources.every(({ items, error }) => (items ?? error) !== undefined);
   useEffect(() => void (isKnown && onShown()), [isKnown]);
-  const running = useMemo(() => pods.items?.filter(({ tone }) => tone !== "idle"), [pods.items]);
+  const sum = (field: "count" | "ready") =>
+    (pods.value?.nodes ?? []).reduce((all, each) => all + each[field], 0);
   const { overview } = texts;
   return div(
     ".page",
@@ -62,49 +64,50 @@ export function Overview({ onShown }: { onShown: () => void }): View {
       { title: overview.title },
       div(
         ".counts",
-        count("nodes", overview.nodesReady, nodes.items, (node) =>
-          node.status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
-        ),
-        count(
-          "deployments.apps",
-          overview.deploymentsReady,
-          deployments.items,
-          (each) => (each.status?.availableReplicas ?? 0) >= (each.spec?.replicas ?? 0),
-        ),
-        count("pods", overview.podsReady, running, ({ tone }) => tone === "good"),
+        nodes.items &&
+          count("nodes", overview.nodesReady, nodes.items.filter(isReady).length, nodes.items.length),
+        deployments.items &&
+          count(
+            "deployments.apps",
+            overview.deploymentsReady,
+            deployments.items.filter(isAvailable).length,
+            deployments.items.length,
+          ),
+        pods.value && count("pods", overview.podsReady, sum("ready"), sum("count")),
       ),
     ),
     failure(sources.map(({ error }) => error).find((error) => error && !hasCode(error, 403))),
-    isKnown &&
-      h(ProblemList, {
-        problems,
-        isPartial: status === undefined || sources.some(({ error }) => error !== undefined),
-        unread: pods.unread,
-      }),
+    isKnown
+      ? h(ProblemList, {
+          problems,
+          isPartial: status === undefined || sources.some(({ error }) => error !== undefined),
+          unread: pods.value?.unread ?? 0,
+        })
+      : div(".problems.idle", texts.problems.looking),
     div(
       ".glance",
       status && div(".stack", h(Members, { status }), (nodes.items?.length ?? 0) > 1 && h(Risks, {})),
       nodes.items &&
         div(
           ".stack",
-          h(Nodes, { nodes: nodes.items, pods: running ?? [], status }),
+          h(Nodes, { nodes: nodes.items, pods: pods.value?.nodes ?? [], status }),
           latestChanges(status, nodes.items, nowMs),
         ),
     ),
   );
 }
 
-function count<T>(id: string, text: string, all: T[] | undefined, isReady: (each: T) => boolean | undefined) {
-  const ready = all?.filter(isReady).length;
-  return (
-    all &&
-    a(
-      { href: href("list", id), class: ready === all.length ? "good" : "busy" },
-      strong({}, `${ready}/${all.length}`),
-      " ",
-      text,
-    )
+function count(id: string, text: string, ready: number, all: number): View {
+  return a(
+    { href: href("list", id), class: ready === all ? "good" : "busy" },
+    strong({}, `${ready}/${all}`),
+    " ",
+    text,
   );
+}
+
+function isAvailable({ spec, status }: Deployment): boolean {
+  return (status?.availableReplicas ?? 0) >= (spec?.replicas ?? 0);
 }
 
 function latestChanges(status: ClusterStatus | undefined, nodes: readonly Node[], nowMs: number): View {

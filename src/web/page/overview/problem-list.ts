@@ -11,7 +11,7 @@ import { useStore, useTask } from "../state.ts";
 import { texts } from "../texts.ts";
 import { action, card, empty, failure } from "../widgets.ts";
 
-const { a, div, h2, li, p, section, span, strong, ul } = tags;
+const { a, code, div, h2, li, p, section, span, strong, ul } = tags;
 const shownAtFirst = 4;
 const risksMax = 20;
 
@@ -23,7 +23,7 @@ export function ProblemList(props: { problems: Problem[]; isPartial: boolean; un
   const hidden = showsAll ? 0 : Math.max(0, problems.length - shownAtFirst);
   const words = texts.problems;
   return section(
-    { class: problems.length === 0 ? "problems well" : "problems" },
+    { class: problems.length === 0 ? "problems good" : "problems" },
     h2(
       { "aria-live": "polite" },
       problems.length === 0 && icon("good"),
@@ -53,7 +53,7 @@ export function problemItems(problems: readonly Problem[]): View {
             alike && span(".hint", texts.problems.alike(alike)),
           ),
           p(".cause", cause),
-          p(".next", nextStep),
+          p(".next", withCommands(nextStep)),
         ),
       ),
     ),
@@ -73,7 +73,7 @@ export function Risks(): View {
     return li(
       {},
       p({}, strong({}, `${kind} `, linkTo({ apiVersion, kind, namespace, name })), ` ${message}`),
-      p(".next", advice),
+      p(".next", withCommands(advice)),
     );
   });
   return card(
@@ -88,6 +88,12 @@ export function Risks(): View {
       report && report.risks.length > risksMax && p(".hint", texts.andMore(report.risks.length - risksMax)),
     ),
   );
+}
+
+function withCommands(text: string): (View | string)[] {
+  return text
+    .split(/"((?:trivet|kubectl) [^"]+)"/)
+    .map((piece, at) => (at % 2 === 1 ? code({}, piece) : piece));
 }
 
 function linkTo(subject: Subject): View | string {

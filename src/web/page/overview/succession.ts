@@ -28,17 +28,21 @@ export function afterDeathOf(name: string, before: readonly Member[], leader: st
 export const picture = { width: 440, height: 270 };
 const reserveMax = 3;
 
-/** Voters stand in a ring, and the first few others beside it. Fewer than three members stand as three would: see `vacantPlaces`. */
-export function placesOf(members: readonly Member[]): Map<string, { x: number; y: number }> {
+/**
+ * Voters stand in a ring, and the first few others beside it, on the leader's side. Fewer than three members stand as
+ * three would: see `vacantPlaces`.
+ */
+export function placesOf(members: readonly Member[], leader: string): Map<string, { x: number; y: number }> {
   if (members.length < 3) return new Map(members.map(({ name }, at) => [name, inRing(at, 3, 220)]));
   const voters = members.filter(({ role }) => role === "voter");
+  const turn = Math.round(0.7 * voters.length) - 1 - voters.findIndex(({ name }) => name === leader);
   const reserve = members
     .filter(({ role }) => role !== "voter")
     .toSorted((a, b) => Number(b.role === "standby") - Number(a.role === "standby"))
     .slice(0, reserveMax);
   const centreX = reserve.length === 0 ? 220 : 160;
   return new Map([
-    ...voters.map(({ name }, at) => [name, inRing(at, voters.length, centreX)] as const),
+    ...voters.map(({ name }, at) => [name, inRing(at + turn, voters.length, centreX)] as const),
     ...reserve.map(
       ({ name }, at) => [name, { x: 385, y: 150 + 88 * (at - reserve.length / 2 + 0.2) }] as const,
     ),

@@ -2,10 +2,9 @@
  * The large libraries, each behind a module of this folder that is loaded when first needed. Those modules share no
  * state with the page, so that they can come from another node when the one that served the page is gone.
  */
-import { home, server } from "../api/connection.ts";
+import { home, importing, server } from "../api/connection.ts";
 import type { Loaded } from "../state.ts";
 import { useLoaded, useStore } from "../state.ts";
-import { texts } from "../texts.ts";
 
 const parts = {
   editor: () => import("./editor.ts"),
@@ -28,19 +27,17 @@ export function usePart<Name extends keyof typeof parts>(name: Name): Loaded<Par
 }
 
 async function load(name: keyof typeof parts, root: string): Promise<unknown> {
-  const at = (url: URL): string => url.href.replace(home, root);
-  try {
-    const [part] = await Promise.all([
-      root === home
+  const folder = new URL(".", styleSheet.href).href.replace(home, root).slice(0, -1);
+  const [part] = await importing((mark) =>
+    Promise.all([
+      root === home && mark === ""
         ? parts[name]()
-        : (import(at(new URL(`${name}.js`, import.meta.url))) as Promise<unknown>),
-      name === "editor" || addSheet(at(new URL(`${name}.css`, styleSheet.href))),
-    ]);
-    loaded.set(name, part);
-    return part;
-  } catch (cause) {
-    throw new Error(texts.connection.partMissing, { cause });
-  }
+        : (import(`${folder}${mark}/src/web/page/parts/${name}.js`) as Promise<unknown>),
+      name === "editor" || addSheet(`${folder}/${name}.css`),
+    ]),
+  );
+  loaded.set(name, part);
+  return part;
 }
 
 function addSheet(href: string): Promise<unknown> {

@@ -19,13 +19,18 @@ const pieceLength = 32_000;
 
 export async function startShell(place: ShellPlace, container: string): Promise<HeldShell> {
   const [root, path] = [server.value, shellPath(place).slice(1)];
-  const id = await json<string>(path, { root, body: { container } }).catch((error: Error) => {
-    // The API server says who may not do what; this one word is the proxy's.
-    throw hasCode(error, 403) && error.message === "Forbidden" ? new Error(texts.shell.proxyRefuses) : error;
-  });
+  // One that was opened for an answer that got lost is forgotten within minutes.
+  const id = await json<string>(path, { root, body: { container }, isRepeatable: true }).catch(
+    (error: Error) => {
+      // The API server says who may not do what; this one word is the proxy's.
+      throw hasCode(error, 403) && error.message === "Forbidden"
+        ? new Error(texts.shell.proxyRefuses)
+        : error;
+    },
+  );
   const shell = { id, root, path, container };
   // Its prompt was printed before anybody listened.
-  if (place.way === "attach") await call(shell, { body: { input: "\r" } });
+  if (place.way === "attach") await type(shell, "\r", "first");
   return shell;
 }
 
@@ -70,7 +75,7 @@ export async function showOutput(
   return "";
 }
 
-/** Sends what is typed in order. What was refused is sent again; what may have arrived is not, lest it run twice. */
+/** Sends what is typed in order, and each piece until the node has taken it. */
 export function typist(
   shell: HeldShell,
   onError: (error: Error | undefined) => void,
@@ -78,19 +83,27 @@ export function typist(
 ): (text: string) => void {
   let pending = "";
   let isSending = false;
+  async function deliver(input: string): Promise<void> {
+    const piece = String(Math.random());
+    while (!signal.aborted && server.value === shell.root) {
+      try {
+        await type(shell, input, piece);
+        return onError(undefined);
+      } catch (error) {
+        // A shell that is gone says so through its output.
+        if (hasCode(error, 403, 404)) return;
+        onError(new Error(texts.shell.inputWaits((error as Error).message)));
+      }
+      await pause(retryMs, signal);
+      await hasExpired.until((expired) => !expired, signal);
+    }
+  }
   async function send(): Promise<void> {
     isSending = true;
-    while (pending !== "" && !signal.aborted) {
+    while (pending !== "") {
       const input = pending.slice(0, pieceLength).replace(/[\ud800-\udbff]$/, "") || pending;
-      const error = await call(shell, { body: { input } }).then(
-        () => undefined,
-        (caught: Error) => caught,
-      );
-      const isRefused = hasCode(error, 401, 429);
-      if (!isRefused) pending = pending.slice(input.length);
-      onError(error && !isRefused ? new Error(texts.shell.inputLost(error.message)) : undefined);
-      if (isRefused) await pause(retryMs, signal);
-      await hasExpired.until((expired) => !expired, signal);
+      pending = pending.slice(input.length);
+      await deliver(input);
     }
     isSending = false;
   }
@@ -98,6 +111,10 @@ export function typist(
     pending += text;
     if (!isSending) void send();
   };
+}
+
+function type(shell: HeldShell, input: string, piece: string): Promise<unknown> {
+  return call(shell, { body: { input, piece }, isRepeatable: true });
 }
 
 function call<T>({ id, root, path }: HeldShell, options: Call, offset?: number): Promise<T> {

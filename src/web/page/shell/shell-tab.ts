@@ -72,6 +72,7 @@ export function ShellTab({ subject }: { subject: Subject }): View {
     if (signal.aborted) return;
     rememberShell(uid, undefined);
     setEnd(reason);
+    setInputError(undefined);
     // Where its node is gone, so is the shell.
     await endShell(held).catch(() => undefined);
   }

@@ -1,0 +1,73 @@
+/** What is measured in the browser, by its own clock and up to the frame that shows it. */
+import type { Browser } from "playwright-core";
+import { Visitor } from "../../e2e/dashboard/browser.ts";
+import { namespace, podSpec } from "../../e2e/dashboard/shop.ts";
+import type { PaperCluster } from "./paper-cluster.ts";
+import { core, pods } from "./paper-cluster.ts";
+
+export interface View {
+  ms: number;
+  bytes: number;
+}
+
+const overview = ["All is well", `${pods}/${pods} pods ready`, "Latest changes", "What if this one dies?"];
+
+export async function openDashboard(browser: Browser, { server, token }: PaperCluster): Promise<Visitor> {
+  const visitor = await Visitor.of(browser, server, { reducedMotion: "no-preference" });
+  await visitor.go();
+  await visitor.signIn(token);
+  await visitor.sees("pods ready");
+  return visitor;
+}
+
+/** Of a page that is signed in: from the reload to the whole overview. */
+export async function firstView({ page }: Visitor, isCached: boolean): Promise<View> {
+  const session = await page.context().newCDPSession(page);
+  if (!isCached) await session.send("Network.clearBrowserCache");
+  await session.detach();
+  const script = await page.addInitScript(`globalThis.shown = ${shownAt(overview)}`);
+  await page.reload({ waitUntil: "commit" });
+  const ms = await page.evaluate<number>("shown");
+  await script.dispose();
+  // What is loaded afterwards counts too, and must not run into the next round.
+  await page.waitForTimeout(700);
+  const sum = "performance.getEntries().reduce((sum, each) => sum + (each.transferSize ?? 0), 0)";
+  return { ms, bytes: await page.evaluate<number>(sum) };
+}
+
+/** On the list of pods. */
+export async function changeMs({ page }: Visitor, { client }: PaperCluster, round: number): Promise<number> {
+  const name = `a-new-one-${round}`;
+  await page.evaluate(`void (globalThis.shown = ${shownAt([name])})`);
+  const sentMs = Date.now();
+  await client.create(core("pods"), { metadata: { name, namespace }, spec: podSpec("true") });
+  return (await page.evaluate<number>("shown.then((ms) => performance.timeOrigin + ms)")) - sentMs;
+}
+
+/** The time of each of 240 frames, in each of which the list goes on by so many pixels. */
+export async function scrollFrames({ page }: Visitor, stepPx: number): Promise<number[]> {
+  return page.evaluate(`(async () => {
+    const [table, frames] = [document.querySelector(".table"), []];
+    table.scrollTop = 0;
+    for (let last = await new Promise(requestAnimationFrame); frames.length < 240;) {
+      table.scrollTop += ${stepPx};
+      const now = await new Promise(requestAnimationFrame);
+      frames.push(now - last);
+      last = now;
+    }
+    return frames;
+  })()`);
+}
+
+/** Resolves in the page once the first frame that has all these texts is drawn: a task of a frame runs after it. */
+function shownAt(texts: readonly string[]): string {
+  return `new Promise((resolve) => {
+    const observer = new MutationObserver(() => {
+      const shown = document.body?.textContent ?? "";
+      if (!${JSON.stringify(texts)}.every((text) => shown.includes(text))) return;
+      observer.disconnect();
+      requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
+    });
+    observer.observe(document, { subtree: true, childList: true, characterData: true });
+  })`;
+}

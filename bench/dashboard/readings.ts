@@ -1,0 +1,36 @@
+/** What the curves cost a real node while no page is open: the processor time of one reading, with containerd's. */
+import { findNode } from "#cli/process-control.ts";
+import { createClient } from "#client/client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { runtimeProcesses } from "#agent/containerd-processes.ts";
+import { readNodes } from "#web/server/readings.ts";
+import { deployment, podSpec } from "../../e2e/dashboard/shop.ts";
+import { Kubectl, launcher, must } from "../../e2e/harness.ts";
+import { scheduledMsOf } from "../datastore/process-time.ts";
+import { upTo } from "./paper-cluster.ts";
+
+const dataDir = "/var/lib/trivet";
+const rounds = 20;
+
+export async function readingMs(pods: number): Promise<number> {
+  const kubectl = new Kubectl(`${dataDir}/kubeconfig`);
+  await must(launcher, ["up"]);
+  const transport = httpsTransport(readKubeconfig(kubectl.kubeconfig).transport);
+  try {
+    await kubectl.ok(["create", "namespace", "shop"]);
+    await kubectl.apply(deployment("web", pods, podSpec("sleep 3600")));
+    await kubectl.ok(["-n", "shop", "rollout", "status", "deployment/web"]);
+    const client = createClient({ transport: transport.handler, userAgent: "bench" });
+    const read = () => readNodes(client, () => undefined, console.error);
+    const pids = [findNode(dataDir)!, ...runtimeProcesses()].map(({ pid }) => pid);
+    const spentMs = () => pids.reduce((sum, pid) => sum + scheduledMsOf(pid), 0);
+    await read();
+    const beforeMs = spentMs();
+    for (const _ of upTo(rounds)) await read();
+    return (spentMs() - beforeMs) / rounds;
+  } finally {
+    await transport.close();
+    await must(launcher, ["reset", "--yes"]);
+  }
+}

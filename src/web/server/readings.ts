@@ -1,0 +1,58 @@
+/** One reading of each Ready node and of its pods, from their /stats/summary. */
+import type { Node } from "kubernetes-types/core/v1.d.ts";
+import type { ApiClient } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { forEachAtOnce } from "#undo/objects.ts";
+import type { Reading } from "./curve-ring.ts";
+
+interface Stats {
+  cpu?: { usageCoreNanoSeconds?: number };
+  memory?: { workingSetBytes?: number };
+  network?: { rxBytes?: number; txBytes?: number };
+}
+
+interface Summary {
+  node?: Stats;
+  pods?: (Stats & { podRef?: { namespace?: string; name?: string } })[];
+}
+
+/** The whole summary would have each node ask its runtime and walk through volumes. Earlier releases know the first alone. */
+const countersOnly = "only_cpu_and_memory=true&only_counters=true";
+
+/** Notes them as "node/NAME" and "pod/NAMESPACE/NAME". Never rejects: what does not answer is `missed`. */
+export async function readNodes(
+  client: ApiClient,
+  note: (key: string, reading: Reading) => void,
+  missed: (error: unknown) => void,
+): Promise<void> {
+  const names = await readyNodes(client).catch(missed);
+  await forEachAtOnce(names ?? [], (name) =>
+    client
+      .getPath(`/api/v1/nodes/${encodeURIComponent(name)}/proxy/stats/summary`, { query: countersOnly })
+      .then((answer) => {
+        const { node = {}, pods = [] } = answer as Summary;
+        note(`node/${name}`, readingOf(node));
+        for (const pod of pods) note(`pod/${pod.podRef?.namespace}/${pod.podRef?.name}`, readingOf(pod));
+      })
+      .catch(missed),
+  );
+}
+
+async function readyNodes(client: ApiClient): Promise<string[]> {
+  const nodes = { group: "", version: "v1", plural: "nodes" };
+  const { items } = await client.list<KubeObject & Pick<Node, "status">>(nodes, { resourceVersion: "0" });
+  return items
+    .filter(({ status }) =>
+      status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
+    )
+    .map(({ metadata }) => metadata.name ?? "");
+}
+
+function readingOf({ cpu, memory, network }: Stats): Reading {
+  return {
+    cpu: (cpu?.usageCoreNanoSeconds ?? NaN) / 1e9,
+    memory: memory?.workingSetBytes,
+    received: network?.rxBytes,
+    sent: network?.txBytes,
+  };
+}
