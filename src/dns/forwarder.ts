@@ -66,8 +66,8 @@ export class Forwarder {
     this.#era++;
   }
 
-  /** The answer's bytes, ready for the asker of `packet`; undefined if no upstream answers. */
-  async resolve(query: Query, packet: Buffer): Promise<Buffer | undefined> {
+  /** The answer's bytes, ready for the asker; undefined if no upstream answers. */
+  async resolve(query: Query): Promise<Buffer | undefined> {
     const { type, name } = query.question;
     const key = `${this.#era} ${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
     const nowMs = this.#options.clock.monotonicMs();
@@ -75,7 +75,7 @@ export class Forwarder {
     const isKept = kept !== undefined && kept.untilMs > nowMs;
     this.#options.meter?.lookedUp(isKept ? kept.reply.rcode : undefined);
     if (isKept)
-      return rewrite(kept.reply, query.id, questionBytes(packet), Math.floor((nowMs - kept.atMs) / 1000));
+      return rewrite(kept.reply, query.id, query.questionBytes, Math.floor((nowMs - kept.atMs) / 1000));
 
     let pending = this.#pending.get(key);
     if (pending === undefined) {
@@ -89,7 +89,7 @@ export class Forwarder {
     const reply = await pending;
     if (reply === undefined) return undefined;
     this.#keep(key, reply);
-    return rewrite(reply, query.id, questionBytes(packet), 0);
+    return rewrite(reply, query.id, query.questionBytes, 0);
   }
 
   async #ask(query: Query): Promise<RawReply | undefined> {

@@ -6,12 +6,12 @@ import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
 import type { Socket } from "node:net";
 
-/** Must never reject. */
+/** Must never throw or reject. */
 export type MessageHandler = (
   message: Buffer,
   transport: "udp" | "tcp",
   client: string,
-) => Promise<Buffer | undefined>;
+) => Buffer | undefined | Promise<Buffer | undefined>;
 
 const connectionsMax = 256;
 /** RFC 7766, section 6.2.3: the server may close what is idle. */
@@ -31,10 +31,13 @@ export async function listen(
   // Sending on a closed socket throws, and a forwarded question may be answered that late.
   let closed = false;
   udp.on("message", (message, client) => {
-    void handle(message, "udp", client.address).then((answer) => {
+    const send = (answer: Buffer | undefined): void => {
       // An answer that can't be sent is as good as lost on the way; the asker asks again.
-      if (answer !== undefined && !closed) udp.send(answer, client.port, client.address, () => {});
-    });
+      if (answer !== undefined && !closed && client.port > 0) udp.send(answer, client.port, client.address);
+    };
+    const answer = handle(message, "udp", client.address);
+    if (answer instanceof Promise) void answer.then(send);
+    else send(answer);
   });
   const connections = new Set<Socket>();
   const tcp = createServer((socket) => {
@@ -84,7 +87,7 @@ function serveConnection(socket: Socket, handle: MessageHandler): void {
     while (received.length >= 2 && received.length >= 2 + received.readUInt16BE(0)) {
       const message = received.subarray(2, 2 + received.readUInt16BE(0));
       received = received.subarray(2 + message.length);
-      void handle(message, "tcp", socket.remoteAddress ?? "").then((answer) => {
+      void Promise.resolve(handle(message, "tcp", socket.remoteAddress ?? "")).then((answer) => {
         if (answer === undefined) return void socket.destroy();
         const length = Buffer.alloc(2);
         length.writeUInt16BE(answer.length);

@@ -1,6 +1,8 @@
 /** DNS messages as bytes: decoding what comes, and fitting what goes into what the asker can take. Pure. */
 import { decode, encode } from "dns-packet";
-import type { Answer, DecodedPacket, OptAnswer, Packet, Question } from "dns-packet";
+import type { Answer, DecodedPacket, OptAnswer, Question } from "dns-packet";
+import { headerBytes, questionBytes } from "./raw-reply.ts";
+import { constant, recordBytes } from "./record-bytes.ts";
 
 export type Rcode = "NOERROR" | "FORMERR" | "SERVFAIL" | "NXDOMAIN" | "NOTIMP" | "REFUSED";
 
@@ -16,6 +18,8 @@ export const rcodes: Record<Rcode, number> = {
 export interface Query {
   id: number;
   question: Question;
+  /** As it was written. */
+  questionBytes: Buffer;
   /** What the asker can take over UDP. */
   udpSizeBytes: number;
   edns: boolean;
@@ -41,10 +45,12 @@ const flag = {
   desired: 1 << 8,
   available: 1 << 7,
 };
+const optWithDnssec = constant(optRecord(true));
+const optWithoutDnssec = constant(optRecord(false));
 
 /** The query, or the code to refuse it with, or undefined for what deserves no answer (no header, or an answer). */
 export function readQuery(bytes: Buffer): Query | { id: number; refuse: Rcode } | undefined {
-  if (bytes.length < 12) return undefined;
+  if (bytes.length < headerBytes) return undefined;
   const id = bytes.readUInt16BE(0);
   const flags = bytes.readUInt16BE(2);
   if (flags & flag.response) return undefined;
@@ -62,6 +68,7 @@ export function readQuery(bytes: Buffer): Query | { id: number; refuse: Rcode } 
   return {
     id,
     question,
+    questionBytes: questionBytes(bytes),
     udpSizeBytes: Math.min(Math.max(opt?.udpPayloadSize ?? 0, udpSizeBytesMin), udpSizeBytesMax),
     edns: opt !== undefined,
     dnssec: opt?.flag_do ?? false,
@@ -89,23 +96,33 @@ export function writeRefusal(id: number, rcode: Rcode): Buffer {
 }
 
 function encodeReply(query: Query, reply: Reply, truncated: boolean): Buffer {
-  const additionals = [...(reply.additionals ?? [])];
-  if (query.edns) additionals.push(optRecord(query.dnssec));
-  const packet: Packet = {
-    id: query.id,
-    type: "response",
-    flags:
+  const { answers, authorities = [], additionals = [] } = reply;
+  const options = query.edns ? [query.dnssec ? optWithDnssec : optWithoutDnssec] : [];
+  const sections = [answers, authorities, options.length > 0 ? [...additionals, ...options] : additionals];
+  const header = Buffer.allocUnsafe(headerBytes);
+  header.writeUInt16BE(query.id, 0);
+  header.writeUInt16BE(
+    flag.response |
       flag.available |
       rcodes[reply.rcode] |
       (reply.authoritative ? flag.authoritative : 0) |
       (truncated ? flag.truncated : 0) |
       (query.recursionDesired ? flag.desired : 0),
-    questions: [query.question],
-    answers: reply.answers,
-    authorities: reply.authorities ?? [],
-    additionals,
-  };
-  return encode(packet);
+    2,
+  );
+  header.writeUInt16BE(1, 4);
+  const parts = [header, query.questionBytes];
+  sections.forEach((records, at) => {
+    header.writeUInt16BE(records.length, 6 + 2 * at);
+    for (const record of records) parts.push(recordBytes(record, query.question.name));
+  });
+  return Buffer.concat(parts);
+}
+
+/** The same query about another name. */
+export function askingFor(query: Query, name: string): Query {
+  const question = { ...query.question, name };
+  return { ...query, question, questionBytes: encode({ questions: [question] }).subarray(headerBytes) };
 }
 
 export function optRecord(dnssec: boolean): Answer {

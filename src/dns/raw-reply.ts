@@ -12,7 +12,7 @@ export interface RawReply {
   rcode: number;
 }
 
-const headerBytes = 12;
+export const headerBytes = 12;
 const soaType = 6;
 const optType = 41;
 
@@ -83,7 +83,7 @@ export function questionBytes(bytes: Buffer): Buffer {
   return bytes.subarray(headerBytes, endOfName(bytes, headerBytes) + 4);
 }
 
-function endOfName(bytes: Buffer, start: number): number {
+export function endOfName(bytes: Buffer, start: number): number {
   let offset = start;
   for (;;) {
     const length = bytes.readUInt8(offset);

@@ -4,13 +4,14 @@ import type { Answer } from "dns-packet";
 import { stopwatch } from "#base/metrics.ts";
 import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { Forwarder } from "./forwarder.ts";
-import { rcodes, readQuery, writeRefusal, writeReply } from "./message.ts";
+import { askingFor, rcodes, readQuery, writeRefusal, writeReply } from "./message.ts";
 import type { Query, Reply } from "./message.ts";
 import type { MessageHandler } from "./listener.ts";
 import type { DnsMeter } from "./meter.ts";
 import { truncate } from "./raw-reply.ts";
+import { constant } from "./record-bytes.ts";
 import { resolve, startOfAuthority } from "./zone.ts";
-import type { ZoneOptions, ZoneResult, ZoneView } from "./zone.ts";
+import type { ZoneOptions, ZoneView } from "./zone.ts";
 
 export interface ResolverOptions {
   view: ZoneView;
@@ -32,55 +33,65 @@ const nameLengthMax = 253;
 const aliasesMax = 8;
 const failure: Reply = { rcode: "SERVFAIL", authoritative: false, answers: [] };
 
+/** What the zone alone decides is answered without a promise. */
 export function createResolver(options: ResolverOptions): MessageHandler {
-  return async (message, transport, client) => {
+  const authorities = [constant(startOfAuthority(options.zone))];
+  return (message, transport, client) => {
     const query = readQuery(message);
     if (query === undefined) return undefined;
     if ("refuse" in query) return writeRefusal(query.id, query.refuse);
     const limitBytes = transport === "tcp" ? tcpSizeBytesMax : query.udpSizeBytes;
     const seconds = stopwatch(options.clock);
-    const reply = await answer({ query, message, limitBytes, client }, options).catch((error: unknown) => {
+    const counted = (reply: Buffer): Buffer => {
+      options.meter?.answered(query, { proto: transport, client }, message, reply, seconds());
+      return reply;
+    };
+    const failed = (error: unknown): Buffer => {
       options.meter?.panicked();
       options.logger.error("a DNS query failed", { name: query.question.name, error: String(error) });
-      return writeReply(query, failure, limitBytes);
-    });
-    options.meter?.answered(query, { proto: transport, client }, message, reply, seconds());
-    return reply;
+      return counted(writeReply(query, failure, limitBytes));
+    };
+    try {
+      const reply = answer({ query, limitBytes, client, authorities }, options);
+      return reply instanceof Promise ? reply.then(counted, failed) : counted(reply);
+    } catch (error) {
+      return failed(error);
+    }
   };
 }
 
 interface Request {
   query: Query;
-  message: Buffer;
   limitBytes: number;
   client: string;
+  /** Of a reply without answers. */
+  authorities: Answer[];
 }
 
-async function answer(
-  { query, message, limitBytes, client }: Request,
+function answer(
+  { query, limitBytes, client, authorities }: Request,
   options: ResolverOptions,
-): Promise<Buffer> {
-  const result: ZoneResult = resolve(query.question, options.view, options.zone);
-  if (result.kind === "elsewhere") {
-    const forwarded = await options.forwarder.resolve(query, message);
-    if (forwarded === undefined) return writeReply(query, failure, limitBytes);
-    return forwarded.length <= limitBytes ? forwarded : truncate(forwarded);
-  }
-  if (!options.isSynced()) return writeReply(query, failure, limitBytes);
-  if (result.kind === "alias")
-    return writeReply(query, await follow(query, result.answer, options), limitBytes);
-  const path = result.kind === "unknown-name" ? await options.searchPathOf?.(client) : undefined;
-  const found = path && (await search(query, path, options));
-  if (found) return writeReply(query, found, limitBytes);
-  const answers = result.kind === "records" ? shuffled(result.answers, options.random) : [];
-  const reply: Reply = {
-    rcode: result.kind === "unknown-name" ? "NXDOMAIN" : "NOERROR",
-    authoritative: true,
-    answers,
-    authorities: answers.length === 0 ? [startOfAuthority(options.zone)] : [],
-    additionals: result.kind === "records" ? (result.additionals ?? []) : [],
-  };
-  return writeReply(query, reply, limitBytes);
+): Buffer | Promise<Buffer> {
+  const write = (reply: Reply): Buffer => writeReply(query, reply, limitBytes);
+  const result = resolve(query.question, options.view, options.zone);
+  if (result.kind === "elsewhere")
+    return options.forwarder.resolve(query).then((forwarded) => {
+      if (forwarded === undefined) return write(failure);
+      return forwarded.length <= limitBytes ? forwarded : truncate(forwarded);
+    });
+  if (!options.isSynced()) return write(failure);
+  if (result.kind === "alias") return follow(query, result.answer, options).then(write);
+  if (result.kind === "records")
+    return write({
+      rcode: "NOERROR",
+      authoritative: true,
+      answers: shuffled(result.answers, options.random),
+      authorities: result.answers.length === 0 ? authorities : [],
+      additionals: result.additionals ?? [],
+    });
+  const denial: Reply = { rcode: "NXDOMAIN", authoritative: true, answers: [], authorities };
+  const searched = options.searchPathOf?.(client)?.then((path) => path && search(query, path, options));
+  return searched?.then((found) => write(found ?? denial)) ?? write(denial);
 }
 
 /**
@@ -128,13 +139,12 @@ async function lookUp(
   options: ResolverOptions,
   aliasesLeft = aliasesMax,
 ): Promise<Answer[] | "unknown-name" | "failure"> {
-  const asked = { ...query, question: { ...query.question, name } };
+  const asked = askingFor(query, name);
   const result = resolve(asked.question, options.view, options.zone);
   if (result.kind === "unknown-name") return "unknown-name";
   if (result.kind === "records") return shuffled(result.answers, options.random);
   if (result.kind === "alias") return (await follow(asked, result.answer, options, aliasesLeft)).answers;
-  const bytes = writeReply(asked, { rcode: "NOERROR", authoritative: false, answers: [] }, tcpSizeBytesMax);
-  const forwarded = await options.forwarder.resolve(asked, bytes);
+  const forwarded = await options.forwarder.resolve(asked);
   if (forwarded === undefined) return "failure";
   const rcode = forwarded.readUInt8(3) & 0xf;
   if (rcode === rcodes.NOERROR) return decode(forwarded).answers ?? [];

@@ -113,6 +113,9 @@ function resolveService(
     if (endpoint !== undefined) return unknownName;
     return { kind: "alias", answer: alias(question, options, service.spec.externalName ?? "") };
   }
+  // The usual question, to which ports and endpoints do not matter.
+  if (labels.length === 0 && question.type !== "SRV" && !isHeadless(service))
+    return addresses(question, options, clusterIPs(service));
   const all =
     isHeadless(service) || endpoint !== undefined
       ? endpointTargets(service, view.slices(namespace, serviceName), endpoint, options)
