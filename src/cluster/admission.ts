@@ -188,10 +188,3 @@ export function checkRole(role: NodeRole): void {
   if (!["control-plane", "worker", "witness"].includes(role))
     throw new StatusError("BadRequest", `a node can't join as ${String(role)}`);
 }
-
-export function nameTaken(name: string): StatusError {
-  return new StatusError(
-    "AlreadyExists",
-    `a node named "${name}" is already in this cluster: choose another with --name, or remove it first with "trivet remove-node ${name}"`,
-  );
-}

@@ -1,8 +1,9 @@
 /** The cluster's side of `add-node`: tokens that admit one node, for a while. */
 import { StatusError } from "#base/errors.ts";
 import type { AdmissionOptions, JoinAnswer, JoinRequest } from "./admission.ts";
-import { admit, checkRole, nameTaken } from "./admission.ts";
+import { admit, checkRole } from "./admission.ts";
 import { fingerprint } from "./certificates.ts";
+import { claimName, nameTaken, releaseName } from "./name-claims.ts";
 import { decode, encode } from "./stored-json.ts";
 import type { NodeRole, TokenRecord } from "./token.ts";
 import { checkToken, createToken } from "./token.ts";
@@ -56,7 +57,7 @@ export async function admitInvited(options: AdmissionOptions, request: JoinReque
   });
   if (!used.succeeded) throw new StatusError("Conflict", "the join token was used by another node just now");
   try {
-    return await admit(options, request);
+    return await admitUnderClaim(options, request);
   } catch (error) {
     // The cluster is left as it was: the token can be used again.
     await options.backend.transact({
@@ -64,6 +65,18 @@ export async function admitInvited(options: AdmissionOptions, request: JoinReque
       success: [{ type: "put", key, value: encode(record) }],
       failure: [],
     });
+    throw error;
+  }
+}
+
+/** A machine whose join was cut short comes again with another token, and is known by its address. */
+async function admitUnderClaim(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
+  const { name, address } = request;
+  await claimName(options.backend, { name, claim: address, isMembers: false, nowMs: options.nowMs() });
+  try {
+    return await admit(options, request);
+  } catch (error) {
+    await releaseName(options.backend, name);
     throw error;
   }
 }

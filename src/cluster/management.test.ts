@@ -25,6 +25,17 @@ test("a worker receives a certificate for its own name and no authority's key", 
   assert.equal(members.length, 1);
 });
 
+test("of two machines that join under one name at once, one is admitted, and may ask again", async () => {
+  const { call, invite } = await cluster();
+  const { request: certificateRequest } = await createRequest("whatever");
+  const join = async (address: string) =>
+    call("POST", "join", { ...(await invite("worker")), address, certificateRequest });
+  await Promise.all([join("10.0.0.2"), assert.rejects(join("10.0.0.3"), /409: a node named "n2"/)]);
+  await join("10.0.0.2");
+  await call("DELETE", "nodes/n2", undefined, admin);
+  await join("10.0.0.3");
+});
+
 test("a witness receives its replica's certificate and grant, and nothing that opens the API", async () => {
   const { call, invite, authorities, members } = await cluster();
   const { request: certificateRequest } = await createRequest("whatever");

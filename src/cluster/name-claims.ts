@@ -1,0 +1,42 @@
+/** A name is claimed before it is given: until its Node exists, nothing else would keep a second machine from getting it too. */
+import type { Backend } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import { changeStored, readStored } from "./stored-json.ts";
+import { hashSecret, opens } from "./token.ts";
+
+interface Claim {
+  secretHash: string;
+  atMs: number;
+}
+
+const claimPrefix = "/trivet/name-claims/";
+/** By then the Node holds the name, and deleting the Node frees it. */
+const claimHoldsMs = 10 * 60_000;
+
+/** Who has the `claim` may ask again, also for the name of a member that it has become. Rejects with `nameTaken`. */
+export function claimName(
+  backend: Backend,
+  { name, claim, isMembers, nowMs }: { name: string; claim: string; isMembers: boolean; nowMs: number },
+): Promise<void> {
+  return changeStored<Claim>(backend, claimPrefix + name, (held) => {
+    const isOwn = held !== undefined && opens(held, claim);
+    const isFree = !isMembers && (held === undefined || held.atMs + claimHoldsMs < nowMs);
+    if (!isOwn && !isFree) throw nameTaken(name);
+    return { secretHash: hashSecret(claim), atMs: nowMs };
+  });
+}
+
+export async function isClaimed(backend: Backend, name: string): Promise<boolean> {
+  return (await readStored(backend, claimPrefix + name)) !== undefined;
+}
+
+export function releaseName(backend: Backend, name: string): Promise<void> {
+  return changeStored(backend, claimPrefix + name, () => undefined);
+}
+
+export function nameTaken(name: string): StatusError {
+  return new StatusError(
+    "AlreadyExists",
+    `a node named "${name}" is already in this cluster: choose another with --name, or remove it first with "trivet remove-node ${name}"`,
+  );
+}
