@@ -1,7 +1,7 @@
 /** `trivet enable`, `disable` and `addons`. The node switches the built-in add-ons; `custom-addons` has the others. */
 import { existsSync } from "node:fs";
 import type { AddonState } from "#addons/host.ts";
-import { balancerAddonName } from "#kinds/core/load-balancing.ts";
+import { takeArguments } from "./addon-arguments.ts";
 import { listAddons, stateOf } from "./addon-states.ts";
 import type { CommandContext } from "./context.ts";
 import { customAddonCalled, isSource } from "./custom-addons/source.ts";
@@ -41,22 +41,20 @@ export async function enableCommand(
 ): Promise<void> {
   const { dataDir, timeout, dryRun, hooks, ...ofSource } = flags;
   const timeoutMs = parseTimeoutMs(timeout);
-  const pool = poolAmong(typed);
-  const words = typed.filter((word) => !pool.includes(word));
+  // With a repository all words are its charts.
+  const { words, settings } =
+    flags.repo === undefined ? await takeArguments(typed) : { words: typed, settings: [] };
   const sources = words.filter((word) => flags.repo !== undefined || isSource(word));
   const names = words.filter((word) => !sources.includes(word));
   if (names.length > 0) refuseMistakenNames(await listAddons(dataDir), names);
   const flag = dryRun ? "dry-run" : Object.keys(ofSource)[0]?.replace(/[A-Z]/g, "-$&").toLowerCase();
   if (flag !== undefined && (sources.length !== 1 || names.length > 0))
     throw new Error(`--${flag} goes with one directory or chart, and nothing beside it`);
-  const balancer = names.includes(balancerAddonName) ? await import("./addresses/pool.ts") : undefined;
-  // First, or Services would have the nodes' addresses for a moment.
-  if (pool.length > 0) {
-    const ranges = pool.join() === "nodes" ? undefined : pool.join();
-    await balancer?.setPool(dataDir, ranges, (text) => context.progress.line(text));
-  }
+  // First, or the add-on would work with its earlier setting for a moment.
+  for (const { setting, given } of settings)
+    if (given.length > 0) await setting.set(dataDir, given, (text) => context.progress.line(text));
   if (names.length > 0) await switchBuiltIn(context, dataDir, "enable", names);
-  if (balancer !== undefined) context.print(`  ${await balancer.describePool(dataDir)}`);
+  for (const { setting } of settings) context.print(`  ${await setting.describe(dataDir)}`);
   for (const source of sources) {
     const { planCustomAddon } = await import("./custom-addons/enable.ts");
     const plan = await planCustomAddon(context, dataDir, { ...ofSource, source, hooks });
@@ -82,12 +80,6 @@ export async function disableCommand(
     await disableCustomAddon(context, dataDir, name, { timeoutMs, hooks });
     context.print(`${name} is disabled`);
   }
-}
-
-/** What follows the load balancer's name and is meant as addresses, or the word "nodes". */
-function poolAmong(words: readonly string[]): string[] {
-  const following = words.includes(balancerAddonName) ? words.slice(words.indexOf(balancerAddonName)) : [];
-  return following.filter((word) => /^(nodes$|\d+\.|[\da-f]{0,4}:)/i.test(word));
 }
 
 function refuseMistakenNames(addons: readonly AddonState[], names: readonly string[]): void {

@@ -10,6 +10,12 @@ import type { Service } from "kubernetes-types/core/v1.d.ts";
 import { withAdminClient } from "../node-access.ts";
 import { blocksOf, isOnOwnLink, nodesOf, requireFree, taken } from "./free.ts";
 
+export const poolSetting = {
+  set: (dataDir: string, words: readonly string[], warn: (text: string) => void) =>
+    setPool(dataDir, words.join() === "nodes" ? undefined : words.join(), warn),
+  describe: describePool,
+};
+
 /** Undefined goes back to the nodes' own addresses. */
 export async function setPool(
   dataDir: string,
@@ -33,7 +39,7 @@ export async function setPool(
   });
 }
 
-export async function describePool(dataDir: string): Promise<string> {
+async function describePool(dataDir: string): Promise<string> {
   const pool = (await withAdminClient(dataDir, readSettings))?.[poolKey];
   return pool === undefined
     ? 'Services get the nodes\' own addresses; for one that moves: "trivet enable loadbalancer FIRST-LAST"'
