@@ -3,7 +3,7 @@
  * named only after it has said that it can spare them.
  */
 import type { Bearer } from "#kinds/core/load-balancing.ts";
-import { canonical, familyOf, refusal, wishProblem } from "./request.ts";
+import { canonical, familyOf, preferring, refusal, wishProblem } from "./request.ts";
 import type { Grant, Request } from "./request.ts";
 
 export interface NodeFacts {
@@ -72,9 +72,4 @@ function choose(request: Request, ports: string[], facts: NodeFacts): Grant {
   const serving = request.isLocal ? facts.servingNodes(request) : undefined;
   const addresses = preferring(ready, ({ name }) => serving?.has(name) ?? true).flatMap(addressesOf);
   return { reason: "NodeAddresses", addresses: [...new Set(addresses)], ports };
-}
-
-/** All, where none is as wished: an address that may work is better than none. */
-function preferring(nodes: Bearer[], isWished: (node: Bearer) => boolean): Bearer[] {
-  return nodes.some(isWished) ? nodes.filter(isWished) : nodes;
 }

@@ -1,9 +1,10 @@
 /** With a pool, a Service has one address of each of its families, and keeps it. Which node answers for it is not decided here. */
+import { canBear } from "#kinds/core/load-balancing.ts";
 import type { Bearer } from "#kinds/core/load-balancing.ts";
 import { addressesOf, formatRange, hostsOf, overlapOf, rangeContains } from "#kinds/ip-ranges.ts";
 import type { IpRange } from "#kinds/ip-ranges.ts";
 import { parseCidr, parseIp } from "#kinds/ip.ts";
-import { canonical, familyOf, refusal, wishProblem } from "./request.ts";
+import { canonical, familyOf, preferring, refusal, wishProblem } from "./request.ts";
 import type { Grant, Request } from "./request.ts";
 
 export interface PoolFacts {
@@ -12,6 +13,8 @@ export interface PoolFacts {
   /** Addresses that are not to be given, and whose they are. */
   reserved: ReadonlyMap<string, string>;
 }
+
+const stranger = "another machine on the link";
 
 /** `requests` are sorted by age. */
 export function grantPoolAddresses(requests: readonly Request[], facts: PoolFacts): Map<Request, Grant> {
@@ -29,6 +32,8 @@ class Pool {
   readonly #reachable: IpRange[];
   readonly #hasOffers: boolean;
   readonly #reserved: Map<string, string>;
+  /** No Service gets them, and none loses them yet. */
+  readonly #doubted = new Set<string>();
   readonly #users = new Map<string, Request[]>();
   readonly #given = new Map<Request, string[]>();
 
@@ -41,11 +46,12 @@ class Pool {
     this.#reachable = pool.flatMap((range) => links.flatMap((link) => overlapOf(range, link) ?? []));
     this.#hasOffers = nodes.some(({ offer }) => offer !== undefined);
     this.#reserved = new Map(reserved);
-    for (const { name, addresses, offer } of nodes) {
-      for (const each of offer?.foreignAddresses ?? [])
-        this.#reserved.set(each, "another machine on the link");
-      for (const each of addresses) this.#reserved.set(canonical(each), `node ${name}`);
+    for (const address of new Set(nodes.flatMap(({ offer }) => offer?.foreignAddresses ?? []))) {
+      if (isSurelyForeign(address, nodes)) this.#reserved.set(address, stranger);
+      else this.#doubted.add(address);
     }
+    for (const { name, addresses } of nodes)
+      for (const each of addresses) this.#reserved.set(canonical(each), `node ${name}`);
   }
 
   keep(request: Request): void {
@@ -99,9 +105,10 @@ class Pool {
     return undefined;
   }
 
-  #obstacle(address: string, { sharing, ports }: Request): string | undefined {
+  #obstacle(address: string, { sharing, ports, held }: Request): string | undefined {
     if (!isIn(this.#ranges, address)) return `is not in the pool ${this.#ranges.map(formatRange).join(",")}`;
     if (this.#reserved.has(address)) return `belongs to ${this.#reserved.get(address)}`;
+    if (this.#doubted.has(address) && !held.addresses.includes(address)) return `belongs to ${stranger}`;
     for (const user of this.#users.get(address) ?? []) {
       if (sharing === undefined || user.sharing !== sharing) return `belongs to Service ${user.key}`;
       const port = ports.find((each) => user.ports.includes(each));
@@ -124,6 +131,14 @@ class Pool {
       ? `all IPv${family} addresses of the pool are in use`
       : `no node is on a link with the pool's IPv${family} addresses`;
   }
+}
+
+/** One node may be wrong: it takes two, where the link has two that work. */
+function isSurelyForeign(address: string, nodes: readonly Bearer[]): boolean {
+  const onLink = nodes.filter((node) => canBear(node, address));
+  const witnesses = preferring(onLink, ({ isReady }) => isReady);
+  const finders = witnesses.filter(({ offer }) => offer!.foreignAddresses.includes(address));
+  return finders.length > 0 && finders.length >= Math.min(2, witnesses.length);
 }
 
 function ofFamily(family: 4 | 6): (address: string) => boolean {

@@ -1,6 +1,6 @@
 /** What a Service asks of the load balancer, what it has, and what it is given. */
 import { balancerReasonOf, portName, wishAnnotation } from "#kinds/core/load-balancing.ts";
-import type { BalancerReason } from "#kinds/core/load-balancing.ts";
+import type { BalancerReason, Bearer } from "#kinds/core/load-balancing.ts";
 import { formatIp, parseIp } from "#kinds/ip.ts";
 import { keyOf } from "../controller.ts";
 import { canonicalJson } from "../hash.ts";
@@ -84,4 +84,9 @@ export function wishProblem({ wishes, families }: Request): string | undefined {
 export function canonical(text: string): string {
   const ip = parseIp(text.trim());
   return ip === undefined ? text.trim() : formatIp(ip);
+}
+
+/** All, where none is as wished. */
+export function preferring(nodes: Bearer[], isWished: (node: Bearer) => boolean): Bearer[] {
+  return nodes.some(isWished) ? nodes.filter(isWished) : nodes;
 }

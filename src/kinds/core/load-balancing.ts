@@ -6,6 +6,7 @@ import type { Service } from "kubernetes-types/core/v1.d.ts";
 import { apiAddressKey } from "#base/api-address.ts";
 import { isObject } from "#base/json.ts";
 import { familyOf } from "../ip-families.ts";
+import { subnetContains } from "../ip-ranges.ts";
 import { formatIp, parseIp } from "../ip.ts";
 import type { KubeObject } from "../object.ts";
 
@@ -123,6 +124,11 @@ export function bearerOf(node: BalancingNode): Bearer {
     isExcluded: node.metadata.labels?.[excludingLabel] !== undefined,
     offer: offerOf(node),
   };
+}
+
+/** It is on the address's link, and may take traffic. */
+export function canBear({ isExcluded, offer }: Bearer, address: string): boolean {
+  return !isExcluded && offer !== undefined && offer.subnets.some((each) => subnetContains(each, address));
 }
 
 /** Heartbeats change Nodes all the time. */
