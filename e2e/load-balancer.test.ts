@@ -4,14 +4,26 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import type { Service } from "kubernetes-types/core/v1.d.ts";
 import { needs } from "#base/needs.test-suite.ts";
+import { openLab } from "#lab/lab.ts";
 import { outageOf } from "./addresses/outage.ts";
 import { apiReader, balanced, page, webPod, who } from "./addresses/web.ts";
-import { hasKubectl, must, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
+import {
+  hasKubectl,
+  launcher,
+  must,
+  patienceMs,
+  skipUnlessLong,
+  skipUnlessRoot,
+  waitFor,
+} from "./harness.ts";
 import { TestLab } from "./lab.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const client = "10.66.0.1";
 const apiAddress = "10.66.0.100";
+/** Without `trivet lab exec`, which takes as long as the command. */
+const exec = async (node: string, ...args: string[]) =>
+  (await openLab()).run(node, [launcher, ...args], { timeoutMs: patienceMs });
 
 describe("addresses in a cluster of three", { skip }, () => {
   let lab: TestLab;
@@ -32,7 +44,7 @@ describe("addresses in a cluster of three", { skip }, () => {
       reason.test((await read(name)).status?.conditions?.[0]?.message ?? ""),
     );
   const trivet = async (node: string, ...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await lab.exec(node, ...args);
+    const { code, stdout, stderr } = await exec(node, ...args);
     assert.equal(code, 0, stderr);
     return stdout;
   };
@@ -60,7 +72,7 @@ describe("addresses in a cluster of three", { skip }, () => {
   });
 
   test("a pool is refused where somebody has one of its addresses", async () => {
-    const refusal = async (pool: string) => (await lab.exec("n1", "enable", "loadbalancer", pool)).stderr;
+    const refusal = async (pool: string) => (await exec("n1", "enable", "loadbalancer", pool)).stderr;
     assert.match(await refusal("10.66.0.1-10.66.0.5"), /in use on the link: 10\.66\.0\.1 \(/);
     assert.match(await refusal("10.66.0.12/30"), /overlaps with node n2 \(10\.66\.0\.12\)/);
   });
@@ -117,7 +129,7 @@ describe("addresses in a cluster of three", { skip }, () => {
   });
 
   test("the API gets an address, which kubeconfig and certificate name", async () => {
-    assert.match((await lab.exec("n1", "api-address", "10.66.0.203")).stderr, /the load balancer's pool/);
+    assert.match((await exec("n1", "api-address", "10.66.0.203")).stderr, /the load balancer's pool/);
     assert.match(await trivet("n1", "api-address", apiAddress), /https:\/\/10\.66\.0\.100:16443/);
     assert.match(readFileSync(lab.kubeconfig, "utf8"), /server: https:\/\/10\.66\.0\.100:16443/);
     await lab.kubectl.ok(["get", "nodes"]);
@@ -145,6 +157,7 @@ describe("addresses in a cluster of three", { skip }, () => {
   for (const [fault, mend, ...flags] of [
     ["kill", "start", "--keep-pods"],
     ["partition", "heal"],
+    ["stop", "start"],
   ] as const)
     test(`the API's address leaves a node after lab ${fault}`, { skip: skipUnlessLong }, async (t) => {
       const ask = apiReader(lab.kubeconfig);
@@ -191,17 +204,17 @@ describe("addresses with dual stack, over encrypted links", { skip: skip || skip
   after(() => TestLab.down());
 
   test("the link is asked by NDP, the API and a Service get IPv6 addresses, and these move", async (t) => {
-    const refused = await lab.exec("n1", "enable", "loadbalancer", "fd00:10:66::1-fd00:10:66::5");
+    const refused = await exec("n1", "enable", "loadbalancer", "fd00:10:66::1-fd00:10:66::5");
     assert.match(refused.stderr, /in use on the link: fd00:10:66::1 \(/);
     const addresses = ["fd00:10:66::200", "10.66.0.200"];
     for (const command of [
       ["enable", "loadbalancer", addresses.join()],
       ["api-address", "fd00:10:66::100"],
     ]) {
-      const { code, stderr } = await lab.exec("n1", ...command);
+      const { code, stderr } = await exec("n1", ...command);
       assert.equal(code, 0, stderr);
     }
-    assert.match((await lab.exec("n2", "status")).stdout, /API address: fd00:10:66::100, on n1/);
+    assert.match((await exec("n2", "status")).stdout, /API address: fd00:10:66::100, on n1/);
     await lab.kubectl.apply(balanced("web", 80, { ipFamilyPolicy: "RequireDualStack" }));
     for (const address of addresses) {
       const pods = new Set<string>();

@@ -13,19 +13,34 @@ export interface ApiView {
   members: readonly Member[];
 }
 
+export interface ApiBearerOptions {
+  self: { name: string; address: string };
+  /** Tells all members that this node can bear the address, for so long. */
+  stand(durationMs: number): Promise<void>;
+  clock: Clock;
+  logger: Logger;
+}
+
 /** Short: after a crash the kernel would go on answering for an API that is not there. */
 const lifetimeSeconds = 3;
 const renewalMs = 1000;
+/** A thread that stands still for longer loses the address to another node, before the kernel lets it lapse. */
+const standingMs = 2500;
+/** All learn of a new address at once. The leader is to be first, since each move ends the connections. */
+const leadersHeadStartMs = 3000;
 
 export class ApiBearer {
-  readonly #self: { name: string; address: string };
+  readonly #options: ApiBearerOptions;
+  readonly #startedMs: number;
   readonly #holder: Holder;
   readonly #reconciler: Reconciler;
   #view: ApiView | undefined;
-  #presence = "";
+  #haveMembersChanged = false;
 
-  constructor(self: { name: string; address: string }, clock: Clock, logger: Logger) {
-    this.#self = self;
+  constructor(options: ApiBearerOptions) {
+    const { clock, logger } = options;
+    this.#options = options;
+    this.#startedMs = clock.monotonicMs();
     this.#holder = new Holder(metrics.api, clock, logger);
     this.#reconciler = new Reconciler(
       { name: "answering for the API's address", clock, logger, gatherMs: 0, resyncMs: renewalMs },
@@ -34,6 +49,7 @@ export class ApiBearer {
   }
 
   follow(view: ApiView): void {
+    this.#haveMembersChanged ||= presenceIn(view) !== presenceIn(this.#view);
     this.#view = view;
     this.#reconciler.trigger();
   }
@@ -52,23 +68,38 @@ export class ApiBearer {
   /** Gives the address up. */
   async close(): Promise<void> {
     await this.#reconciler.close();
+    this.#stand(0);
     using holder = this.#holder;
     holder.hold([]);
+  }
+
+  #stand(durationMs: number): void {
+    this.#options.stand(durationMs).catch((error: unknown) => {
+      this.#options.logger.debug("the node can't stand for the API's address", { error: String(error) });
+    });
   }
 
   #elect(): string | undefined {
     const { address, members } = this.#view!;
     const link = linkOf(readLinks(), address);
-    return link && apiBearer(apiCandidates(members, link, this.#self.address));
+    return link && apiBearer(apiCandidates(members, link, this.#options.self.address));
   }
 
   #reconcile(): void {
     const { address, isReady, members } = this.#view!;
-    const isElected = isReady && this.#elect() === this.#self.name;
+    const { self, clock } = this.#options;
+    const bearer = this.#elect();
+    const isElected = isReady && bearer === self.name;
     const hasNews = this.#holder.hold(isElected ? [{ address, lifetimeSeconds }] : []);
     // A member that comes back may have answered for the address meanwhile.
-    const presence = members.map(({ online }) => online).join();
-    if (hasNews || (isElected && presence !== this.#presence)) this.#holder.announce({ insists: true });
-    this.#presence = presence;
+    if (hasNews || (isElected && this.#haveMembersChanged)) this.#holder.announce({ insists: true });
+    this.#haveMembersChanged = false;
+    const leads = members.some(({ name, isLeader }) => isLeader && name === self.name);
+    if (bearer !== undefined && (leads || clock.monotonicMs() - this.#startedMs >= leadersHeadStartMs))
+      this.#stand(standingMs);
   }
+}
+
+function presenceIn(view: ApiView | undefined): string | undefined {
+  return view?.members.map(({ online, standsForApi }) => [online, standsForApi]).join();
 }

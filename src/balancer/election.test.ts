@@ -50,3 +50,24 @@ test("the API's address is with the leader, unless that is a witness or on anoth
   );
   assert.equal(bearer("far", "198.51.100.2"), "far", "the link is a second network of all");
 });
+
+test("the API's address leaves a leader whose API does not serve", () => {
+  const bearer = (...standing: string[]) =>
+    apiBearer(
+      ["c", "b", "a"].map((name) => ({
+        name,
+        address: "192.0.2.1",
+        online: true,
+        isLeader: name === "b",
+        standsForApi: standing.includes(name),
+      })),
+    );
+  assert.deepEqual([bearer("a", "b", "c"), bearer("a", "c"), bearer("c"), bearer()], ["b", "a", "c", "b"]);
+});
+
+test("a node that has found a stranger at an address leaves it to the next", () => {
+  const doubter = node("a");
+  doubter.offer!.foreignAddresses = addresses;
+  assert.deepEqual(new Set(winners([doubter, node("b")])), new Set(["b"]));
+  assert.deepEqual(new Set(winners([doubter, node("b", { isReady: false })])), new Set(["a"]));
+});

@@ -4,6 +4,7 @@
  */
 import { hash } from "node:crypto";
 
+import { canBear } from "#kinds/core/load-balancing.ts";
 import type { Bearer } from "#kinds/core/load-balancing.ts";
 import { subnetContains } from "#kinds/ip-ranges.ts";
 import type { Link } from "./link/devices.ts";
@@ -18,6 +19,8 @@ export interface Member {
   address: string;
   online: boolean;
   isLeader: boolean;
+  /** It has said lately that its API serves. */
+  standsForApi?: boolean;
 }
 
 /**
@@ -30,16 +33,16 @@ export function rankForService(
   nodes: readonly Candidate[],
   serving: readonly ReadonlySet<string>[],
 ): Candidate[] {
-  const merits = ({ name, isSilent, isReady }: Candidate): number[] => [
+  const merits = ({ name, isSilent, isReady, offer }: Candidate): number[] => [
     Number(!isSilent),
     Number(isReady),
+    // So the next one asks the link too, and either bears the address or bears that out.
+    Number(!offer?.foreignAddresses.includes(address)),
     serving.filter((each) => each.has(name)).length,
     Number.parseInt(hash("sha256", `${address} ${name}`).slice(0, 12), 16),
   ];
   return nodes
-    .filter(
-      ({ isExcluded, offer }) => !isExcluded && offer?.subnets.some((each) => subnetContains(each, address)),
-    )
+    .filter((node) => canBear(node, address))
     .map((node) => ({ node, merits: merits(node) }))
     .sort((a, b) => b.merits.map((merit, at) => merit - a.merits[at]!).find(Boolean) ?? 0)
     .map(({ node }) => node);
@@ -53,8 +56,13 @@ export function apiCandidates(members: readonly Member[], link: Link, ownAddress
   return members.filter((member) => member.address !== "" && isOnLink(member));
 }
 
-/** The leader, which is in touch with a majority by definition, and is replaced within a second when it is not. */
+/**
+ * The leader, which is in touch with a majority by definition, and is replaced within a second when it is not. But its
+ * replica leads on while its API starts, stops or hangs. Where nobody's word has come, as with an external datastore, all count.
+ */
 export function apiBearer(candidates: readonly Member[]): string | undefined {
-  const online = candidates.filter((each) => each.online).map(({ name }) => name);
-  return candidates.find(({ isLeader }) => isLeader)?.name ?? online.sort()[0];
+  const standing = candidates.filter(({ standsForApi }) => standsForApi);
+  const able = standing.length > 0 ? standing : candidates;
+  const online = able.filter((each) => each.online).map(({ name }) => name);
+  return able.find(({ isLeader }) => isLeader)?.name ?? online.sort()[0];
 }

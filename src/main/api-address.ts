@@ -22,9 +22,11 @@ export interface ApiAddressOptions {
   dataDir: string;
   identity: NodeIdentity;
   client: Client;
-  replica: Pick<ReplicaHandle, "onStatus">;
+  replica: Pick<ReplicaHandle, "onStatus" | "standForApi">;
   /** Brings certificate and kubeconfig in line with `api-servers.json`. */
   renew(): Promise<unknown>;
+  /** Never rejects. */
+  giveUpLead(): Promise<void>;
   logger: Logger;
 }
 
@@ -58,7 +60,11 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
       if (address === undefined) {
         await bearer?.close();
         bearer = undefined;
-      } else bearer ??= new (await import("#balancer/api-bearer.ts")).ApiBearer(identity, clock, logger);
+      } else if (bearer === undefined) {
+        const { ApiBearer } = await import("#balancer/api-bearer.ts");
+        const stand = (durationMs: number) => options.replica.standForApi(durationMs);
+        bearer = new ApiBearer({ self: identity, stand, clock, logger });
+      }
       tellBearer();
     },
   );
@@ -82,6 +88,8 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
   return {
     notes: () => bearer?.notes() ?? [],
     async close() {
+      // The replica would hand over last of all, and the address would move a second time.
+      if (bearer !== undefined) await options.giveUpLead();
       unsubscribe();
       settings.stop();
       await reconciler.close();

@@ -43,7 +43,7 @@ import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { clientOver, componentMetrics, pageOf } from "./metrics.ts";
 import { nodePortsOf } from "./own-ports.ts";
-import { startOwnComponents, startsWithoutApi } from "./own-components.ts";
+import { giveUpLead, startOwnComponents, startsWithoutApi } from "./own-components.ts";
 import { nodePaths } from "./paths.ts";
 import { nodeIngress } from "./ingress.ts";
 import { nodeRegistry } from "./registry.ts";
@@ -204,6 +204,7 @@ export async function startControlPlane(
         client: as(masters),
         replica,
         renew: renewBoth,
+        giveUpLead: () => giveUpLead(replica, logger),
         logger,
       });
       running.push(serving.apiAddress);

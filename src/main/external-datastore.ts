@@ -85,6 +85,7 @@ export async function openExternalDatastore(
     updateMember: async () => undefined,
     transferLeadership: () => backend.resign(),
     setVoters: external("there are no voters to set"),
+    standForApi: async () => undefined,
     members: async () => (await status()).members,
     status,
     metrics: async () => "",

@@ -67,13 +67,13 @@ export async function startOwnComponents(options: OwnOptions, running: Running[]
 }
 
 /** A sole voter hands over only when its replica stops. */
-async function giveUpLead(replica: ReplicaHandle, logger: Logger): Promise<void> {
+export async function giveUpLead(replica: ReplicaHandle, logger: Logger): Promise<void> {
   try {
     const { leaderId, memberId } = await replica.status();
     if (leaderId !== memberId) return;
     await replica.transferLeadership();
     logger.info("another node leads from now on");
   } catch (error) {
-    logger.info("this node goes on leading while its pods end", { reason: String(error) });
+    logger.info("this node goes on leading until it stops", { reason: String(error) });
   }
 }

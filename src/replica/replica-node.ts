@@ -93,6 +93,7 @@ export class ReplicaNode {
       onFrame: (from, frame, reply) => {
         if (frame.type === "session") this.#backend.onFrame(from, frame, reply);
         else this.governor.onFrame(from, frame, reply);
+        if (frame.type === "report") this.#statusFeed?.ask();
       },
       onPeerLost: (peer) => this.#backend.onPeerLost(peer),
       onTick: () => {

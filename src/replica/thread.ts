@@ -78,6 +78,9 @@ async function control(replica: InterruptibleReplica, method: string, args: unkn
       return node.status();
     case "members":
       return node.members();
+    case "standForApi":
+      node.governor.standForApi(args[0] as number);
+      return undefined;
     case "metrics":
       return opened.metrics();
     case "setTls":

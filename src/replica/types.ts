@@ -58,6 +58,8 @@ export interface ReplicaMemberStatus extends MemberRecord {
   isLeader: boolean;
   /** Entries behind the leader; -1 when not known (a spare, or nobody leads). */
   lagEntries: number;
+  /** It has said so lately, by `standForApi`. A leader of 0.1.0 does not pass that on. */
+  standsForApi?: boolean;
 }
 
 /** All that `trivet status` shows of the datastore. Liveness and lag are known to the leader, which is asked for them. */
@@ -218,6 +220,8 @@ export interface ReplicaHandle {
   transferLeadership(id?: string): Promise<void>;
   /** How many voters the cluster is to have: 3, 5 or 7. Roles follow, one change at a time. */
   setVoters(voters: number): Promise<void>;
+  /** Has every member's status say, for so long, that this node can bear the API's address. 0 takes it back. */
+  standForApi(durationMs: number): Promise<void>;
   members(): Promise<MemberRecord[]>;
   status(): Promise<ReplicaStatus>;
   /** The replica's numbers in Prometheus' text format; empty when the replica has stopped. Rejects like `status`. */

@@ -68,7 +68,13 @@ const report = record({
   revision: count,
   committedIndex: count,
   members: list(
-    record({ id: memberId, role: among("voter", "standby", "spare"), online: flag, lagEntries: integer }),
+    record({
+      id: memberId,
+      role: among("voter", "standby", "spare"),
+      online: flag,
+      lagEntries: integer,
+      standsForApi: optional(flag),
+    }),
   ),
   cluster,
   checksum: optional(record({ index: count, value: count })),

@@ -25,7 +25,7 @@ export interface Report {
   leader: string;
   revision: number;
   committedIndex: number;
-  members: { id: string; role: ReplicaRole; online: boolean; lagEntries: number }[];
+  members: { id: string; role: ReplicaRole; online: boolean; lagEntries: number; standsForApi?: boolean }[];
   cluster: ClusterState;
   /** A past state and its checksum: whoever has another one at this index has diverged. */
   checksum: { index: number; value: number } | undefined;

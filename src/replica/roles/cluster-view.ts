@@ -17,6 +17,8 @@ import type { Report } from "../peers/peer-messages.ts";
 export class ClusterView {
   readonly attendance = new Attendance();
   readonly divergence = new Divergence();
+  /** Until when members stand for the API's address: this one, and those who have answered it as their leader. */
+  readonly standingUntilMs = new Map<NodeId, number>();
   readonly #replica: Replica;
   readonly #seeds: ClusterState;
   readonly #targets: RoleTargets;
@@ -111,6 +113,7 @@ export class ClusterView {
           online: seen?.online ?? member.id === formatMemberId(this.#replica.id),
           lagEntries: seen?.lagEntries ?? -1,
           isLeader: member.id === leader,
+          ...(seen?.standsForApi && { standsForApi: true }),
         };
       }),
       voterTarget: this.voterTarget(cluster),
@@ -168,6 +171,7 @@ export class ClusterView {
         role: this.roleOf(node),
         online,
         lagEntries: own ? 0 : unknown ? -1 : Math.max(last - match, 0),
+        ...((this.standingUntilMs.get(node) ?? 0) > now && { standsForApi: true }),
       };
     });
     const voters = members.filter((member) => member.role === "voter");

@@ -6,6 +6,7 @@
 
 import { StatusError } from "#base/errors.ts";
 import type { NodeId } from "#raft/types.ts";
+import { offlineMs } from "./attendance.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import type { ClusterState } from "../cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
@@ -79,13 +80,18 @@ export class Governor {
   }
 
   onFrame(from: NodeId, frame: Frame, reply: Reply): void {
+    const now = this.#replica.ports.clock.monotonicMs();
+    const { standingUntilMs } = this.#view;
+    if (frame.type === "alive" && frame.text !== "")
+      standingUntilMs.set(from, now + Math.min(Number(frame.text), offlineMs));
     if (frame.type !== "report") return;
     const report = readReport(frame.text);
     // Nobody speaks for another: whoever is believed says who the peers are.
     if (parseMemberId(report.leader) !== from) return;
     if (report.term < this.#replica.raftStatus.hardState.term && this.#view.replicates) return;
     this.#view.take(report);
-    reply(encodeFrame({ type: "alive", text: "" }));
+    const untilMs = standingUntilMs.get(this.#replica.id);
+    reply(encodeFrame({ type: "alive", text: untilMs === undefined ? "" : (untilMs - now).toFixed(0) }));
     this.#replica.ports.transport.setPeers(
       report.cluster.members
         .map(({ id, address, name }) => ({ id: parseMemberId(id), address, name }))
@@ -93,6 +99,12 @@ export class Governor {
     );
     const diverged = this.#view.replicates ? this.#view.divergence.compare(report.checksum) : undefined;
     if (diverged !== undefined) this.#onDiverged(diverged);
+  }
+
+  /** The answers to the leader's reports say how much of this time is left. */
+  standForApi(durationMs: number): void {
+    this.#view.standingUntilMs.set(this.#replica.id, this.#replica.ports.clock.monotonicMs() + durationMs);
+    if (durationMs === 0) this.#reportedMs = -Infinity;
   }
 
   // What follows is executed on the leader; `replica-node.ts` brings the calls here.

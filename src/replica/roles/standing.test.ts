@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ManualWorld } from "../manual-world.test-suite.ts";
+
+test("all learn who stands for the API's address, and who has stopped saying so or has taken it back", async () => {
+  const world = new ManualWorld(3);
+  world.bootstrap();
+  await world.until(() => world.leader() === 0, "the first leader");
+  await world.join();
+  await world.join();
+  const standing = (at: number) =>
+    world
+      .node(at)
+      .status()
+      .members.flatMap(({ standsForApi }, index) => (standsForApi ? index : []))
+      .join();
+  const untilAllSee = (wanted: string) =>
+    world.until(() => [0, 1, 2].every((at) => standing(at) === wanted), `"${wanted}" standing`);
+  assert.equal(standing(0), "");
+  world.node(0).governor.standForApi(600_000);
+  world.node(1).governor.standForApi(600_000);
+  world.node(2).governor.standForApi(2500);
+  await untilAllSee("0,1,2");
+  await untilAllSee("0,1");
+  world.node(0).governor.standForApi(0);
+  await untilAllSee("1");
+  world.kill(1);
+  await world.until(() => standing(2) === "", "a dead member's word ends");
+});
