@@ -9,7 +9,7 @@ import { after, before, test } from "node:test";
 import { createLab, openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { waitUntil } from "#lab/processes.ts";
-import { patienceMs, python } from "./harness.ts";
+import { patienceMs, python, waitFor } from "./harness.ts";
 import { iptablesFirewall, nftablesFirewall } from "./network/firewalls.ts";
 
 const dir = "/tmp/trivet-network-e2e";
@@ -283,7 +283,12 @@ test("a network policy lets in and out only whom it names, and the node's probes
     ingress: [{ from: [{ podSelector: { matchLabels: { name: "a1" } } }], ports: [{ port: "echo" }] }],
   };
   const noWayOut = { podSelector: { matchLabels: { name: "c1" } }, policyTypes: ["Egress"] };
+  const linkLocal = /inet6 (fe80[^/]+)/.exec((await inPod("a2", ["ip", "addr"])).stdout)![1];
+  const ping = ["busybox", "ping", "-6", "-c1", "-W1", `${linkLocal}%eth0`];
+  await lab.must("n1", ["tee", "/proc/sys/net/bridge/bridge-nf-call-ip6tables"], { input: "0" });
+  assert.equal((await inPod("a1", ping)).code, 0);
   await publish({ policies: [onlyFromA1, noWayOut] });
+  await eventually(async () => assert.equal((await inPod("a1", ping)).code, 1, "no way round by IPv6"));
   await eventually(async () => assert.equal(await ask("a2", ip("b1"), 8080), ""));
   await eventually(async () => assert.equal(await ask("c1", ip("a1"), 8080), ""));
   assert.match(await ask("a1", ip("b1"), 8080), /^b1 /);
@@ -448,12 +453,13 @@ async function hold(pod: string, address: string, count: number): Promise<void> 
 
 /** Where the host's connection tracking leads TCP to a Service's address. */
 async function flowsOf(host: string, address: string, isAnswered = true): Promise<Set<string>> {
-  const script = `const { deleteFlows } = await import("${source}/../src/network/kernel/flows.ts");
-    await deleteFlows({ family: "IPv4", protocol: "tcp" }, ({ destination, target, isAnswered }) => {
-      if (destination.ip === "${address}" && isAnswered === ${isAnswered}) console.log(target.ip);
-      return false;
-    });`;
-  return new Set((await lab.must(host, [node, "--eval", script])).match(/\S+/g));
+  const flows = (await lab.must(host, ["cat", "/proc/net/nf_conntrack"])).matchAll(
+    / tcp .*? dst=(\S+) sport=\d+ dport=\d+ (.*?)src=(\S+)/g,
+  );
+  const wanted = flows.filter(
+    ([, to, marks]) => to === address && marks!.includes("UNREPLIED") !== isAnswered,
+  );
+  return new Set(wanted.map(([, , , target]) => target!));
 }
 
 function inPod(pod: string, argv: string[]) {
@@ -463,7 +469,7 @@ function inPod(pod: string, argv: string[]) {
 
 function client(address: string, port: number, protocol = "tcp"): string[] {
   if (protocol === "tcp") return ["timeout", "2", "busybox", "nc", address, String(port)];
-  return [node, `${source}/network/ask.ts`, address, String(port)];
+  return [python, "-IS", `${source}/network/ask.py`, address, String(port)];
 }
 
 function steadyClient(address: string, port: number, sourcePort: number): string[] {
@@ -485,19 +491,7 @@ async function askFromMachine(address: string, port: number): Promise<string> {
 }
 
 async function eventually(check: () => Promise<void>): Promise<void> {
-  let last: unknown;
-  const ok = await waitUntil(
-    () =>
-      check().then(
-        () => true,
-        (error: unknown) => {
-          last = error;
-          return false;
-        },
-      ),
-    patienceMs,
-  );
-  if (!ok) throw last;
+  await waitFor("the check", () => check().then(() => true));
 }
 
 interface Published {

@@ -2,7 +2,7 @@
  * A node of which only the network rooms run, for tests in the lab: its API is a fake one, filled from
  * `objects.json` in the data directory whenever the file changes.
  */
-import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { readFileSync, watch, writeFileSync } from "node:fs";
 
 import { createClient } from "#client/client.ts";
 import { createFakeApi } from "#client/fake-api.ts";
@@ -18,27 +18,25 @@ const log = (message: string, fields?: unknown) => console.log(message, JSON.str
 const logger = { debug: log, info: log, warn: log, error: log };
 
 const api = createFakeApi();
-let known = new Map<string, [collection: string, key: string]>();
-let seenMs = 0;
+let known = new Map<string, [collection: string, key: string, text: string]>();
 const load = () => {
-  const changedMs = statSync(`${dataDir}/objects.json`).mtimeMs;
-  if (changedMs === seenMs) return;
-  seenMs = changedMs;
   const objects = JSON.parse(readFileSync(`${dataDir}/objects.json`, "utf8")) as Record<string, KubeObject[]>;
-  const now = new Map<string, [string, string]>();
+  const now = new Map<string, [string, string, string]>();
   for (const [collection, list] of Object.entries(objects)) {
     for (const object of list) {
       const { namespace, name } = object.metadata;
       const key = namespace === undefined ? name! : `${namespace}/${name}`;
-      now.set(`${collection} ${key}`, [collection, key]);
-      api.put(collection, key, object);
+      const id = `${collection} ${key}`;
+      const text = JSON.stringify(object);
+      if (known.get(id)?.[2] !== text) api.put(collection, key, object);
+      now.set(id, [collection, key, text]);
     }
   }
   for (const [id, [collection, key]] of known) if (!now.has(id)) api.put(collection, key, undefined);
   known = now;
 };
+watch(dataDir, (_, name) => name === "objects.json" && load());
 load();
-setInterval(load, 20);
 
 const client = createClient({ transport: api.handler, userAgent: "e2e" });
 const machines = new KnownMachines(systemClock, logger);

@@ -80,6 +80,16 @@ const linkLocalDrops = ["saddr fe80::/10", "daddr fe80::/10", "daddr ff00::/8"].
   (match) => `ip6 ${match} iifname "${overlay.bridge}" drop`,
 );
 
+/** In a cluster without IPv6, all that pods can say in it passes between such addresses, or ones that they have made up. */
+export function compileIPv6Ban(): Ruleset {
+  const ruleset = emptyRuleset(policyTable("IPv6"));
+  ruleset.chains.set("forward", {
+    hook: "type filter hook forward priority -20; policy accept;",
+    rules: [`iifname "${overlay.bridge}" drop`],
+  });
+  return ruleset;
+}
+
 function skeleton(node: PolicyNode): Ruleset {
   const ruleset = emptyRuleset(policyTable(node.family));
   const { ip, addressType } = dialects[node.family];

@@ -63,7 +63,8 @@ export async function reconcileBridge(
   const kept = isInOrder ? present.filter((address) => wanted.includes(address)) : [];
   for (const address of present.toReversed())
     if (!kept.includes(address)) lines.push(`addr del ${address} dev ${bridge}`);
-  lines.push(`link set dev ${bridge} mtu ${mtu} up`);
+  // Policies are to see IPv6 between its pods in every cluster, whatever the machine wants for its other bridges.
+  lines.push(`link set dev ${bridge} mtu ${mtu} up type bridge nf_call_ip6tables 1`);
   for (const address of wanted) if (!kept.includes(address)) lines.push(addAddress(address, bridge));
   // The source is one that pods anywhere can answer through the overlay.
   lines.push(...blocksIn(services.serviceCidr).flatMap((range) => routeToBridge(range, desired)));

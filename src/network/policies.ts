@@ -6,14 +6,15 @@ import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
-import type { IpFamily } from "#kinds/ip-families.ts";
+import { type IpFamily, ipFamilies } from "#kinds/ip-families.ts";
 import type { RunCommand } from "./command.ts";
-import { compilePolicies, policyTable } from "./compile-policies.ts";
+import { compileIPv6Ban, compilePolicies, policyTable } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
 import { listTables } from "./kernel/nftables.ts";
 import { resources } from "./objects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
 import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
+import { kernelHasIPv6 } from "./sysctls.ts";
 
 export interface PoliciesOptions {
   client: Client;
@@ -26,7 +27,9 @@ export interface PoliciesOptions {
 /** `repair` writes the rules again if someone has taken them away. */
 export function startPolicies(options: PoliciesOptions): { repair(): void; close(): Promise<void> } {
   const { client, clock, logger, node, run } = options;
-  const tables = node.families.map((family) => ({ family, applier: new RulesetApplier(run, logger) }));
+  const tables = ipFamilies
+    .filter((family) => node.families.includes(family) || (family === "IPv6" && kernelHasIPv6()))
+    .map((family) => ({ family, applier: new RulesetApplier(run, logger) }));
   const policies = createInformer<NetworkPolicy>({
     client,
     clock,
@@ -41,7 +44,7 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
       if (!policies.synced) return;
       if (subjects === undefined) {
         // The last policy was deleted while this node did not run.
-        const own = node.families.map(policyTable);
+        const own = ipFamilies.map(policyTable);
         for (const { table } of listTables()) if (own.includes(table)) await removeTable(run, table);
         return;
       }
@@ -49,7 +52,9 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
       if (!pods.synced || !namespaces.synced) return;
       for (const { family, applier } of tables)
         await applier.apply(
-          compilePolicies(policies.list(), pods.list(), namespaces.list(), { ...node, family }),
+          node.families.includes(family)
+            ? compilePolicies(policies.list(), pods.list(), namespaces.list(), { ...node, family })
+            : compileIPv6Ban(),
         );
     },
   );

@@ -12,8 +12,8 @@ type Item =
 
 export class RulesetParts {
   readonly #table: string;
-  /** By an item's id: what each part that has it says. */
-  readonly #claims = new Map<string, Map<string, Item>>();
+  /** By an item's id. */
+  readonly #claims = new Map<string, Claims>();
   readonly #idsOfPart = new Map<string, string[]>();
   /** What the items that were touched since the last `takeChange` had been. */
   readonly #before = new Map<string, Item | undefined>();
@@ -27,12 +27,9 @@ export class RulesetParts {
     const items = new Map(part === undefined ? [] : itemsOf(part));
     for (const id of new Set([...items.keys(), ...(this.#idsOfPart.get(partName) ?? [])])) {
       if (!this.#before.has(id)) this.#before.set(id, this.#winner(id));
-      const claims = this.#claims.get(id) ?? new Map<string, Item>();
-      const item = items.get(id);
-      if (item === undefined) claims.delete(partName);
-      else claims.set(partName, item);
-      if (claims.size === 0) this.#claims.delete(id);
-      else this.#claims.set(id, claims);
+      const claims = this.#claims.getOrInsertComputed(id, () => new Claims());
+      claims.set(partName, items.get(id));
+      if (claims.isEmpty) this.#claims.delete(id);
     }
     if (items.size === 0) this.#idsOfPart.delete(partName);
     else this.#idsOfPart.set(partName, [...items.keys()]);
@@ -53,10 +50,7 @@ export class RulesetParts {
   }
 
   #winner(id: string): Item | undefined {
-    const claims = this.#claims.get(id);
-    let last = "";
-    for (const partName of claims?.keys() ?? []) if (partName > last) last = partName;
-    return claims?.get(last);
+    return this.#claims.get(id)?.winner;
   }
 
   #assemble(items: readonly (Item | undefined)[]): Ruleset {
@@ -72,6 +66,32 @@ export class RulesetParts {
       if (item.element !== undefined) collection.elements.set(...item.element);
     }
     return ruleset;
+  }
+}
+
+/** What each part that has an item says of it. Thousands share some. */
+class Claims {
+  readonly #items = new Map<string, Item>();
+  /** Undefined: to be looked for. */
+  #last: string | undefined = "";
+
+  get isEmpty(): boolean {
+    return this.#items.size === 0;
+  }
+
+  get winner(): Item | undefined {
+    this.#last ??= this.#items.keys().reduce((last, name) => (name > last ? name : last), "");
+    return this.#items.get(this.#last);
+  }
+
+  set(partName: string, item: Item | undefined): void {
+    if (item === undefined) {
+      this.#items.delete(partName);
+      if (partName === this.#last) this.#last = undefined;
+    } else {
+      this.#items.set(partName, item);
+      if (this.#last !== undefined && partName > this.#last) this.#last = partName;
+    }
   }
 }
 

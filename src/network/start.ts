@@ -98,7 +98,8 @@ const watchedResyncMs = 600_000;
 export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const { client, clock, logger, nodeName, nodeIP, clusterCidr, serviceCidr, ownServiceIPs = [] } = options;
   const run = options.run ?? runCommand;
-  const { secondIP, localhostNodePorts = false } = options;
+  const { secondIP } = options;
+  const localhostNodePorts = options.localhostNodePorts === true && !options.leavesServices;
   const families = familiesIn(clusterCidr);
   await loadBridgeFilter(run, logger);
   if (!localhostNodePorts) routeLocalnet(false);

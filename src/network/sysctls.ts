@@ -63,6 +63,10 @@ export function loosenReversePaths(): void {
   writeFileSync(pathOf("all"), "2");
 }
 
+export function kernelHasIPv6(): boolean {
+  return existsSync(ipv6Devices);
+}
+
 /** Of a device of the cluster's own, so there is nothing to restore. No pod may tell the node its routes. */
 export function switchIPv6(device: string, isOn: boolean): void {
   const values = isOn ? { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" } : { disable_ipv6: "1" };
@@ -78,7 +82,7 @@ export function switchIPv6(device: string, isOn: boolean): void {
  */
 function forwardIPv6(): void {
   const path = `${ipv6Devices}/all/forwarding`;
-  if (!existsSync(path)) throw new Error("the cluster has IPv6 ranges, and this kernel runs without IPv6");
+  if (!kernelHasIPv6()) throw new Error("the cluster has IPv6 ranges, and this kernel runs without IPv6");
   if (read(path) !== "0" && noted()[path] === undefined) return;
   for (const device of readdirSync(ipv6Devices)) {
     const accepts = `${ipv6Devices}/${device}/accept_ra`;

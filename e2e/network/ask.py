@@ -1,0 +1,13 @@
+"""Asks over UDP (ADDRESS PORT [SOURCE-PORT]) and prints the answer, or nothing if none comes in time. Node takes ten times as long to start."""
+import socket, sys
+
+address, port, source_port, *_ = *sys.argv[1:], 0
+flow = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+flow.settimeout(1.5)
+try:
+    flow.bind(("", int(source_port)))
+    flow.connect((address, int(port)))
+    flow.send(b"hello")
+    sys.stdout.buffer.write(flow.recv(2048))
+except OSError:
+    pass
