@@ -22,6 +22,8 @@ export interface ContainerdSettings {
   cniConfDir: string;
   /** Where the CNI plugins are. Default: where they are found. */
   cniBinDir?: string;
+  /** Pods' network namespaces are in /run/netns, where the agents of network plugins look, instead of below `dir`. */
+  sharesNetworkNamespaces?: boolean;
   /** Per-registry configuration (hosts.toml), searched before the machine's. Default DIR/certs.d. */
   registryConfigDir?: string;
   containerdPath?: string;
@@ -90,7 +92,7 @@ oom_score = ${mayProtect ? -999 : 0}
   stream_server_port = "0"
   disable_apparmor = false
   restrict_oom_score_adj = ${!mayProtect}
-  netns_mounts_under_state_dir = true
+  netns_mounts_under_state_dir = ${!options.sharesNetworkNamespaces}
   disable_hugetlb_controller = ${!Object.values(readHugePages()).some(Boolean)}
   tolerate_missing_hugetlb_controller = true
   enable_unprivileged_ports = true

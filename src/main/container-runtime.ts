@@ -22,7 +22,9 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     dir: paths.containerd,
     socket: paths.containerdSocket,
     sandboxImage: pauseImageName,
-    ...(existsSync(paths.lentPlugins) ? standardPlaces : { cniConfDir: paths.cniConf }),
+    ...(existsSync(paths.lentPlugins)
+      ? { ...standardPlaces, sharesNetworkNamespaces: true }
+      : { cniConfDir: paths.cniConf }),
     runtimes: readNodeSettings(paths.dataDir).runtimes,
     environmentFile: "/etc/default/trivet",
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
