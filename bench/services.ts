@@ -17,6 +17,7 @@ import { clients } from "../scripts/clients.ts";
 import { type RunningProgram, startProgram } from "../scripts/programs.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import { hasUpstream, startUpstreamProgram } from "../scripts/upstream.ts";
+import { note } from "./datastore/options.ts";
 import { percentile } from "./datastore/percentile.ts";
 import { processorMsOf } from "./datastore/process-time.ts";
 import { type Address, askNames, exchangeMicroseconds, greeting } from "./network/clients.ts";
@@ -25,7 +26,9 @@ import { median, printTable } from "./table.ts";
 const { values } = parseArgs({ options: { quick: { type: "boolean" } }, strict: false });
 const { sizes, changes, rounds, askMs } = values.quick
   ? { sizes: [10, 500], changes: 10, rounds: 100, askMs: 1500 }
-  : { sizes: [10, 10_000], changes: 200, rounds: 2000, askMs: 10_000 };
+  : { sizes: [10, 10_000], changes: 200, rounds: 2000, askMs: 4000 };
+/** A slow proxy gets fewer changes. */
+const changingMsMax = 25_000;
 /** That of the host of namespaces. */
 const address = "192.0.2.11";
 const endpointPort = 8080;
@@ -66,6 +69,7 @@ for (const size of sizes) {
     for (const [name, start] of Object.entries(programs)) {
       const program = start();
       rows[kind].push([String(size), name, ...(await measure(size, program.pid))]);
+      note(rows[kind].at(-1)!.join("  "));
       await program.close();
       await must("nft", ["flush ruleset"]);
     }
@@ -142,7 +146,9 @@ async function measureProxy(): Promise<string[]> {
   const connections = await inTurns(rounds, async (to) => 1000 * (await timeMs(() => greeting(to))));
   const exchanges = await inTurns(rounds / 20, (to) => exchangeMicroseconds(to, 200));
   const changesMs: number[] = [];
-  for (let change = 0; change < changes; change++) {
+  const endMs = performance.now() + changingMsMax;
+  // In pairs, so that the next proxy finds the old endpoint.
+  for (let change = 0; change % 2 === 1 || (change < changes && performance.now() < endMs); change++) {
     const next = change % 2 === 0 ? "new" : "old";
     changesMs.push(
       await timeMs(async () => {
@@ -153,12 +159,13 @@ async function measureProxy(): Promise<string[]> {
       }),
     );
     // Each change finds the proxy at rest.
-    await delay(100);
+    await delay(30);
   }
   return [
     connections,
     exchanges,
-    [0.5, 0.99].map((share) => percentile(changesMs, share).toFixed(0)).join(" / "),
+    [0.5, 0.99].map((share) => percentile(changesMs, share).toFixed(0)).join(" / ") +
+      ` of ${changesMs.length}`,
   ];
 }
 

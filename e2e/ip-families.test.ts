@@ -6,6 +6,7 @@ import { demoImageName } from "#agent/images/images.ts";
 import { joinHostPort, unbracketed, unmapped } from "#base/host-port.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
+import { openLab } from "#lab/lab.ts";
 import type { EndpointSlice, Node, Pod, Service } from "#network/objects.ts";
 import { run, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
@@ -17,6 +18,7 @@ const clusters = [
   { families: ["IPv6"], nodes: 3, workers: 0, skip: skipUnlessLong },
 ] satisfies { families: IpFamily[]; [other: string]: unknown }[];
 const [nodePort, hostPort] = [30_080, 8088];
+const bandwidthLimits = { "kubernetes.io/ingress-bandwidth": "4M", "kubernetes.io/egress-bandwidth": "4M" };
 let lab: TestLab;
 
 for (const { families, nodes, workers, skip } of clusters)
@@ -35,6 +37,8 @@ for (const { families, nodes, workers, skip } of clusters)
         lab.kubectl.apply(
           pod("web", "n2", { hostPort }),
           pod("client", "n1"),
+          pod("near", "n2"),
+          pod("slow", "n1", { annotations: bandwidthLimits }),
           service("web", { type: "NodePort", selector, ipFamilyPolicy, ports: [{ ...ports[0], nodePort }] }),
           service("each", { clusterIP: "None", selector, ipFamilyPolicy, ports }),
         ),
@@ -127,8 +131,6 @@ for (const { families, nodes, workers, skip } of clusters)
     });
 
     test("a policy holds in each family, and for link-local addresses", async () => {
-      await lab.kubectl.apply(pod("near", "n2"));
-      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "near", "--timeout=180s"]);
       const linkLocal = /inet6 (fe80[^/]+)/.exec(await inPod("web", "ip addr show eth0"))![1];
       const knock = () => inPod("near", `timeout 1 nc ${linkLocal}%eth0 8080 </dev/null; echo $?`);
       await expectAnswer(knock, "0");
@@ -158,9 +160,6 @@ for (const { families, nodes, workers, skip } of clusters)
     });
 
     test("the bandwidth annotations limit each direction", async () => {
-      const limits = { "kubernetes.io/ingress-bandwidth": "4M", "kubernetes.io/egress-bandwidth": "4M" };
-      await lab.kubectl.apply(pod("slow", "n1", { annotations: limits }));
-      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "slow", "--timeout=180s"]);
       const [slow] = await podIPsOf("slow");
       for (const [from, to] of [
         ["slow", client[0]!],
@@ -225,7 +224,7 @@ function pod(
     command: ["sh", "-ec", script],
     env,
     ports: [{ containerPort: 8080, hostPort: options.hostPort }],
-    readinessProbe: { httpGet: { port: 8080, path: "/cgi-bin/who" }, periodSeconds: 1, failureThreshold: 60 },
+    startupProbe: { httpGet: { port: 8080, path: "/cgi-bin/who" }, periodSeconds: 1, failureThreshold: 180 },
     volumeMounts: [{ name: "www", mountPath: "/www" }],
   };
   return {
@@ -249,7 +248,7 @@ async function inPod(name: string, script: string): Promise<string> {
 }
 
 async function onNode(name: string, script: string): Promise<string> {
-  return (await lab.do("exec", name, "--", "sh", "-ec", script)).trim();
+  return (await (await openLab()).must(name, ["sh", "-ec", script])).trim();
 }
 
 /** Who has answered, and whom it saw; empty if nobody has. */

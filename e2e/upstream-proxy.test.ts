@@ -53,10 +53,13 @@ test("upstream's service proxy serves the Services of Trivet's API", { skip }, a
     run(join(root, "scripts/serve-api.ts"), "--dir", directory);
     run("--eval", "require('node:http').createServer((_, answer) => answer.end('served')).listen(8080)");
     await waitFor("the API server answers", () => kubectl("get", "namespace", "default"));
-    for (const each of objects)
-      await must(ip, [...within, "kubectl", "--kubeconfig", kubeconfig, "create", "-f", "-"], {
-        input: JSON.stringify(each),
-      });
+    await must(
+      ip,
+      [...within, "kubectl", "--kubeconfig", kubeconfig, "create", "--validate=false", "-f", "-"],
+      {
+        input: JSON.stringify({ apiVersion: "v1", kind: "List", items: objects }),
+      },
+    );
     const status = { addresses: [{ type: "InternalIP", address: nodeAddress }] };
     await kubectl("patch", "node", "proxied", "--subresource=status", "-p", JSON.stringify({ status }));
     const flags = {
@@ -67,8 +70,8 @@ test("upstream's service proxy serves the Services of Trivet's API", { skip }, a
       "conntrack-max-per-core": "0",
     };
     running.push(startUpstreamProgram("kube-proxy", directory, flags, inHost));
-    const ask = `fetch("http://${serviceAddress}", { signal: AbortSignal.timeout(1000) }).then(async (answer) => console.log(await answer.text()))`;
-    const answer = await waitFor("the Service answers", () => call(process.execPath, "--eval", ask));
+    const ask = ["timeout", "1", "busybox", "wget", "-Y", "off", "-qO-", `http://${serviceAddress}`];
+    const answer = await waitFor("the Service answers", () => call(...ask));
     assert.equal(answer.trim(), "served");
     await kubectl("delete", "service", "web");
     await waitFor(

@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { get } from "node:http";
 import { get as getSecurely } from "node:https";
 import { text } from "node:stream/consumers";
+import { createSecureContext } from "node:tls";
 import { joinHostPort, splitHostPort, unmapped } from "#base/host-port.ts";
 import { demoImage } from "#cli/demo.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
@@ -65,14 +66,9 @@ export function apiReader(kubeconfig: string): (signal: AbortSignal) => Promise<
   const [ca, cert, key] = [transport.ca, transport.cert, transport.key].map((pem) =>
     Buffer.from(pem as Uint8Array),
   );
+  const options = { agent: false, secureContext: createSecureContext({ ca, cert, key }) };
   return async (signal) => {
-    const request = getSecurely(`${server}/api/v1/namespaces/default`, {
-      agent: false,
-      signal,
-      ca,
-      cert,
-      key,
-    });
+    const request = getSecurely(`${server}/api/v1/namespaces/default`, { ...options, signal });
     const [response] = (await once(request, "response")) as [IncomingMessage];
     request.on("error", (error) => response.destroy(error));
     const body = await text(response);
