@@ -1,8 +1,9 @@
 /** DNS messages as bytes: decoding what comes, and fitting what goes into what the asker can take. Pure. */
-import { decode, encode } from "dns-packet";
-import type { Answer, DecodedPacket, OptAnswer, Question } from "dns-packet";
+import { encode } from "dns-packet";
+import type { Answer, Question } from "dns-packet";
+import { readAnyBody, readUsualBody } from "./query-body.ts";
 import { headerBytes, questionBytes } from "./raw-reply.ts";
-import { constant, recordBytes } from "./record-bytes.ts";
+import { recordBytes, writeRecord } from "./record-bytes.ts";
 
 export type Rcode = "NOERROR" | "FORMERR" | "SERVFAIL" | "NXDOMAIN" | "NOTIMP" | "REFUSED";
 
@@ -45,8 +46,10 @@ const flag = {
   desired: 1 << 8,
   available: 1 << 7,
 };
-const optWithDnssec = constant(optRecord(true));
-const optWithoutDnssec = constant(optRecord(false));
+const optWithDnssec = recordBytes(optRecord(true));
+const optWithoutDnssec = recordBytes(optRecord(false));
+/** Where a reply is put together: room for the longest, and for the address that does not fit any more. */
+const page = Buffer.allocUnsafeSlow(65_535 + 16);
 
 /** The query, or the code to refuse it with, or undefined for what deserves no answer (no header, or an answer). */
 export function readQuery(bytes: Buffer): Query | { id: number; refuse: Rcode } | undefined {
@@ -55,68 +58,61 @@ export function readQuery(bytes: Buffer): Query | { id: number; refuse: Rcode } 
   const flags = bytes.readUInt16BE(2);
   if (flags & flag.response) return undefined;
   if (((flags >> 11) & 15) !== 0) return { id, refuse: "NOTIMP" };
-  let packet: DecodedPacket;
-  try {
-    packet = decode(bytes);
-  } catch {
-    return { id, refuse: "FORMERR" };
-  }
-  const question = packet.questions?.[0];
-  if (question === undefined || packet.questions!.length !== 1) return { id, refuse: "FORMERR" };
-  if (question.class !== undefined && question.class !== "IN") return { id, refuse: "REFUSED" };
-  const opt = packet.additionals?.find((record): record is OptAnswer => record.type === "OPT");
+  const body = readUsualBody(bytes) ?? readAnyBody(bytes);
+  if (typeof body === "string") return { id, refuse: body };
   return {
     id,
-    question,
+    question: body.question,
     questionBytes: questionBytes(bytes),
-    udpSizeBytes: Math.min(Math.max(opt?.udpPayloadSize ?? 0, udpSizeBytesMin), udpSizeBytesMax),
-    edns: opt !== undefined,
-    dnssec: opt?.flag_do ?? false,
+    udpSizeBytes: Math.min(Math.max(body.options?.sizeBytes ?? 0, udpSizeBytesMin), udpSizeBytesMax),
+    edns: body.options !== undefined,
+    dnssec: body.options?.dnssec ?? false,
     recursionDesired: (flags & flag.desired) !== 0,
   };
 }
 
-/** Within the limit: additional records are left out first, then answers, and then the asker is told to come by TCP. */
+/** Within the limit: other records are left out first, then answers, and then the asker is told to come by TCP. */
 export function writeReply(query: Query, reply: Reply, limitBytes: number): Buffer {
-  const full = encodeReply(query, reply, false);
-  if (full.length <= limitBytes) return full;
-  const lean = encodeReply(query, { ...reply, additionals: [] }, false);
-  if (lean.length <= limitBytes) return lean;
-  let { answers } = reply;
-  for (;;) {
-    answers = answers.slice(0, Math.floor(answers.length / 2));
-    const cut = encodeReply(query, { ...reply, answers, authorities: [], additionals: [] }, true);
-    if (cut.length <= limitBytes || answers.length === 0) return cut;
-  }
+  const options = query.edns ? (query.dnssec ? optWithDnssec : optWithoutDnssec) : undefined;
+  const roomBytes = limitBytes - (options?.length ?? 0);
+  page.set(query.questionBytes, headerBytes);
+  let end = headerBytes + query.questionBytes.length;
+  const add = (records: readonly Answer[] = [], mayCut = false): number => {
+    const start = end;
+    for (let count = 0; count < records.length; count++) {
+      const next = writeRecord(records[count]!, query.question.name, page, end);
+      if (next > roomBytes) {
+        if (!mayCut) end = start;
+        return mayCut ? count : 0;
+      }
+      end = next;
+    }
+    return records.length;
+  };
+  const answers = add(reply.answers, true);
+  const flags =
+    flag.response |
+    flag.available |
+    rcodes[reply.rcode] |
+    (reply.authoritative ? flag.authoritative : 0) |
+    (answers < reply.answers.length ? flag.truncated : 0) |
+    (query.recursionDesired ? flag.desired : 0);
+  const header = [
+    query.id,
+    flags,
+    1,
+    answers,
+    add(reply.authorities),
+    add(reply.additionals) + (options ? 1 : 0),
+  ];
+  header.forEach((word, at) => page.writeUInt16BE(word, 2 * at));
+  end += options?.copy(page, end) ?? 0;
+  return Buffer.from(page.subarray(0, end));
 }
 
 /** A refusal of what could not be read: only a header. */
 export function writeRefusal(id: number, rcode: Rcode): Buffer {
   return encode({ id, type: "response", flags: rcodes[rcode] });
-}
-
-function encodeReply(query: Query, reply: Reply, truncated: boolean): Buffer {
-  const { answers, authorities = [], additionals = [] } = reply;
-  const options = query.edns ? [query.dnssec ? optWithDnssec : optWithoutDnssec] : [];
-  const sections = [answers, authorities, options.length > 0 ? [...additionals, ...options] : additionals];
-  const header = Buffer.allocUnsafe(headerBytes);
-  header.writeUInt16BE(query.id, 0);
-  header.writeUInt16BE(
-    flag.response |
-      flag.available |
-      rcodes[reply.rcode] |
-      (reply.authoritative ? flag.authoritative : 0) |
-      (truncated ? flag.truncated : 0) |
-      (query.recursionDesired ? flag.desired : 0),
-    2,
-  );
-  header.writeUInt16BE(1, 4);
-  const parts = [header, query.questionBytes];
-  sections.forEach((records, at) => {
-    header.writeUInt16BE(records.length, 6 + 2 * at);
-    for (const record of records) parts.push(recordBytes(record, query.question.name));
-  });
-  return Buffer.concat(parts);
 }
 
 /** The same query about another name. */

@@ -7,30 +7,39 @@ import { encode } from "dns-packet";
 import type { Answer } from "dns-packet";
 import { endOfName, headerBytes } from "./raw-reply.ts";
 
-/** The pointer, the type A and the class IN; then four bytes of TTL, the length and the address. */
-const addressRecord = Buffer.of(0xc0, headerBytes, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0);
+const toQuestion = 0xc000 | headerBytes;
 const constants = new WeakMap<Answer, Buffer>();
 
 /** For a record that many replies have, and that is not changed afterwards. */
 export function constant(record: Answer): Answer {
-  constants.set(record, whole(record));
+  constants.set(record, recordBytes(record));
   return record;
 }
 
-export function recordBytes(record: Answer, questionName: string): Buffer {
-  if (record.name !== questionName || record.type === "OPT") return constants.get(record) ?? whole(record);
-  if (record.type === "A") return addressBytes(record.data, record.ttl ?? 0);
-  const bytes = whole(record);
-  return Buffer.concat([addressRecord.subarray(0, 2), bytes.subarray(endOfName(bytes, 0))]);
+/** Gives where the record ends, or would if `page` were long enough. That must have 16 bytes behind `at`. */
+export function writeRecord(record: Answer, questionName: string, page: Buffer, at: number): number {
+  const pointsBack = record.name === questionName;
+  if (pointsBack) at = page.writeUInt16BE(toQuestion, at);
+  if (pointsBack && record.type === "A") return writeAddress(record.data, record.ttl ?? 0, page, at);
+  const bytes = constants.get(record) ?? recordBytes(record);
+  const start = pointsBack ? endOfName(bytes, 0) : 0;
+  bytes.copy(page, at, start);
+  return at + bytes.length - start;
 }
 
-function addressBytes(address: string, ttlSeconds: number): Buffer {
-  const bytes = Buffer.from(addressRecord);
-  bytes.writeUInt32BE(ttlSeconds, 6);
-  address.split(".").forEach((part, at) => (bytes[12 + at] = Number(part)));
-  return bytes;
-}
-
-function whole(record: Answer): Buffer {
+export function recordBytes(record: Answer): Buffer {
   return encode({ answers: [record] }).subarray(headerBytes);
+}
+
+function writeAddress(address: string, ttlSeconds: number, page: Buffer, at: number): number {
+  // The type A and the class IN.
+  at = page.writeUInt32BE(0x0001_0001, at);
+  at = page.writeUInt32BE(ttlSeconds, at);
+  at = page.writeUInt16BE(4, at);
+  page[at] = 0;
+  for (const sign of address) {
+    if (sign === ".") page[++at] = 0;
+    else page[at] = page[at]! * 10 + Number(sign);
+  }
+  return at + 1;
 }

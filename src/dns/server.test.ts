@@ -124,9 +124,9 @@ test("what doesn't fit is cut, and whole over TCP", async () => {
   assert.equal(whole.answers!.length, many.length);
 });
 
-test("addresses point to the question's name, so that 25 fit where there is no EDNS", async () => {
+test("addresses point to the question's name, so that 29 fit where there is no EDNS", async () => {
   const reply = await ask({ questions: [{ type: "A", name: "crowd.shop.svc.cluster.local" }] });
-  assert.ok(reply.answers!.length >= 25);
+  assert.equal(reply.answers!.length, 29);
   for (const answer of reply.answers!) {
     assert.ok(answer.type === "A" && many.includes(answer.data));
     assert.deepEqual([answer.name, answer.ttl], ["crowd.shop.svc.cluster.local", 5]);

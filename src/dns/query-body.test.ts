@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { encode } from "dns-packet";
+import fc from "fast-check";
+import { optRecord } from "./message.ts";
+import { readAnyBody, readUsualBody } from "./query-body.ts";
+
+const longest = [63, 63, 63, 61].map((length) => "x".repeat(length)).join(".");
+const queries = ["Web.shop.svc.cluster.local", "a", longest].flatMap((name) =>
+  [[], [optRecord(true)], [optRecord(false)]].map((additionals) =>
+    encode({ questions: [{ type: name === "a" ? "AAAA" : "A", name }], additionals }),
+  ),
+);
+
+test("a usual query is read as the library reads it", () => {
+  for (const query of queries) assert.deepEqual(readUsualBody(query), readAnyBody(query));
+});
+
+test("a changed or cut one likewise, or it is left to the library", () => {
+  const change = fc.tuple(fc.nat(), fc.nat(255));
+  fc.assert(
+    fc.property(
+      fc.constantFrom(...queries),
+      fc.array(change, { maxLength: 2 }),
+      fc.nat(3),
+      (query, changes, cut) => {
+        const bytes = Buffer.from(query.subarray(0, query.length - (cut === 3 ? changes.length * 3 : 0)));
+        for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
+        const usual = readUsualBody(bytes);
+        if (usual !== undefined) assert.deepEqual(usual, readAnyBody(bytes));
+      },
+    ),
+    { numRuns: 2000 },
+  );
+});
