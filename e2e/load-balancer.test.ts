@@ -130,6 +130,7 @@ describe("addresses in a cluster of three", { skip }, () => {
 
   test("the API gets an address, which kubeconfig and certificate name", async () => {
     assert.match((await exec("n1", "api-address", "10.66.0.203")).stderr, /the load balancer's pool/);
+    assert.match((await exec("n1", "api-address", "10.66.0.255")).stderr, /is no host's address/);
     assert.match(await trivet("n1", "api-address", apiAddress), /https:\/\/10\.66\.0\.100:16443/);
     assert.match(readFileSync(lab.kubeconfig, "utf8"), /server: https:\/\/10\.66\.0\.100:16443/);
     await lab.kubectl.ok(["get", "nodes"]);

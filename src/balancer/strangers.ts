@@ -11,7 +11,10 @@ export async function findOwners(addresses: readonly string[], clock: Clock): Pr
   const present = readAddresses();
   const own = present.filter((each) => addresses.includes(each.address) && !isBorrowed(each));
   using neighbours = new Neighbours(clock);
-  const others = await neighbours.ask(readLinks(present), addresses);
+  const others = await neighbours.ask(
+    readLinks(present),
+    addresses.filter((address) => !own.some((each) => each.address === address)),
+  );
   return [...own.map(({ address }) => ({ address, mac: "this machine" })), ...others];
 }
 

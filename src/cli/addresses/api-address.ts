@@ -76,7 +76,7 @@ export async function requireUsable(
     throw new Error(`${address} is an IPv6 address, and this cluster has IPv4 alone`);
   if (!isOnOwnLink(ranges[0]!))
     throw new Error(
-      `${address} is in no subnet of this machine: the API's address must be on the nodes' link`,
+      `${address} is no host's address in a subnet of this machine: the API's address must be on the nodes' link`,
     );
   await requireFree(ranges, [...blocksOf(settings), ...others], []);
 }

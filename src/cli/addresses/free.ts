@@ -6,7 +6,7 @@ import type { Client } from "#client/types.ts";
 import type { ClusterSettings } from "#cluster/identity.ts";
 import { bearerOf } from "#kinds/core/load-balancing.ts";
 import { blocksIn } from "#kinds/ip-families.ts";
-import { addressesOf, formatRange, overlapOf, rangeOf } from "#kinds/ip-ranges.ts";
+import { addressesOf, formatRange, hostsOf, overlapOf, rangeOf } from "#kinds/ip-ranges.ts";
 import type { IpRange } from "#kinds/ip-ranges.ts";
 import { parseCidr, parseIp } from "#kinds/ip.ts";
 
@@ -40,9 +40,10 @@ export function taken(address: string, owner: string): Taken {
     : [[{ family: ip.family, first: ip.value, last: ip.value }, `${owner} (${address})`]];
 }
 
+/** Some of it is. A subnet's own address and that of its broadcasts are not. */
 export function isOnOwnLink(range: IpRange): boolean {
   return readLinks().some(({ subnets }) =>
-    subnets.some((each) => overlapOf(range, rangeOf(parseCidr(each)!))),
+    subnets.some((each) => overlapOf(range, hostsOf(parseCidr(each)!))),
   );
 }
 

@@ -34,11 +34,15 @@ const pool: Group = {
 const publicAddress: Group = {
   name: "wireguard-endpoint",
   keys: ["wireguard-endpoint"],
-  prepare: ({ "wireguard-endpoint": wireguardEndpoint }, { dataDir }) => ({
-    facts: single(wireguardEndpoint),
-    needsRestart: true,
-    write: () => changeNodeSettings(dataDir, { wireguardEndpoint }),
-  }),
+  prepare: ({ "wireguard-endpoint": wireguardEndpoint }, { dataDir, identity, warn }) => {
+    if (wireguardEndpoint !== undefined && identity !== undefined && !identity.settings.wireguard)
+      warn("wireguard-endpoint has no effect: this cluster was made without wireguard");
+    return {
+      facts: single(wireguardEndpoint),
+      needsRestart: true,
+      write: () => changeNodeSettings(dataDir, { wireguardEndpoint }),
+    };
+  },
 };
 
 export const addressGroups = [publicAddress, apiAddress, pool];

@@ -85,7 +85,11 @@ class Pool {
     if (addresses.length === 0 || (lacks.length > 0 && request.needsAllFamilies))
       return refusal("NoAddress", lacks.join(", and "));
     for (const address of addresses) if (!kept.includes(address)) this.#give(address, request);
-    return { reason: "PoolAddress", addresses, ports: request.ports };
+    const grant: Grant = { reason: "PoolAddress", addresses, ports: request.ports };
+    const stranded = this.#hasOffers ? addresses.find((each) => !isIn(this.#reachable, each)) : undefined;
+    return stranded
+      ? { ...grant, problem: `no node that takes traffic is on the link of ${stranded}` }
+      : grant;
   }
 
   #give(address: string, request: Request): void {
