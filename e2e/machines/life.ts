@@ -135,8 +135,8 @@ function besideOthers(machine: Machine, node: NodeOnMachine): void {
     await node.awaitNetwork("client");
   });
 
-  test("and after a reboot, which a pod that ignores SIGTERM does not hold up", async () => {
-    await machine.reboot();
+  test("and after a reboot, which a pod that ignores SIGTERM does not hold up", async (context) => {
+    context.diagnostic(`all pods run again ${await node.reboot()} s after the node's start`);
     assert.match(await machine.must("journalctl -b -1 -u trivet"), /pods ended for the shutdown/);
     assert.doesNotMatch(await machine.must("journalctl -b -1 _PID=1"), /timed out/);
     await node.awaitNetwork("client");
@@ -167,6 +167,21 @@ function besideOthers(machine: Machine, node: NodeOnMachine): void {
     await machine.must("test -e /root/asked");
     assert.match(await machine.must("journalctl -b -1 -u trivet"), /pods ended for the shutdown[^]*stopping/);
     await node.awaitNetwork("client");
+  });
+
+  test("with LimitedSwap, a Burstable container gets its part of the swap, and uses it", async () => {
+    await machine.must(`dd if=/dev/zero of=/swap bs=1M count=512; chmod 600 /swap; mkswap /swap; swapon /swap
+      sed -i 's/}$/,"memorySwap":{"swapBehavior":"LimitedSwap"}}/' /etc/kubelet.json`);
+    const configz = "kubectl get --raw /api/v1/nodes/$(hostname)/proxy/configz";
+    await waitFor("the setting", async () => (await machine.must(configz)).includes("LimitedSwap"));
+    await node.start("swapping", {
+      resources: { requests: { memory: "100Mi" }, limits: { memory: "101Mi" } },
+    });
+    const part = await machine.must("free --bytes | awk '/^Mem/ { all = $2 } /^Swap/ { print $2 / all }'");
+    const limit = Number(await node.exec("swapping", "cat /sys/fs/cgroup/memory.swap.max"));
+    assert.ok(Math.abs(limit - Number(part) * (100 << 20)) < 8192, `${limit} for ${part}`);
+    await node.exec("swapping", "dd if=/dev/zero of=/dev/null bs=106M count=1");
+    await machine.must("kubectl delete pod swapping --grace-period=1; swapoff /swap");
   });
 
   test("and with firewalld in the place of ufw, also after its reload", async () => {

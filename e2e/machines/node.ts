@@ -1,5 +1,6 @@
 /** What an administrator does with the node of a machine. */
 import assert from "node:assert/strict";
+import type { ContainerStatus, Pod } from "#agent/types.ts";
 import { demoImage } from "#cli/demo.ts";
 import { waitFor } from "../harness.ts";
 import type { Machine } from "./machine.ts";
@@ -51,6 +52,30 @@ export class NodeOnMachine {
   awaitStatus(pod: string, path: string): Promise<string> {
     const get = `kubectl get pod ${pod} -o jsonpath='{.status.${path}}'`;
     return waitFor(`${path} of ${pod}`, async () => (await this.#machine.must(get)) || undefined);
+  }
+
+  /** Until each container runs again, once. Resolves to the seconds from the start of the node's process to the last one's. */
+  async reboot(): Promise<number> {
+    const containers = async () => {
+      const { items } = JSON.parse(await this.#machine.must("kubectl get pods -o json")) as { items: Pod[] };
+      return items.flatMap(({ status }) => status?.containerStatuses ?? []);
+    };
+    const before = await containers();
+    await this.#machine.reboot();
+    const now = await waitFor("all containers run again", async () => {
+      const all = await containers();
+      const isNew = (each: ContainerStatus) => before.every((old) => old.containerID !== each.containerID);
+      return all.every((each) => each.state?.running && isNew(each)) && all;
+    });
+    assert.deepEqual(
+      now.map(({ restartCount }) => restartCount - 1),
+      before.map(({ restartCount }) => restartCount),
+    );
+    const began = await this.#machine.must(
+      "systemctl show --value --timestamp=unix -p ExecMainStartTimestamp trivet",
+    );
+    const lastMs = Math.max(...now.map(({ state }) => Date.parse(state?.running?.startedAt ?? "")));
+    return lastMs / 1000 - Number(began.slice(1));
   }
 
   /** Until the demo answers the machine and its neighbour, and the pod reaches DNS, the demo's Service and the API. */
