@@ -199,6 +199,26 @@ test("an address that nobody can give is refused, and so is a NodePort that is t
   assert.equal(planOf(...world, taking).table.get("site 80 h"), undefined);
 });
 
+test("a Gateway with a cluster address keeps its hostname at the nodes when a newer one routes it too", () => {
+  const older = gateway("a", {});
+  Object.assign(older["spec"] as object, { infrastructure: { labels: { team: "a" } } });
+  const own = route("HTTPRoute", "a", ["shop.test"]);
+  const theirs = route("HTTPRoute", "b", ["shop.test"]);
+  const parentRefs = [{ group: gatewayGroup, kind: "Gateway", namespace: "b", name: "gw" }];
+  Object.assign(theirs["spec"] as object, { parentRefs, rules: [{}] });
+  const firstOf = (...more: KubeObject[]) =>
+    JSON.parse(planOf(gatewayClass, older, own, ...more).table.get("site 80 shop.test") ?? "[]")[0];
+  assert.match(JSON.stringify(firstOf()), /backend a\/web/);
+  assert.deepEqual(firstOf(gateway("b", {}), theirs), firstOf());
+});
+
+test("at the nodes too, a hostname is its most specific listener's alone", () => {
+  const guest = gateway("a", {}, { hostname: "shop.test" });
+  Object.assign(guest["spec"] as object, { infrastructure: { labels: { team: "a" } } });
+  const { table } = planOf(gatewayClass, guest, route("HTTPRoute", "a", ["shop.test"]));
+  assert.equal(JSON.parse(table.get("site 80 shop.test") ?? "[]").length, 1);
+});
+
 test("a route is translated again when, and only when, something that it depends on has changed", () => {
   const own = route("HTTPRoute", "b", ["h"]);
   const from = [{ group: gatewayGroup, kind: "HTTPRoute", namespace: "b" }];

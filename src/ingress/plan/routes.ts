@@ -41,7 +41,7 @@ export function attachRoutes(
   const inquiry = new Inquiry(routeQuestions(draft, backends, gateways));
   const routes = [...view.list("HTTPRoute"), ...view.list("GRPCRoute"), ...view.list("TLSRoute")];
   const guests = new Guests(draft);
-  const waiting: [JudgedGateway, JudgedListener, Attachment][] = [];
+  const served: [JudgedGateway, JudgedListener, Attachment][] = [];
   const hasGuests = gateways.values().some(({ own }) => own?.isInside);
   for (const route of routes.sort(oldestFirst)) {
     const { report, attachments } = inquiry.translation(memory, route, (ask) => translate(ask, view, route));
@@ -52,13 +52,13 @@ export function attachRoutes(
       const isNew = !listener.routes.has(route);
       listener.routes.add(route);
       if (!listener.isServed || !isNew) continue;
-      if (listener.nodePort !== undefined) serve(draft, gateway, listener, listener.nodePort, attachment);
-      if (gateway.own?.isInside) waiting.push([gateway, listener, attachment]);
-      else if (hasGuests && !gateway.own)
-        guests.note(gateway.object, listener.spec.port, attachment.hostnames);
+      served.push([gateway, listener, attachment]);
+      if (hasGuests && !gateway.own) guests.note(gateway.object, listener.spec.port, attachment.hostnames);
     }
   }
-  for (const [gateway, listener, attachment] of waiting) {
+  for (const [gateway, listener, attachment] of served) {
+    if (listener.nodePort !== undefined) serve(draft, gateway, listener, listener.nodePort, attachment);
+    if (!gateway.own?.isInside) continue;
     const hostnames = guests.admit(gateway.object, listener, attachment.hostnames);
     if (hostnames.length > 0)
       serve(draft, gateway, listener, listener.spec.port, { ...attachment, hostnames });
