@@ -71,13 +71,15 @@ function losesSomething({ metadata, spec, status }: Pod): boolean {
 }
 
 /** Resolves with why it has to wait, if it has. */
-async function evict({ metadata: { namespace, name = "" } = {} }: Pod): Promise<string | undefined> {
-  const body = { apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name } };
+async function evict({ metadata: { namespace, name = "", uid } = {} }: Pod): Promise<string | undefined> {
+  // A request that is repeated must not hit a successor of the same name.
+  const deleteOptions = { preconditions: { uid } };
+  const body = { apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name }, deleteOptions };
   try {
     await json(builtInPath("v1", "pods", namespace, name, "eviction"), { body, isRepeatable: true });
   } catch (error) {
     if (hasCode(error, 429)) return `${name}: ${(error as Error).message}`;
-    if (!hasCode(error, 404)) throw error;
+    if (!hasCode(error, 404) && !hasCode(error, 409)) throw error;
   }
   return undefined;
 }
