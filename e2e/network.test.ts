@@ -300,6 +300,7 @@ test("a network policy lets in and out only whom it names, and the node's probes
   assert.match((await inPod("c1", lookUp)).stdout, /10\.43\.0\.100/);
   await publish();
   await eventually(async () => assert.match(await ask("a2", ip("b1"), 8080), /^b1 /));
+  await eventually(async () => assert.equal((await inPod("a1", ping)).code, 0));
 });
 
 test("pods reach the world outside of the cluster with their node's address", async () => {

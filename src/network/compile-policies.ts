@@ -81,11 +81,11 @@ const linkLocalDrops = ["saddr fe80::/10", "daddr fe80::/10", "daddr ff00::/8"].
 );
 
 /** In a cluster without IPv6, all that pods can say in it passes between such addresses, or ones that they have made up. */
-export function compileIPv6Ban(): Ruleset {
+export function compileIPv6Ban(policies: readonly NetworkPolicy[]): Ruleset {
   const ruleset = emptyRuleset(policyTable("IPv6"));
   ruleset.chains.set("forward", {
     hook: "type filter hook forward priority -20; policy accept;",
-    rules: [`iifname "${overlay.bridge}" drop`],
+    rules: policies.length > 0 ? [`iifname "${overlay.bridge}" drop`] : [],
   });
   return ruleset;
 }

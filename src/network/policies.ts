@@ -54,7 +54,7 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
         await applier.apply(
           node.families.includes(family)
             ? compilePolicies(policies.list(), pods.list(), namespaces.list(), { ...node, family })
-            : compileIPv6Ban(),
+            : compileIPv6Ban(policies.list()),
         );
     },
   );
