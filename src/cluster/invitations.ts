@@ -72,7 +72,9 @@ export async function admitInvited(options: AdmissionOptions, request: JoinReque
 /** A machine whose join was cut short comes again with another token, and is known by its address. */
 async function admitUnderClaim(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
   const { name, address } = request;
-  await claimName(options.backend, { name, claim: address, isMembers: false, nowMs: options.nowMs() });
+  // Somebody watches this join, and may be correcting the address of the last.
+  const wish = { name, claim: address, isMembers: false, yieldsMs: 60_000 };
+  await claimName(options.backend, { ...wish, nowMs: options.nowMs() });
   try {
     return await admit(options, request);
   } catch (error) {

@@ -26,7 +26,7 @@ test("a worker receives a certificate for its own name and no authority's key", 
 });
 
 test("of two machines that join under one name at once, one is admitted, and may ask again", async () => {
-  const { call, invite } = await cluster();
+  const { call, invite, state } = await cluster();
   const { request: certificateRequest } = await createRequest("whatever");
   const join = async (address: string) =>
     call("POST", "join", { ...(await invite("worker")), address, certificateRequest });
@@ -34,6 +34,9 @@ test("of two machines that join under one name at once, one is admitted, and may
   await join("10.0.0.2");
   await call("DELETE", "nodes/n2", undefined, admin);
   await join("10.0.0.3");
+  // It has never registered, and comes back with its right address.
+  state.nowMs += 61_000;
+  await join("10.0.0.4");
 });
 
 test("a witness receives its replica's certificate and grant, and nothing that opens the API", async () => {

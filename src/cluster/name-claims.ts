@@ -10,17 +10,25 @@ interface Claim {
 }
 
 const claimPrefix = "/trivet/name-claims/";
-/** By then the Node holds the name, and deleting the Node frees it. */
-const claimHoldsMs = 10 * 60_000;
 
-/** Who has the `claim` may ask again, also for the name of a member that it has become. Rejects with `nameTaken`. */
+interface Wish {
+  name: string;
+  /** Who has it may ask again, also for the name of a member that it has become. */
+  claim: string;
+  isMembers: boolean;
+  nowMs: number;
+  /** Another's claim that is older no longer counts: by then its Node holds the name, or never will. */
+  yieldsMs: number;
+}
+
+/** Rejects with `nameTaken`. */
 export function claimName(
   backend: Backend,
-  { name, claim, isMembers, nowMs }: { name: string; claim: string; isMembers: boolean; nowMs: number },
+  { name, claim, isMembers, nowMs, yieldsMs }: Wish,
 ): Promise<void> {
   return changeStored<Claim>(backend, claimPrefix + name, (held) => {
     const isOwn = held !== undefined && opens(held, claim);
-    const isFree = !isMembers && (held === undefined || held.atMs + claimHoldsMs < nowMs);
+    const isFree = !isMembers && (held === undefined || held.atMs + yieldsMs < nowMs);
     if (!isOwn && !isFree) throw nameTaken(name);
     return { secretHash: hashSecret(claim), atMs: nowMs };
   });

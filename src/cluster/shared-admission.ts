@@ -10,6 +10,8 @@ import type { ProofAnswer, ProofRequest } from "./shared-token.ts";
 import { findSharedToken, proofOf, unknownSharedToken } from "./shared-token.ts";
 import { opens } from "./token.ts";
 
+const yieldsMs = 10 * 60_000;
+
 export async function proveCluster(
   options: AdmissionOptions,
   { tokenId, nonce }: ProofRequest,
@@ -36,7 +38,13 @@ export async function admitBySharedToken(
   const member = (await options.membership.members()).find((each) => each.name === name);
   if ((member !== undefined && role === "worker") || (await options.nodes.exists(name)))
     throw nameTaken(name);
-  await claimName(options.backend, { name, claim, isMembers: member !== undefined, nowMs: options.nowMs() });
+  await claimName(options.backend, {
+    name,
+    claim,
+    isMembers: member !== undefined,
+    nowMs: options.nowMs(),
+    yieldsMs,
+  });
   // Its grant never arrived, so it has never run.
   if (member !== undefined) await options.membership.remove(member.id);
   return admit(options, request);
