@@ -261,7 +261,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   let filter: HttpFilter | undefined;
   return {
     handler: async (request) => {
-      await startUp.done();
+      await startUp.doneFor(request.signal);
       return handler(request);
     },
     registry,

@@ -76,3 +76,16 @@ test("another failure ends the start, and so does a close", async () => {
   waiting.close();
   await end;
 });
+
+test("a request that is given up during the start is not served after it", async () => {
+  const step = Promise.withResolvers<void>();
+  const startUp = new StartUp({ clock: new ManualClock(), logger, steps: [() => step.promise] });
+  const [patient, impatient] = [new AbortController(), new AbortController()];
+  const served = startUp.doneFor(patient.signal);
+  const givenUp = startUp.doneFor(impatient.signal);
+  impatient.abort(new Error("too late"));
+  await assert.rejects(givenUp, /too late/);
+  step.resolve();
+  await served;
+  assert.ok(startUp.isDone);
+});

@@ -16,9 +16,12 @@ export class StartUp {
   readonly #steps: readonly (() => Promise<void>)[];
   #run: Promise<void> | undefined;
   #isDone = false;
+  /** Done, or failed. */
+  #isOver = false;
   #reason = "the datastore is being opened";
   #pause: { timer: Timer; end: () => void } | undefined;
   #closed = false;
+  readonly #waiting = new Set<() => void>();
 
   constructor(options: { clock: Clock; logger: Logger; steps: readonly (() => Promise<void>)[] }) {
     this.#clock = options.clock;
@@ -33,6 +36,23 @@ export class StartUp {
   /** Starts at the first call. Resolves when all steps have been done. */
   done(): Promise<void> {
     return (this.#run ??= this.#runAll());
+  }
+
+  /** As `done`, for a request that may be given up. A start can take days, and then nothing of it is kept. */
+  doneFor(signal: AbortSignal): Promise<void> {
+    const run = this.done();
+    if (this.#isOver) return run;
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const end = (): void => {
+        this.#waiting.delete(end);
+        signal.removeEventListener("abort", end);
+        if (signal.aborted) reject(signal.reason);
+        else resolve(run);
+      };
+      this.#waiting.add(end);
+      signal.addEventListener("abort", end);
+    });
   }
 
   /** Resolves when the server can answer; rejects with ServiceUnavailable and the reason when that takes too long. */
@@ -56,8 +76,13 @@ export class StartUp {
   }
 
   async #runAll(): Promise<void> {
-    for (const step of this.#steps) await this.#runStep(step);
-    this.#isDone = true;
+    try {
+      for (const step of this.#steps) await this.#runStep(step);
+      this.#isDone = true;
+    } finally {
+      this.#isOver = true;
+      for (const end of this.#waiting) end();
+    }
   }
 
   async #runStep(step: () => Promise<void>): Promise<void> {
