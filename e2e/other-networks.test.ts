@@ -5,6 +5,8 @@ import type { Node } from "kubernetes-types/core/v1.d.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import type { Lab } from "#lab/lab.ts";
 import { createLab } from "#lab/lab.ts";
+import { findProcess } from "#lab/node-process.ts";
+import { signal, waitForExit } from "#lab/processes.ts";
 import { balanced, page, webPod } from "./addresses/web.ts";
 import { hasKubectl, Kubectl, launcher, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
@@ -102,6 +104,16 @@ describe("a network that is partly somebody else's", { skip }, () => {
       assert.match(await kubectl.ok(inAgent), /inet 10\.42\.0\./);
       await kubectl.ok(["exec", "web", "--", "nslookup", "kubernetes.default.svc.cluster.local"]);
       assert.doesNotMatch(await shell("nft list tables; ss -ltn"), /trivet|:10256|:10249/);
+
+      // Without shims, containerd is not asked to end the pods.
+      await lab.must("n1", [launcher, "stop"], options);
+      for (let found; (found = findProcess(lab.id, "n1", /^\S*containerd/));) {
+        signal(found, "SIGKILL");
+        await waitForExit(found, 60_000);
+      }
+      assert.match(await shell("ls /run/netns"), /^cni-/);
+      await lab.must("n1", [launcher, "reset", "--yes"], options);
+      assert.equal(await shell("ls /run/netns"), "");
     },
   );
 

@@ -19,7 +19,7 @@ const callApi = `echo | nc -w 5 "$KUBERNETES_SERVICE_HOST" "$KUBERNETES_SERVICE_
 /** Not privileged. It refuses to start without br_netfilter, and takes its subnet from the Node. */
 export function flannel(podCIDR: string): object {
   const agent = `${callApi}; test "$(cat /proc/sys/net/bridge/bridge-nf-call-iptables)" = 1
-    ip link add flannel.1 type bridge; flock /run/xtables.lock true
+    ip link add flannel.1 type bridge; : >> /run/xtables.lock
     echo FLANNEL_SUBNET=${podCIDR} > /run/flannel/subnet.env; exec sleep 100000`;
   return daemonSet("flannel", { tolerations: [{ operator: "Exists", effect: "NoSchedule" }] }, [
     [installProgram("flannel"), {}, programs],

@@ -3,6 +3,7 @@
  * within a limit, the rest by force.
  */
 import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import {
   bundlesIn,
   deleteContainer,
@@ -15,8 +16,10 @@ import { errorText, RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { machineKubeletDir } from "#agent/paths.ts";
 import { stopSandboxes } from "#agent/shutdown/without-agent.ts";
 import { attempt } from "#cli/progress.ts";
+import { readIfThere } from "#cluster/files.ts";
+import { removeTree } from "#files/remove-tree.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
-import { unmountInside } from "#volumes/mounts.ts";
+import { unmountBelow, unmountInside } from "#volumes/mounts.ts";
 import { detachVolumes } from "#volumes/remains.ts";
 import { stopProxy } from "#ingress/node/processes.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
@@ -67,10 +70,20 @@ async function stopInOrder(paths: NodePaths, hasGrace: boolean, report: Report):
 
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
   const bundles = bundlesIn(paths.containerd, "state");
-  const kills = (existsSync(bundles) ? readdirSync(bundles) : []).map((id) =>
+  const ids = existsSync(bundles) ? readdirSync(bundles) : [];
+  const networks = ids.flatMap((id) => sharedNetworkOf(join(bundles, id)) ?? []);
+  const kills = ids.map((id) =>
     deleteContainer(id, killMs).catch((error: unknown) =>
       report(`container ${id} can't be ended: ${errorText(error)}`),
     ),
   );
   await Promise.all(kills);
+  for (const path of networks)
+    await attempt("removing a pod's network", report, () => unmountBelow(path).then(() => removeTree(path)));
+}
+
+/** Beside another's network plugin a sandbox's namespace is not in the data directory, but among those of others. */
+function sharedNetworkOf(bundle: string): string | undefined {
+  const specification = readIfThere(join(bundle, "config.json")) ?? "";
+  return /"type":"network","path":"(?:\/var)?(\/run\/netns\/cni-[\w-]+)"/.exec(specification)?.[1];
 }
