@@ -3,7 +3,7 @@
  * within a limit, the rest by force.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import {
   bundlesIn,
   deleteContainer,
@@ -41,6 +41,8 @@ export async function stopPods(
   const paths = nodePaths(dataDir);
   await standDown(dataDir, report);
   await attempt("ending the ingress proxy", report, () => stopProxy(paths.ingress));
+  // containerd leaves a namespace whose plugin fails, as one does that needs the API.
+  const networks = bundlesOf(paths).flatMap((bundle) => sharedNetworkOf(bundle) ?? []);
   if (findShims(paths.containerdSocket).length > 0)
     await stopInOrder(paths, manner === "graceful", report).catch((error: unknown) =>
       report(`pods are ended by force: ${errorText(error)}`),
@@ -48,6 +50,8 @@ export async function stopPods(
   await stopDaemon(paths.containerd);
   await killContainers(paths, report);
   await killShims(paths.containerdSocket);
+  for (const path of networks)
+    await attempt("removing a pod's network", report, () => unmountBelow(path).then(() => removeTree(path)));
   if (manner === "abrupt") return;
   await attempt("detaching volumes", report, async () => {
     await detachVolumes(new VolumeLayout(machineKubeletDir, paths.agent));
@@ -69,17 +73,17 @@ async function stopInOrder(paths: NodePaths, hasGrace: boolean, report: Report):
 }
 
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
-  const bundles = bundlesIn(paths.containerd, "state");
-  const ids = existsSync(bundles) ? readdirSync(bundles) : [];
-  const networks = ids.flatMap((id) => sharedNetworkOf(join(bundles, id)) ?? []);
-  const kills = ids.map((id) =>
-    deleteContainer(id, killMs).catch((error: unknown) =>
-      report(`container ${id} can't be ended: ${errorText(error)}`),
+  const kills = bundlesOf(paths).map((bundle) =>
+    deleteContainer(basename(bundle), killMs).catch((error: unknown) =>
+      report(`container ${basename(bundle)} can't be ended: ${errorText(error)}`),
     ),
   );
   await Promise.all(kills);
-  for (const path of networks)
-    await attempt("removing a pod's network", report, () => unmountBelow(path).then(() => removeTree(path)));
+}
+
+function bundlesOf({ containerd }: NodePaths): string[] {
+  const directory = bundlesIn(containerd, "state");
+  return existsSync(directory) ? readdirSync(directory).map((id) => join(directory, id)) : [];
 }
 
 /** Beside another's network plugin a sandbox's namespace is not in the data directory, but among those of others. */
