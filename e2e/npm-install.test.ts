@@ -3,7 +3,7 @@
  * well. Its dependencies are linked in from this checkout, so that no registry is needed.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { globSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
@@ -38,8 +38,7 @@ test("the packed file runs a node with pods from below node_modules", { skip: sk
   await must(launcher, ["up", "--etcd-api"], options);
   assert.match(await must(launcher, ["demo"], options), /The demo answers at/);
   assert.match(await must(launcher, ["sql", "select 6 * 7"], options), /42/);
-  assert.deepEqual(
-    readFileSync(join(modules, "trivet/src/web/page/index.html")),
-    readFileSync(join(root, "src/web/page/index.html")),
-  );
+  const stylesIn = (cwd: string) => globSync("src/web/**/*.css", { cwd }).sort();
+  assert.notDeepEqual(stylesIn(root), []);
+  assert.deepEqual(stylesIn(dirname(launcher)), stylesIn(root));
 });
