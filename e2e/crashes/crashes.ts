@@ -90,6 +90,7 @@ async function play(lab: Lab, api: ApiClient, { node, victims, pods: size }: Cra
         () => "the namespace",
       ),
       ...((await api.get<Node>(nodes, undefined, node)).status.volumesInUse ?? []),
+      ...volumes.list().map(({ metadata, status }) => `volume ${metadata.name} ${JSON.stringify(status)}`),
       ...(await api.list(volumeAttachments)).items.map(({ metadata }) => `attachment ${metadata.name}`),
     ]);
     const leftOver = await left.then(

@@ -27,7 +27,7 @@ const listings = {
   "note of CNI": "ls /var/lib/cni/results",
   // The machine's others are listed too, but their files are not this host's.
   "loop device": `losetup --noheadings --output BACK-INO,BACK-FILE | grep -F -f /var/lib/crashes/volumes`,
-  "volume or quota": `ls ${data}/storage`,
+  "volume or quota": `find ${data}/storage -mindepth 1 -maxdepth 2`,
   file: `find ${data}/agent/pods ${data}/agent/memory ${data}/agent/volumes ${data}/pod-logs /var/lib/kubelet/pods /var/log/pods /var/log/containers -mindepth 1 -maxdepth 1`,
   "file of a driver": "find /var/lib/kubelet/plugins/kubernetes.io -type f -o -name globalmount",
 };

@@ -27,6 +27,7 @@ export const volumeBinderController: Controller = {
     on(persistentVolumeClaims, (claim) =>
       [keyOf(claim), claim.spec.volumeName ?? ""].filter((key) => key !== ""),
     ),
+    on(persistentVolumeClaims, volumesReservedFor, stopsWaiting),
     on(persistentVolumes, keysOfVolume),
     on(storageClasses, waitingClaims),
     on(pods, claimKeysOfPod, (pod, old) => pod?.spec.nodeName !== old?.spec.nodeName),
@@ -265,6 +266,23 @@ function* keysOfVolume(volume: PersistentVolume, view: View): Iterable<string> {
   yield* waitingClaims(volume, view);
   for (const claim of view.list(persistentVolumeClaims))
     if (claim.status.phase === "Lost" && claim.spec.volumeName === volume.metadata.name) yield keyOf(claim);
+}
+
+/** A claim names its volume only in the third step: until then only the volume knows of the two. */
+function volumesReservedFor({ metadata }: PersistentVolumeClaim, view: View): string[] {
+  return view
+    .list(persistentVolumes)
+    .filter(({ spec }) => spec.claimRef?.uid === metadata.uid)
+    .map(keyOf);
+}
+
+/** It had no volume, and now has one or is gone. */
+function stopsWaiting(
+  claim: PersistentVolumeClaim | undefined,
+  old: PersistentVolumeClaim | undefined,
+): boolean {
+  if (old === undefined || old.spec.volumeName) return false;
+  return claim?.metadata.uid !== old.metadata.uid || Boolean(claim?.spec.volumeName);
 }
 
 function* waitingClaims(_object: object, view: View): Iterable<string> {
