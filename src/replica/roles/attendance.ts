@@ -15,6 +15,8 @@ interface Attendant {
   upSinceMs: number | undefined;
   /** Ends of its outages. */
   returnsMs: number[];
+  /** Admitted under this leader and not heard yet: the time that it takes to start is no outage. */
+  isStarting: boolean;
 }
 
 export interface Presence {
@@ -38,10 +40,12 @@ export class Attendance {
   note(id: NodeId, lastHeardMs: number | undefined, nowMs: number): void {
     let attendant = this.#attendants.get(id);
     if (attendant === undefined) {
-      attendant = { heardMs: nowMs, upSinceMs: nowMs, returnsMs: [] };
+      attendant = { heardMs: nowMs, upSinceMs: nowMs, returnsMs: [], isStarting: nowMs > this.#beganMs };
       this.#attendants.set(id, attendant);
     }
     if (lastHeardMs !== undefined && lastHeardMs >= this.#beganMs) {
+      if (attendant.isStarting) attendant.upSinceMs ??= nowMs;
+      attendant.isStarting = false;
       attendant.heardMs = Math.max(attendant.heardMs, lastHeardMs);
     }
     if (nowMs - attendant.heardMs >= offlineMs) attendant.upSinceMs = undefined;
