@@ -26,7 +26,6 @@ describe("recovery", { skip }, () => {
   test("a backup while a node is down is whole, private and never overwrites", async () => {
     await lab.kubectl.ok(["create", "configmap", "kept", "--from-literal=a=1"]);
     await lab.kubectl.ok(["create", "secret", "generic", "kept", "--from-literal=a=1"]);
-    await waitFor("three voters", async () => (await voters(lab, "n1")) === 3 || undefined);
     await lab.do("kill", "n3");
     await waitFor("a leader", async () => (await lab.leader(["n3"])) || undefined);
     const rotated = await lab.exec("n2", "encryption", "rotate");

@@ -15,7 +15,6 @@ test(
   async (context) => {
     const lab = await TestLab.up(3);
     context.after(() => TestLab.down());
-    await threeVoters(lab);
     const nodeName = await lab.leader();
     lab.talkTo(lab.nodes.find(({ name }) => name !== nodeName)!.name);
     const statusOf = async (name: string) => (await lab.kubectl.json<Pod>(["get", "pod", name])).status ?? {};
@@ -64,7 +63,6 @@ test(
   async (context) => {
     const lab = await TestLab.up(3);
     context.after(() => TestLab.down());
-    await threeVoters(lab);
     const hosts = await openLab();
     const put = (path: string, content: object) =>
       writeFileSync(hosts.pathOf("n1", path), JSON.stringify(content));
@@ -93,10 +91,3 @@ test(
     assert.equal((await lab.exec("n1", "status", "--wait-ready")).code, 0);
   },
 );
-
-function threeVoters(lab: TestLab): Promise<boolean> {
-  return waitFor("three voters", async () => {
-    const { members } = (await lab.status("n1")).highAvailability;
-    return members.filter(({ role }) => role === "voter").length === 3;
-  });
-}

@@ -4,6 +4,7 @@
  */
 import { access, readFile } from "node:fs/promises";
 
+import type { NodeStatus } from "#cli/node-status.ts";
 import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
 import type { HostStatus, KillOptions, Lab, PartitionOptions, PauseOptions } from "./lab.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
@@ -21,6 +22,8 @@ export interface NodeProgram {
   join(host: Readonly<HostState>, joinString: string): string[];
   /** Succeeds when the node is Ready; undefined to wait for its kubeconfig only. */
   waitReady?(host: Readonly<HostState>, timeoutSeconds: number): string[];
+  /** Prints a `NodeStatus` as JSON; undefined not to wait for high availability. */
+  status?: string[];
   env?: Record<string, string>;
 }
 
@@ -53,6 +56,7 @@ export function trivetProgram(
       const waiting = ["--wait-ready", "--timeout", String(timeoutSeconds)];
       return [...trivet, "status", ...common, ...waiting];
     },
+    status: [...trivet, "status", ...common, "--format", "json"],
   };
 }
 
@@ -94,6 +98,7 @@ export async function labUp(options: LabUpOptions): Promise<LabSummary> {
       await lab.must(host.name, program.join(host, joinString), programOptions(program, timeoutSeconds));
       await serve(lab, program, host, timeoutSeconds);
     }
+    await untilHighlyAvailable(lab, program, timeoutSeconds);
     progress("all nodes are up");
     return labSummary(lab, program);
   } catch (error) {
@@ -235,6 +240,21 @@ async function serve(lab: Lab, program: NodeProgram, host: HostState, timeoutSec
       programOptions(program, timeoutSeconds + 10),
     );
   }
+}
+
+/** The next thing that a lab is used for is to kill a node. */
+async function untilHighlyAvailable(lab: Lab, program: NodeProgram, timeoutSeconds: number): Promise<void> {
+  const { status } = program;
+  const count = (wanted: HostState["role"]) => lab.hosts.filter(({ role }) => role === wanted).length;
+  if (status === undefined || count("control-plane") + Math.min(count("witness"), 1) < 3) return;
+  const isReached = async () => {
+    const { stdout } = await lab.run(lab.hosts[0]!.name, status, programOptions(program, timeoutSeconds));
+    if (stdout === "") return false;
+    const { enabled, external } = (JSON.parse(stdout) as NodeStatus).highAvailability;
+    return enabled || external !== undefined;
+  };
+  if (!(await waitUntil(isReached, timeoutSeconds * 1000)))
+    throw new Error(`the datastore was not highly available after ${timeoutSeconds} s`);
 }
 
 function programOptions(program: NodeProgram, timeoutSeconds: number) {
