@@ -58,7 +58,7 @@ export function apiCandidates(members: readonly Member[], link: Link, ownAddress
 
 /**
  * The leader, which is in touch with a majority by definition, and is replaced within a second when it is not. But its
- * replica leads on while its API starts, stops or hangs. Where nobody's word has come, as with an external datastore, all count.
+ * replica leads on while its API starts, stops or hangs. Where nobody's word has come, all count.
  */
 export function apiBearer(candidates: readonly Member[]): string | undefined {
   const standing = candidates.filter(({ standsForApi }) => standsForApi);

@@ -149,6 +149,8 @@ export interface MemberStatus {
   isLeader: boolean;
   /** host:port of this node's API server; empty for a witness. */
   apiAddress: string;
+  /** It has said lately that it can bear the API's address. A leader of 0.1.0 does not pass that on. */
+  standsForApi?: boolean;
 }
 
 export interface BackendStatus {

@@ -63,6 +63,24 @@ describe("nodes that share an etcd", { skip: skipWithoutEtcd }, () => {
   });
   after(() => etcd.close());
 
+  test("a node stands for the API's address for as long as it says so", async () => {
+    const one = await open(etcd, "one", "/stand/");
+    await untilLeads(one);
+    const two = await open(etcd, "two", "/stand/");
+    const untilStanding = (names: string, renew?: () => Promise<void>) =>
+      until(async () => {
+        await renew?.();
+        const { members } = await two.status();
+        return members.flatMap(({ name, standsForApi }) => (standsForApi ? name : [])).join() === names;
+      }, `the standing of ${names}`);
+    await two.standForApi(600_000);
+    await untilStanding("one,two", () => one.standForApi(1000));
+    await untilStanding("two");
+    await untilStanding("one,two", () => one.standForApi(1000));
+    await Promise.all([one.standForApi(0), two.standForApi(600_000), two.standForApi(0)]);
+    await untilStanding("");
+  });
+
   test("one leads; after it another; what the first still writes in its term is refused", async () => {
     const one = await open(etcd, "one", "/lead/");
     const oldTerm = await untilLeads(one);

@@ -27,6 +27,7 @@ import { WatchHub } from "#base/watch-hub.ts";
 import { EtcdConnection } from "./client-connection.ts";
 import type { ClientTls } from "./client-connection.ts";
 import { Election } from "./client-election.ts";
+import type { ElectionStore } from "./client-election.ts";
 import type { EtcdHealth } from "./client-health.ts";
 import { HealthWatch, versionRefusal } from "./client-health.ts";
 import { Feed } from "./client-feed.ts";
@@ -34,6 +35,7 @@ import { clientLeases } from "./client-leases.ts";
 import type { WireHeader, WireRangeResponse, WireTxnResponse } from "./client-messages.ts";
 import { KeySpace } from "./client-messages.ts";
 import { watchPast } from "./client-past.ts";
+import { Standing } from "./client-standing.ts";
 import { fromByteString, toByteString } from "./byte-strings.ts";
 
 export interface ExternalMember {
@@ -72,6 +74,9 @@ export class EtcdBackend implements Backend {
   readonly #feed: Feed;
   readonly #hub: WatchHub;
   readonly #election: Election;
+  readonly #standing: Standing;
+  /** The ids of those that stand for the API's address. */
+  readonly #standers = new Set<string>();
   readonly #health: HealthWatch;
   readonly #online = new Map<string, ExternalMember>();
   #members = new Map<string, ExternalMember>();
@@ -102,15 +107,13 @@ export class EtcdBackend implements Backend {
     this.#connection = new EtcdConnection(options.endpoints, options.tls);
     this.#health = new HealthWatch(this.#connection);
     this.leases = clientLeases(this.#connection, this.#keys);
-    this.#election = new Election(
-      {
-        leases: this.leases,
-        claim: (name, text, lease) => this.#claim(name, text, lease),
-        putNote: (name, text, lease) => this.#putNote(name, text, lease),
-      },
-      options.member.id,
-      JSON.stringify(options.member),
-    );
+    const store: ElectionStore = {
+      leases: this.leases,
+      claim: (name, text, lease) => this.#claim(name, text, lease),
+      putNote: (name, text, lease) => this.#putNote(name, text, lease),
+    };
+    this.#election = new Election(store, options.member.id, JSON.stringify(options.member));
+    this.#standing = new Standing(store, `standing/${options.member.id}`);
     this.#feed = new Feed(this.#connection, this.#keys, {
       onChanges: (events, revision) => {
         this.#newest = Math.max(this.#newest, revision);
@@ -222,6 +225,11 @@ export class EtcdBackend implements Backend {
     return this.#election.resign();
   }
 
+  /** Tells all members that this node can bear the API's address, for so long. */
+  standForApi(durationMs: number): Promise<void> {
+    return this.#standing.say(durationMs);
+  }
+
   /** Takes a member out of the list of those that share the etcd. */
   async forget(id: string): Promise<void> {
     await this.#call("KV", "DeleteRange", { key: fromByteString(this.#keys.note(`members/${id}`)) }, "write");
@@ -268,6 +276,7 @@ export class EtcdBackend implements Backend {
     );
     this.#members = new Map();
     this.#online.clear();
+    this.#standers.clear();
     let leader: { text: string; createRevision: number } | undefined;
     for (const kv of answer.kvs) {
       const name = toByteString(kv.key).slice(prefix.length);
@@ -282,6 +291,7 @@ export class EtcdBackend implements Backend {
   #onNote(name: string, note: { text: string; createRevision: number } | undefined): void {
     const [kind, id = ""] = name.split("/");
     if (kind === "leader") this.#election.onLeaderNote(note);
+    if (kind === "standing") this.#standers[note === undefined ? "delete" : "add"](id);
     const list = kind === "members" ? this.#members : kind === "online" ? this.#online : undefined;
     if (note === undefined) list?.delete(id);
     else list?.set(id, JSON.parse(note.text) as ExternalMember);
@@ -452,6 +462,7 @@ export class EtcdBackend implements Backend {
       lagEntries: -1,
       failureDomain,
       isLeader: id === leader,
+      ...(this.#standers.has(id) && { standsForApi: true }),
       apiAddress,
     }));
   }

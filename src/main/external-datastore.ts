@@ -85,7 +85,7 @@ export async function openExternalDatastore(
     updateMember: async () => undefined,
     transferLeadership: () => backend.resign(),
     setVoters: external("there are no voters to set"),
-    standForApi: async () => undefined,
+    standForApi: (durationMs) => backend.standForApi(durationMs),
     members: async () => (await status()).members,
     status,
     metrics: async () => "",
