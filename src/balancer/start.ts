@@ -29,8 +29,8 @@ import { Strangers } from "./strangers.ts";
 export interface BalancerOptions {
   client: Client;
   nodeName: string;
-  /** Those that the controller has marked. */
-  services(): Service[];
+  /** Those that the controller has marked, by "namespace/name". */
+  services: ReadonlyMap<string, Service>;
   /** Whether the node needs this port ("22/TCP"), even while nothing listens there. */
   needsPort(port: string): boolean;
   /** Is there while the node has something to take back, so that the next process looks even without a Service. */
@@ -68,7 +68,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
     offering.trigger();
     if (found === undefined) return pool.trigger();
     const message = `${found.address} is in use on the link (${found.mac}), and is not announced`;
-    for (const service of poolAddresses(options.services()).get(found.address)?.services ?? [])
+    for (const service of poolAddresses([...options.services.values()]).get(found.address)?.services ?? [])
       recorder.event(targetOf(service), "Warning", "AddressInUse", message);
   });
   const pool = new PoolBearer({ nodeName, view, strangers, machines, clock, logger });
@@ -77,7 +77,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
     async () => {
       const node = nodes.get(nodeName);
       if (node === undefined) return;
-      const isNeeded = options.services().length > 0;
+      const isNeeded = options.services.size > 0;
       if (isNeeded) writeFileSync(options.markPath, "", { flag: "a" });
       await strangers.lookFor(strangers.list(), bearers());
       listeners ??= new Listeners(balancing.offerOf(node)?.busyPorts ?? []);
@@ -93,7 +93,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
   );
 
   function view(): PoolView | undefined {
-    const addresses = poolAddresses(options.services());
+    const addresses = poolAddresses([...options.services.values()]);
     if ([...addresses.values()].some(({ services }) => services.some(isLocal))) slices ??= watchSlices();
     if (!nodes.synced || slices?.synced === false) return undefined;
     const servingNodes = (service: Service) =>
@@ -105,9 +105,8 @@ export function startBalancer(options: BalancerOptions): Balancer {
     const resource = resources.endpointSlices;
     const indexes = { service: serviceKeysOf };
     const informer = createInformer({ client, clock, logger, resource, indexes, transform: slimSlice });
-    const followed = () => new Set(options.services().map(objectKey));
     informer.onChange((slice, old) => {
-      if (informer.synced && serviceKeysOf((slice ?? old)!).some((key) => followed().has(key)))
+      if (informer.synced && serviceKeysOf((slice ?? old)!).some((key) => options.services.has(key)))
         pool.trigger();
     });
     informer.whenSynced().then(follow, () => {});
@@ -149,7 +148,7 @@ async function makeOffer(
   options: BalancerOptions,
 ): Promise<balancing.Offer> {
   const links = readLinks();
-  const wanted = wantedPorts(options.services());
+  const wanted = wantedPorts([...options.services.values()]);
   const { addresses } = balancing.bearerOf(node);
   const listened = await listeners.among(wanted, addresses, options.clock.monotonicMs());
   const isBusy = (port: string): boolean => options.needsPort(port) || listened.includes(port);

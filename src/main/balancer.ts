@@ -39,7 +39,7 @@ export function followBalancer(
       startBalancer({
         client,
         nodeName: identity.name,
-        services: () => [...marked.values()],
+        services: marked,
         needsPort: (name) => needsPort(identity, Number.parseInt(name), name.endsWith("/UDP")),
         markPath: paths.balancerMark,
         machines,

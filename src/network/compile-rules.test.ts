@@ -7,7 +7,7 @@ import type { ProxyNode } from "./compile-hooks.ts";
 import type { EndpointSlice, Service } from "./objects.ts";
 import { renderChange, renderRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
-import { serviceKeysOf } from "./service-port.ts";
+import { serviceKeysOf, servicesBetween } from "./service-port.ts";
 import { ServiceTable } from "./service-table.ts";
 
 const node: ProxyNode = {
@@ -238,6 +238,15 @@ test("endpoints on silent machines get no traffic, whatever the hints, unless th
     rules(() => true),
     rules(() => false),
   );
+});
+
+test("a machine that falls silent, or answers again, concerns only the Services with endpoints on it", () => {
+  const slices = [webSlice, slice("other", [{ port: 80 }], [["10.42.3.02", "n3"]])];
+  const only = (address: string) => (ip: string) => ip === address;
+  const [first, second] = slices.flatMap(serviceKeysOf);
+  assert.deepEqual(servicesBetween(only(""), only("10.42.2.2"), slices), [first]);
+  assert.deepEqual(servicesBetween(only("10.42.3.2"), only(""), slices), [second]);
+  assert.deepEqual(servicesBetween(only("10.42.2.2"), only("10.42.2.2"), slices), []);
 });
 
 test("a label takes a Service away from the proxy, and its removal brings it back", () => {

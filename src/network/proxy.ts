@@ -22,7 +22,7 @@ import type { EndpointSlice, Node, Service } from "./objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
 import { ProxyMeter } from "./proxy-meter.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
-import { serviceKeysOf } from "./service-port.ts";
+import { serviceKeysOf, servicesBetween } from "./service-port.ts";
 import { ServiceTable } from "./service-table.ts";
 import { StaleFlows } from "./stale-flows.ts";
 
@@ -107,6 +107,8 @@ export function startProxy({
   });
   /** Keys of the Services that are to be compiled again. */
   const changed = new Set<string>();
+  /** As the rules have it. */
+  let avoided = machines.avoidance.covers;
 
   const reconciler = new Reconciler(
     { name: "service proxy", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -116,6 +118,9 @@ export function startProxy({
       const endSync = meter.beginSync();
       const zone = zoneOf(nodes.get(node.name));
       const { avoidance } = machines;
+      if (avoidance.covers !== avoided)
+        for (const key of servicesBetween(avoided, avoidance.covers, slices.list())) changed.add(key);
+      avoided = avoidance.covers;
       for (const { family, table, flows } of families) {
         const view = { ...viewOf(node, family, ranges.current), zone, avoids: avoidance.covers };
         const change = table.update(changed, source, view);
@@ -146,7 +151,7 @@ export function startProxy({
     trigger();
   };
   const touchAll = () => touch(services.list().map(objectKey));
-  const unsubscribe = machines.onAvoidance(touchAll);
+  const unsubscribe = machines.onAvoidance(trigger);
   services.onChange((service, old) => touch([objectKey((service ?? old)!)]));
   slices.onChange((slice, old) => {
     meter.sliceChanged(slice, old);

@@ -79,6 +79,21 @@ export function serviceKeysOf({ metadata }: EndpointSlice): string[] {
   return name === undefined ? [] : [`${metadata.namespace}/${name}`];
 }
 
+/** The keys of the Services with an endpoint that one of the two avoids and the other does not. */
+export function servicesBetween(
+  avoided: (ip: string) => boolean,
+  avoids: (ip: string) => boolean,
+  slices: readonly EndpointSlice[],
+): string[] {
+  const differs = (address = ""): boolean => {
+    const ip = canonicalAddress(address);
+    return avoided(ip) !== avoids(ip);
+  };
+  return slices
+    .filter(({ endpoints }) => endpoints?.some(({ addresses }) => differs(addresses[0])))
+    .flatMap(serviceKeysOf);
+}
+
 /** Either label, whatever its value, hides a Service or an EndpointSlice from kube-proxy. */
 function isProxied({ metadata: { labels } }: Service | EndpointSlice): boolean {
   return (

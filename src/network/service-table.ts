@@ -29,7 +29,7 @@ export class ServiceTable {
     this.parts = new RulesetParts(serviceTable(family));
   }
 
-  /** Of `node`, only zone, avoided addresses and added ranges may change; after the first two, give the keys of all Services. */
+  /** Of `node`, only zone, avoided addresses and added ranges may change; after the first two, give the keys of all Services that they concern. */
   update(keys: Iterable<string>, source: ServiceSource, node: ProxyNode): PortChange {
     this.parts.set("hooks", compileHooks(node));
     const change: PortChange = { before: [], after: [] };
