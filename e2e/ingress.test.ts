@@ -1,13 +1,16 @@
 /** The add-on `ingress` with the real nginx, on one stage without containers. `ingress-cluster.test.ts` has it on nodes. */
 import { test } from "node:test";
 import { readTail } from "#client/file-tail.ts";
+import { chartScenarios } from "./ingress/charts.ts";
 import { expectAnswers, startPod } from "./ingress/clients.ts";
+import { browserScenarios } from "./ingress/browsers.ts";
 import { gatewayScenarios } from "./ingress/gateways.ts";
 import { grpcRouteScenarios } from "./ingress/grpc-routes.ts";
 import { guardScenarios } from "./ingress/guards.ts";
 import { httpRouteScenarios } from "./ingress/http-routes.ts";
 import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
-import { lifeScenarios } from "./ingress/life.ts";
+import { acmeScenarios } from "./ingress/acme.ts";
+import { enableBesideAnotherServer, lifeScenarios } from "./ingress/life.ts";
 import { listenerScenarios } from "./ingress/listeners.ts";
 import { tlsRouteScenarios } from "./ingress/tls-routes.ts";
 import { ownAddressScenarios } from "./ingress/own-addresses.ts";
@@ -15,20 +18,25 @@ import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts"
 
 const scenarios = {
   ...ingressScenarios,
+  ...chartScenarios,
   ...guardScenarios,
+  ...browserScenarios,
   ...gatewayScenarios,
   ...listenerScenarios,
   ...ownAddressScenarios,
   ...httpRouteScenarios,
   ...grpcRouteScenarios,
   ...tlsRouteScenarios,
+  ...acmeScenarios,
   ...lifeScenarios,
 };
 
 test("the ingress", { skip: skipUnlessNginx }, async (context) => {
   const stage = await startStage();
   context.after(() => stage.close());
-  await stage.enable();
+  await context.test("ports 80 and 443 that another server has are said, and served once it has ended", () =>
+    enableBesideAnotherServer(stage),
+  );
   const pods = { v1: await startPod("v1"), v2: await startPod("v2"), v3: await startPod("v3") };
   await stage.apply(
     named("Namespace", "other"),

@@ -35,8 +35,8 @@ export interface Pod {
 }
 
 /**
- * In the query: `hang` never answers, `fail=500&times=2` fails so often for that URL, `set=NAME:VALUE` sets a header, and
- * `bytes=9` answers with so many of a known length. It ends with the test's process.
+ * In the query: `hang` never answers, `fail=500&times=2` fails so often for that URL, `set=NAME:VALUE` adds a header, `headerBytes=9`
+ * a long one, and `bytes=9` answers with so many of a known length. It ends with the test's process.
  */
 export async function startPod(
   pod: string,
@@ -61,7 +61,8 @@ export async function startPod(
       query.has("fail") &&
       heard.filter((each) => each.url === url).length <= Number(query.get("times") ?? Infinity);
     for (const [name = "", value = ""] of query.getAll("set").map((each) => each.split(":")))
-      response.setHeader(name, value);
+      response.appendHeader(name, value);
+    if (query.has("headerBytes")) response.setHeader("x-long", "x".repeat(Number(query.get("headerBytes"))));
     response.writeHead(fails ? Number(query.get("fail")) : 200).end(JSON.stringify(heard.at(-1)));
   }
   const server = tls ? https.createServer(tls) : isHttp2 ? createHttp2Server() : http.createServer();

@@ -105,6 +105,12 @@ export const httpRouteScenarios: Scenarios = {
         redirect("/both", { scheme: "https", port: 8443, statusCode: 307 }),
         redirect("/from", newPrefix("/to")),
         redirect("/all", full),
+        rule("/marked", undefined, {
+          filters: [
+            filter("RequestRedirect", { scheme: "https" }),
+            filter("ResponseHeaderModifier", { set: pairs({ "x-mark": "1" }) }),
+          ],
+        }),
         rewrite("/strip/", newPrefix("/")),
         rewrite("/prefix", { hostname: "one.test", ...newPrefix("/new") }),
         rewrite("/whole", full),
@@ -123,6 +129,7 @@ export const httpRouteScenarios: Scenarios = {
       leads("/both", 307, "https://any.test:8443/both"),
       leads("/from/a%20b%0d%0a?q", 302, "http://any.test/to/a%20b%0D%0A?q"),
       leads("/all/x", 302, "http://any.test/full"),
+      ["/marked", { status: 302, got: { "x-mark": "1" } }],
       ["/strip", { url: "/" }],
       ["/strip/three%0d%0a", { url: "/three%0D%0A" }],
       ["/prefix/two?q", { url: "/new/two?q", headers: { host: "one.test" } }],

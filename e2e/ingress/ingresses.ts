@@ -202,7 +202,7 @@ export const ingressScenarios: Scenarios = {
     assert.deepEqual(Object.keys(await tally("/app", 40)).sort(), ["v1", "v2"]);
     const { pod = "", got } = await ask("/sticky");
     const [cookie = ""] = got["set-cookie"] ?? [];
-    assert.match(cookie, /^route=[\w.]+; Path=\/; Max-Age=60; HttpOnly$/);
+    assert.match(cookie, /^route=[\w.]+; Path=\/sticky; Max-Age=60; HttpOnly$/);
     assert.deepEqual(await tally("/sticky", 10, { headers: { cookie: cookie.split(";")[0] } }), {
       [pod]: 10,
     });

@@ -1,24 +1,17 @@
-/** The proxy through changes, deaths and taken ports, who may read its table, certificates by ACME, and the end. */
+/** The proxy through changes, deaths and taken ports, who may read its table, and the end. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { Agent } from "node:http";
-import { get } from "node:https";
+import { existsSync, readFileSync } from "node:fs";
+import { Agent, createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
-import { dirname, join } from "node:path";
-import dns from "dns-packet";
 import { WebSocket } from "ws";
 import { until } from "#base/until.test-suite.ts";
-import { issue } from "#cluster/certificates.ts";
 import { installDefinitions } from "#ingress/control/install.ts";
 import { definitionsResource } from "#ingress/control/resources.ts";
 import { definitionsRevision, revisionAnnotation } from "#ingress/definitions/definitions.ts";
-import { acmeAnnotation, feedPath, ownKey } from "#ingress/names.ts";
+import { feedPath } from "#ingress/names.ts";
 import { masterIn, proxyUid } from "#ingress/node/processes.ts";
 import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
-import { ingressPrograms } from "../../scripts/ingress-programs.ts";
 import { ask, eventually, expectAnswers } from "./clients.ts";
 import { ingress } from "./ingresses.ts";
 import { expectConditions, gateway, https, route, rule } from "./scenarios.ts";
@@ -75,12 +68,16 @@ export const lifeScenarios: Scenarios = {
     await until(() => ![undefined, master].includes(masterIn(stage.dir)), "a new proxy");
     await expectAnswers(["/", "v2"]);
     const second = masterIn(stage.dir);
+    // No exit of a child tells of this one's end, and its workers keep their connections.
+    (await stage.stopKeeper())();
+    await stage.apply(ingress("web", ["/*=v3"]));
+    await expectAnswers(["/", "v3"]);
     process.kill(second!, "SIGKILL");
     await until(
       () => ![undefined, second].includes(masterIn(stage.dir)),
       "a proxy in place of orphaned workers",
     );
-    await expectAnswers(["/", "v2"]);
+    await expectAnswers(["/", "v3"]);
   },
 
   async "a port that is taken is said, and served once it is free"(stage) {
@@ -94,7 +91,10 @@ export const lifeScenarios: Scenarios = {
       "taken Accepted=False/PortUnavailable",
       "Programmed=True/Programmed",
     );
-    assert.equal(await stage.warning("one", "IngressNotServed"), "port 8088 is taken by another program");
+    assert.equal(
+      await stage.warning("one", "IngressNotServed", "8088"),
+      "port 8088 is taken by another program",
+    );
     await eventually(["ingress is in trouble: node one: port 8088 is taken by another program"], () =>
       stage.host.notes(),
     );
@@ -130,48 +130,6 @@ export const lifeScenarios: Scenarios = {
         ["certificate default/used"],
       );
       break;
-    }
-  },
-
-  async "certificates by ACME"(stage) {
-    const stop = await startPebble(stage);
-    try {
-      const data = {
-        "acme-directory": "https://127.0.0.1:14000/dir",
-        "acme-ca": stage.authority.certificate,
-      };
-      const wish = (name: string, ...hosts: string[]) =>
-        ingress(
-          name,
-          hosts.map((host) => `${host}/*=v1`),
-          { [acmeAnnotation]: "true" },
-          { tls: [{ hosts, secretName: name }] },
-        );
-      await stage.apply(named("ConfigMap", ownKey, { data }), await stage.tlsSecret("theirs", "theirs.test"));
-      await stage.apply(
-        wish("shop", "shop.test"),
-        wish("theirs", "theirs.test"),
-        wish("wild", "*.wild.test"),
-        wish("wrong", "nowhere.test"),
-      );
-      await stage.warning("shop", "CertificateIssued");
-      await stage.warning("wild", "AcmeFailed", "none with a wildcard");
-      await stage.warning("wrong", "AcmeFailed", "nowhere.test was not proved");
-      await stage.apply(wish("shop", "shop.test", "www.shop.test"));
-      await stage.warning("shop", "CertificateIssued", "shop.test, www.shop.test");
-      const root = await once(
-        get("https://127.0.0.1:15000/roots/0", {
-          ca: stage.authority.certificate,
-        }),
-        "response",
-      );
-      const ca = Buffer.concat(await Array.fromAsync<Buffer>(root[0]));
-      await expectAnswers(
-        ["https://www.shop.test/", "v1", { ca, rejectUnauthorized: true }],
-        ["https://theirs.test/", { certificate: "theirs.test" }],
-      );
-    } finally {
-      stop();
     }
   },
 
@@ -217,37 +175,23 @@ export const lifeScenarios: Scenarios = {
   },
 };
 
-/** With a name server for which all names but "nowhere.test" lead to the node. */
-async function startPebble({ dir, authority }: Stage): Promise<() => void> {
-  const names = createSocket("udp4", (message, { port, address }) => {
-    const { id, questions = [] } = dns.decode(message);
-    const known = questions.filter(({ type, name }) => type === "A" && name !== "nowhere.test");
-    const answers = known.map(({ name }) => ({ type: "A" as const, name, data: addresses.node }));
-    names.send(dns.encode({ type: "response", id, questions, answers }), port, address);
-  }).bind(8053, "127.0.0.1");
-  const pair = await issue(authority, {
-    commonName: "pebble",
-    hosts: ["127.0.0.1"],
-    usages: ["server"],
-    validDays: 1,
-  });
-  const [config, pem] = ["pebble.json", "pebble.pem"].map((name) => join(dirname(dir), name)) as [
-    string,
-    string,
-  ];
-  writeFileSync(pem, `${pair.certificate}\n${pair.key}`);
-  const listen = { listenAddress: "127.0.0.1:14000", managementListenAddress: "127.0.0.1:15000" };
-  writeFileSync(
-    config,
-    JSON.stringify({ pebble: { ...listen, certificate: pem, privateKey: pem, httpPort: 80, tlsPort: 443 } }),
+export async function enableBesideAnotherServer(stage: Stage): Promise<void> {
+  const others = [80, 443].map((port) =>
+    createHttpServer((_, response) => response.writeHead(418).end()).listen(port),
   );
-  const pebble = spawn(ingressPrograms.pebble, ["-config", config, "-dnsserver", "127.0.0.1:8053"], {
-    env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "10" },
-    stdio: "ignore",
-  });
-  await expectAnswers(["https://localhost:14000/dir", 200, { host: "127.0.0.1", localAddress: "127.0.0.1" }]);
-  return () => {
-    pebble.kill();
-    names.close();
-  };
+  try {
+    await Promise.all(others.map((each) => once(each, "listening")));
+    await stage.enable();
+    await stage.apply(ingress("early", ["early.test/*=missing"]));
+    const taken = (port: number): string => `port ${port} is taken by another program`;
+    assert.deepEqual(await stage.portStates(), { 80: taken(80), 443: taken(443) });
+    await stage.warning("early", "PortUnavailable", `node one: ${taken(80)}`);
+    await stage.warning("one", "IngressNotServed", taken(443));
+    assert.deepEqual((await stage.get("Ingress", "default/early"))["status"], { loadBalancer: {} });
+    assert.equal((await ask("early.test/")).status, 418);
+  } finally {
+    for (const each of others) each.close();
+  }
+  await stage.apply(ingress("early", ["early.test/now=missing"]));
+  await expectAnswers(["early.test/now", 503], ["https://early.test/now", 503]);
 }

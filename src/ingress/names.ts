@@ -15,6 +15,8 @@ export const sliceManager = { label: "endpointslice.kubernetes.io/managed-by", v
 export const feedPath = "/trivet/v1/ingress";
 /** On a Node, as JSON: each port of the table, with why the node does not serve it, or "". */
 export const portsAnnotation = "trivet.dev/ingress-ports";
+/** Beside the ports: why the node takes no HTTP/2 without TLS, if a port should. */
+export const h2cKey = "h2c";
 /** On an Ingress or a Gateway: "true" asks for its certificates. On a Secret: it holds one of those. */
 export const acmeAnnotation = "trivet.dev/acme";
 

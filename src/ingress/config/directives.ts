@@ -16,6 +16,14 @@ export function lua(phase: string, call: string): string {
   return `${phase}_by_lua_block { ${call} }`;
 }
 
+/**
+ * For some 30,000 TLS sessions, in memory that is taken as they come. Tickets would end with each configuration, and nginx before
+ * 1.23 never changes their key.
+ */
+export function sessionCache(zone: string): Lines {
+  return [`ssl_session_cache shared:${zone}:8m`, "ssl_session_timeout 1h", "ssl_session_tickets off"];
+}
+
 /** A definition that a user has installed may let more through than the add-on's own. */
 export function isHostname(text: string): boolean {
   return /^(\*|(\*\.)?[a-z\d-]{1,63}(\.[a-z\d-]{1,63})*)$/.test(text) && text.length <= 253;

@@ -39,7 +39,7 @@ export class Locations {
   }
 
   #ofProfile(name: string, profile: Profile): Lines {
-    const { transport, retryCodes, mirrors = [], externalAuth, basicAuth } = profile;
+    const { transport, retryCodes, mirrors = [], externalAuth, basicAuth, headerBytesMax } = profile;
     const keepsBody = retryCodes !== undefined || mirrors.length > 0;
     const bodyBytesMax = profile.bodyBytesMax ?? (keepsBody ? keptBodyBytesMax : 0);
     const common = [
@@ -49,7 +49,9 @@ export class Locations {
       basicAuth && ['set $trivet_realm ""', 'set $trivet_users ""'],
       basicAuth && ["auth_basic $trivet_realm", "auth_basic_user_file files/$trivet_users"],
       "set_by_lua_block $trivet_host { return Exchanges.arrive() }",
-      externalAuth && [`auth_request auth-${name}`, lua("access", "Exchanges.admit()")],
+      externalAuth && `auth_request auth-${name}`,
+      (externalAuth ?? basicAuth) && lua("access", "Exchanges.admit()"),
+      headerRoom(transport, headerBytesMax),
       lua("header_filter", "Exchanges.respond()"),
       this.#pass(transport),
     ];
@@ -66,17 +68,18 @@ export class Locations {
         // A client's next request on the same connection waits for these.
         aside(`mirror-${name}-${index}`, `Exchanges.mirror(${index + 1})`, 2, each, this.#pass(each)),
       ),
-      externalAuth && this.#auth(name, { ...externalAuth, isHttp2: false }),
+      externalAuth && this.#auth(name, { ...externalAuth, isHttp2: false }, headerBytesMax),
     ];
   }
 
-  #auth(name: string, transport: Transport): string {
+  #auth(name: string, transport: Transport, headerBytesMax: number | undefined): string {
     const headers = {
       Host: "$trivet_auth_host",
       Connection: '""',
       "Content-Length": '""',
       "X-Original-URL": "$scheme://$http_host$request_uri",
       "X-Original-Method": "$request_method",
+      "X-Forwarded-Method": "$request_method",
       "X-Forwarded-Uri": "$request_uri",
       "X-Auth-Request-Redirect": "$request_uri",
     };
@@ -84,6 +87,7 @@ export class Locations {
       ['set $trivet_auth_uri ""', 'set $trivet_auth_host ""', "proxy_pass_request_body off"],
       Object.entries(headers).map(([header, value]) => `proxy_set_header ${header} ${value}`),
       lua("header_filter", "Exchanges.hear()"),
+      headerRoom(transport, headerBytesMax),
       tlsOf(transport),
       `proxy_pass ${this.#urlOf(transport)}$trivet_auth_uri`,
     ]);
@@ -124,6 +128,12 @@ export function upstream(name: string, call: string, attempts = 1): string {
 function aside(name: string, call: string, seconds: number, transport: Transport, body: Lines): string {
   const timeouts = ["read", "send"].map((each) => `${moduleOf(transport)}_${each}_timeout ${seconds}s`);
   return block(`location = ${name}`, "internal", lua("rewrite", call), timeouts, body);
+}
+
+/** nginx wants its other buffers as large, though it uses none. */
+function headerRoom({ isHttp2 }: Transport, bytes: number | undefined): Lines {
+  if (bytes === undefined) return [];
+  return isHttp2 ? [`grpc_buffer_size ${bytes}`] : [`proxy_buffer_size ${bytes}`, `proxy_buffers 4 ${bytes}`];
 }
 
 function moduleOf({ isHttp2 }: Transport): string {

@@ -1,6 +1,7 @@
 /** From the table's frame to nginx's configuration. Paths are relative to the proxy's directory. */
+import { usualHeaderBytesMax } from "../plan/model.ts";
 import type { Frame, Port } from "../plan/model.ts";
-import { block, directives, lua } from "./directives.ts";
+import { block, directives, lua, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 import { hopHeaders, Locations, upstream } from "./locations.ts";
 import { isSorted, socketOf, streamBlock } from "./streams.ts";
@@ -15,6 +16,8 @@ export interface Machine {
 }
 
 export const controlSocket = "control/nginx.sock";
+/** A named pipe that the master alone holds open, so that any process can learn of its end without polling. */
+export const lifelineFile = "lifeline";
 export const placeholderFile = "placeholder.pem";
 /** Stands in the text for the name that it gets, which is made of the text. */
 export const ownName = "@NAME@";
@@ -52,12 +55,7 @@ export function configurationOf({ ports, profiles }: Frame, machine: Machine): s
       backendSide,
       upstream("plain", "Proxy.balance()", 3),
       locations.upstreams,
-      block(
-        "server",
-        `listen unix:${controlSocket}`,
-        "client_header_timeout 24h",
-        block("location /", control),
-      ),
+      block("server", `listen unix:${controlSocket}`, block("location /", control)),
       ports.map((port) => server(port, listen, locations.lines)),
     ),
     sorted.length > 0 && streamBlock(sorted, listen, machine.prefaceScript),
@@ -74,9 +72,13 @@ function scripts(program: Machine["program"]): Lines {
     "lua_transform_underscores_in_response_headers off",
     lua(
       "init",
-      `Proxy, Exchanges = require("proxy"), require("exchange") require("entries").open("${tableFileOf(ownName)}")`,
+      [
+        'Proxy, Exchanges = require("proxy"), require("exchange")',
+        `require("entries").open("${tableFileOf(ownName)}")`,
+        `Lifeline = assert(io.open(ngx.config.prefix() .. "${lifelineFile}", "r+"))`,
+      ].join(" "),
     ),
-    lua("init_worker", "math.randomseed(ngx.now() * 1000 + ngx.worker.pid())"),
+    lua("init_worker", "Lifeline:close() math.randomseed(ngx.now() * 1000 + ngx.worker.pid())"),
   ];
 }
 
@@ -90,7 +92,7 @@ const clientSide = [
     "request_pool_size 12k",
   ],
   ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((each) => `${each}_temp_path run/${each}`),
-  ["ssl_protocols TLSv1.2 TLSv1.3", `ssl_ciphers ${ciphers}`],
+  ["ssl_protocols TLSv1.2 TLSv1.3", `ssl_ciphers ${ciphers}`, sessionCache("https")],
   [`ssl_certificate ${placeholderFile}`, `ssl_certificate_key ${placeholderFile}`],
 ];
 
@@ -98,14 +100,14 @@ const backendSide = [
   ["proxy_http_version 1.1", "proxy_buffering off", "proxy_request_buffering off", "proxy_redirect off"],
   ["proxy", "grpc"].map((module) =>
     [
-      "buffer_size 16k",
+      `buffer_size ${usualHeaderBytesMax}`,
       "connect_timeout 3s",
       "read_timeout 1h",
       "send_timeout 1h",
       "ssl_protocols TLSv1.2 TLSv1.3",
     ].map((each) => `${module}_${each}`),
   ),
-  "proxy_buffers 4 16k",
+  `proxy_buffers 4 ${usualHeaderBytesMax}`,
   // After an upgrade to h2c, a client could ask its backend for any path.
   block("map $http_upgrade $trivet_upgrade", "default $http_upgrade", '"" ""', '~*h2 ""'),
   block("map $trivet_upgrade $trivet_connection", "default upgrade", '"" ""'),

@@ -3,7 +3,7 @@
  * where HTTP/2 comes without TLS. They go on to Unix sockets, with the client's address in PROXY's header.
  */
 import type { Port, Stream } from "../plan/model.ts";
-import { block, isHostname } from "./directives.ts";
+import { block, isHostname, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 
 export function isSorted({ streams, takesH2c }: Port): boolean {
@@ -24,7 +24,7 @@ export function streamBlock(ports: Port[], listen: (port: number) => Lines, pref
       "preread_timeout 30s",
       "proxy_connect_timeout 3s",
     ],
-    ["proxy_timeout 1h", "proxy_half_close on", "ssl_protocols TLSv1.2 TLSv1.3"],
+    ["proxy_timeout 1h", "proxy_half_close on", "ssl_protocols TLSv1.2 TLSv1.3", sessionCache("streams")],
     ports.some(({ takesH2c }) => takesH2c) && [
       `js_import preface from ${prefaceScript}`,
       "js_var $trivet_protocol h1",

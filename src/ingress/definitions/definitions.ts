@@ -7,7 +7,7 @@ import { object } from "./schema.ts";
 import type { Schema } from "./schema.ts";
 
 /** Raise it with each change, or clusters keep what they have. */
-export const definitionsRevision = 1;
+export const definitionsRevision = 2;
 export const revisionAnnotation = "trivet.dev/definitions-revision";
 
 interface Described {
@@ -96,7 +96,8 @@ export function definitions(): KubeObject[] {
       name: `${plural}.${gatewayGroup}`,
       annotations: {
         "api-approved.kubernetes.io": "unapproved, written after the Gateway API's specification",
-        [`${gatewayGroup}/bundle-version`]: "v1.5.0",
+        [`${gatewayGroup}/bundle-version`]: "v1.6.0",
+        // For `retry` and `sessionPersistence`. The project lets either of its channels replace this one.
         [`${gatewayGroup}/channel`]: "experimental",
         [revisionAnnotation]: String(definitionsRevision),
       },

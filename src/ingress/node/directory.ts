@@ -1,13 +1,14 @@
 /**
  * The proxy's directory. Root owns it, and nginx reads it by its group. It writes only below `run`, where root opens nothing,
- * and below `control` until it listens there.
+ * and below `control` until it listens there. Its master holds the pipe `lifeline` open.
  */
+import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
 import { join, resolve } from "node:path";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { readIfThere } from "#cluster/files.ts";
-import { placeholderFile, tableFileOf } from "../config/nginx.ts";
+import { lifelineFile, placeholderFile, tableFileOf } from "../config/nginx.ts";
 import type { Table } from "../plan/model.ts";
 import type { Change } from "../table-changes.ts";
 import { prefaceScriptOf, proxyUid } from "./processes.ts";
@@ -38,7 +39,11 @@ export class ProxyDirectory {
       const path = name.endsWith(".js") ? prefaceScriptOf(this.path) : `scripts/${name}`;
       if (this.read(path) !== text) this.write(path, text);
     }
-    if (this.read(placeholderFile)?.includes("END PRIVATE KEY")) return;
+    const lifeline = join(this.path, lifelineFile);
+    if (!fs.existsSync(lifeline)) execFileSync("mkfifo", ["-m", "660", lifeline], { timeout: 30_000 });
+    fs.chownSync(lifeline, 0, proxyUid);
+    // nginx resumes no TLS session that began under another placeholder.
+    if (/END (EC )?PRIVATE KEY-----/.test(this.read(placeholderFile) ?? "")) return;
     const request = { commonName: "Trivet ingress placeholder", hosts: ["ingress.invalid"], validDays: 3650 };
     const authority = await createAuthority("Trivet ingress placeholder authority", request.validDays);
     const { certificate, key } = await issue(authority, { ...request, usages: ["server"] });

@@ -14,7 +14,7 @@ import type { Client } from "#client/types.ts";
 import { builtIn, fieldManager } from "../control/resources.ts";
 import { addonName, portsAnnotation } from "../names.ts";
 import type { Endpoint, Frame, Table } from "../plan/model.ts";
-import { hasRunIn, Proxy, removeProxy } from "./proxy.ts";
+import { hasRunIn, Proxy, removeProxy, unservedPorts } from "./proxy.ts";
 import type { PortStates } from "./proxy.ts";
 import { followTable } from "./subscription.ts";
 
@@ -140,7 +140,7 @@ export class Keeper {
       this.#warn(trouble);
     this.#states = states;
     this.#retry?.cancel();
-    if (troubles.size > 0)
+    if (unservedPorts(states).length > 0)
       this.#retry = this.#options.clock.setTimer(takenPortMs, () => this.#serving.trigger());
     if (JSON.stringify(states) !== this.#said) this.look();
   }

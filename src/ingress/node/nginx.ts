@@ -3,16 +3,15 @@
  * that may bind low ports and nothing else. That user can't enter the data directory, so it starts inside.
  */
 import { spawn } from "node:child_process";
-import { closeSync, lstatSync, openSync, statSync } from "node:fs";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { closeSync, constants, lstatSync, openSync, statSync } from "node:fs";
+import { Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { readTail } from "#client/file-tail.ts";
 import { findProgram } from "#client/host-paths.ts";
 import { sendSignal } from "#client/host-processes.ts";
-import { controlSocket } from "../config/nginx.ts";
+import { controlSocket, lifelineFile } from "../config/nginx.ts";
 import type { ProxyDirectory } from "./directory.ts";
 import { isMaster, masterIn, proxyUid, stopProxy } from "./processes.ts";
 import { layout } from "./program.ts";
@@ -104,17 +103,18 @@ export class Nginx {
     });
   }
 
-  /** A connection that says nothing ends with its worker, which tells of an adopted proxy's death without polling. */
+  /** Call it while it serves. The pipe ends with the master, also with one that was adopted and whose workers live on. */
   watch(): void {
-    const path = this.#held === undefined ? this.#socket() : undefined;
-    if (path === undefined) return;
-    this.#held = connect(path).unref().resume();
+    if (this.#held !== undefined) return;
+    const fd = openSync(join(this.#directory.path, lifelineFile), constants.O_RDONLY | constants.O_NONBLOCK);
+    this.#held = new Socket({ fd, writable: false }).unref().resume();
     this.#held
       .on("error", () => undefined)
       .once("close", () => {
         this.#held = undefined;
         this.#onDoubt();
       });
+    if (!this.runs) this.#onDoubt();
   }
 
   /** It goes on serving. */

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { equalJson } from "#base/json.ts";
 import { configurationOf, ownName } from "../config/nginx.ts";
 import type { Machine } from "../config/nginx.ts";
+import { h2cKey } from "../names.ts";
 import type { Frame, Table } from "../plan/model.ts";
 import { changesBetween } from "../table-changes.ts";
 import { ProxyDirectory } from "./directory.ts";
@@ -16,7 +17,7 @@ import { prefaceScriptOf, stopProxy } from "./processes.ts";
 import { buildOf, layout, provideProgram } from "./program.ts";
 
 /** By port: why it is not served, or "". */
-export type PortStates = Record<number, string>;
+export type PortStates = Record<number, string> & { [h2cKey]?: string };
 
 /** What the running nginx was given. It stands in a file for the process that adopts it. */
 interface Given {
@@ -92,9 +93,11 @@ export class Proxy {
     const states: PortStates = {};
     for (const { port } of frame.ports)
       states[port] = given?.ports.includes(port) ? "" : await troubleWithPort(port);
+    if (frame.ports.some(({ takesH2c }) => takesH2c) && !canSortProtocols(tree))
+      states[h2cKey] = "HTTP/2 without TLS needs glibc 2.35, or the host's own nginx: use an HTTPS listener";
     const ports = frame.ports
       .filter(({ port }) => states[port] === "")
-      .map((each) => ({ ...each, takesH2c: each.takesH2c && canSortProtocols(tree) }));
+      .map((each) => ({ ...each, takesH2c: each.takesH2c && !(h2cKey in states) }));
     const text = configurationOf({ ...frame, ports }, machineWith(tree, directory.path));
     const configuration = hash("sha256", JSON.stringify([text, directory.scripts])).slice(0, 16);
     directory.writeTable(table, configuration, given === undefined);
@@ -108,6 +111,12 @@ export class Proxy {
     directory.removeAllBut(table, configuration);
     return { configuration, states };
   }
+}
+
+export function unservedPorts(states: PortStates): number[] {
+  return Object.entries(states).flatMap(([key, trouble]) =>
+    key === h2cKey || trouble === "" ? [] : Number(key),
+  );
 }
 
 export function hasRunIn(dir: string): boolean {
@@ -129,8 +138,7 @@ function suffices(served: Frame, wanted: Frame): boolean {
 }
 
 async function isAnyFree(states: PortStates): Promise<boolean> {
-  for (const [port, trouble] of Object.entries(states))
-    if (trouble !== "" && (await troubleWithPort(Number(port))) === "") return true;
+  for (const port of unservedPorts(states)) if ((await troubleWithPort(port)) === "") return true;
   return false;
 }
 

@@ -1,7 +1,7 @@
 /** Where clients reach the proxies: what the nodes say of their ports, and the address of a load balancer before them. */
 import { isObject } from "#base/json.ts";
 import { parseIp } from "#kinds/ip.ts";
-import { ownKey, portsAnnotation } from "../names.ts";
+import { h2cKey, ownKey, portsAnnotation } from "../names.ts";
 import { keyOf } from "./view.ts";
 import type { Objects, View } from "./view.ts";
 
@@ -12,6 +12,7 @@ export interface ProxyNode {
   internal: string[];
   /** Why a port is not served; "" if it is. */
   ports: ReadonlyMap<number, string>;
+  h2cTrouble: string | undefined;
 }
 
 export class Addresses {
@@ -53,6 +54,15 @@ export class Addresses {
     return this.nodes.filter((node) => ports.some((port) => node.ports.get(port) === ""));
   }
 
+  /** Of all nodes, a line each. */
+  get troubles(): string[] {
+    return this.nodes.flatMap(({ name, ports, h2cTrouble = "" }) =>
+      [...new Set(ports.values()), h2cTrouble]
+        .filter((each) => each !== "")
+        .map((each) => `node ${name}: ${each}`),
+    );
+  }
+
   /** Why no node serves the port. Undefined also while none has tried. */
   troubleWith(port: number): string | undefined {
     if (this.serving([port]).length > 0) return undefined;
@@ -72,16 +82,25 @@ function proxyNode(node: Objects["Node"]): ProxyNode {
       .filter(({ type, address }) => type === wanted && parseIp(address) !== undefined)
       .map(({ address }) => address);
   const [external, internal] = [ofType("ExternalIP"), ofType("InternalIP")];
-  const ports = portsIn(node.metadata.annotations?.[portsAnnotation] ?? "{}");
-  return { name: keyOf(node), published: external.length > 0 ? external : internal, internal, ports };
+  const { [h2cKey]: h2cTrouble, ...byPort } = troublesIn(
+    node.metadata.annotations?.[portsAnnotation] ?? "{}",
+  );
+  const ports = new Map(Object.entries(byPort).map(([port, trouble]) => [Number(port), trouble]));
+  return {
+    name: keyOf(node),
+    published: external.length > 0 ? external : internal,
+    internal,
+    ports,
+    h2cTrouble,
+  };
 }
 
-function portsIn(annotation: string): Map<number, string> {
+function troublesIn(annotation: string): Record<string, string> {
   try {
     const said: unknown = JSON.parse(annotation);
     const entries = isObject(said) ? Object.entries(said) : [];
-    return new Map(entries.map(([port, trouble]) => [Number(port), String(trouble).slice(0, 500)]));
+    return Object.fromEntries(entries.map(([key, trouble]) => [key, String(trouble).slice(0, 500)]));
   } catch {
-    return new Map();
+    return {};
   }
 }

@@ -9,9 +9,10 @@ const prefix = "nginx.ingress.kubernetes.io/";
 
 /** They tune what is not tuned here, and change nothing that a client or a backend relies on. */
 const needless =
-  /buffer|^proxy-(http-version|max-temp-file-size|next-upstream)|^(enable-.*log|service-upstream|affinity-mode)/;
+  /buffer|^proxy-(http-version|max-temp-file-size|next-upstream)|^(enable-.*log|service-upstream|affinity-mode|session-cookie-hash|preserve-trailing-slash)/;
 /** Without these, an Ingress would let in whom it is to keep out, or trust whom it is to doubt. */
-const protective = /^(auth-(?!cache|keepalive|method)|proxy-ssl-|enable-modsecurity)|list-source-range$/;
+const protective =
+  /^(auth-(?!cache|keepalive|method)|proxy-ssl-(secret|verify)$|enable-modsecurity)|list-source-range$/;
 
 export class Annotations {
   readonly problems: Problem[] = [];
@@ -38,8 +39,8 @@ export class Annotations {
   }
 
   flag(name: string): boolean | undefined {
-    const value = this.text(name, /^(true|false)$/i, "true or false");
-    return value === undefined ? undefined : value.toLowerCase() === "true";
+    const value = this.text(name, /^(true|false|[tf10])$/i, "true or false");
+    return value === undefined ? undefined : /^[t1]/i.test(value);
   }
 
   number(name: string): number | undefined {

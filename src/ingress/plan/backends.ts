@@ -65,6 +65,15 @@ export class Backends {
     return { key, transport };
   }
 
+  /** ingress-nginx also takes a port's `targetPort` for it, and there are charts that name that. */
+  portMeantBy(serviceKey: string, port: number | string): number | string {
+    const { view } = this.#draft;
+    if (!isProblem(portOf(view, serviceKey, port))) return port;
+    return (
+      view.get("Service", serviceKey)?.spec?.ports?.find((each) => each.targetPort === port)?.port ?? port
+    );
+  }
+
   /** Streams stand in the configuration, so they go to the Service's address where it has one: that changes less. */
   forStream(serviceKey: string, port: number | string): Endpoint[] | Problem {
     const { view } = this.#draft;

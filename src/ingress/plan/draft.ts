@@ -1,7 +1,7 @@
 /** The table and the words to users while they are being written: where Ingresses and routes meet. */
 import type { KubeObject } from "#kinds/object.ts";
 import { httpPort, httpsPort } from "../names.ts";
-import type { Candidate, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
+import type { Candidate, Endpoint, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
 import type { Stream, Table, Target, Transport } from "./model.ts";
 import { Owners } from "./owners.ts";
 import { widenings } from "./patterns.ts";
@@ -110,6 +110,10 @@ export class Draft {
     return this.#entries.getOrInsertComputed(key, make) as T;
   }
 
+  hasEndpoints({ key }: Backend): boolean {
+    return (this.#entries.get(key) as Endpoint[]).length > 0;
+  }
+
   keyPair(secretKey: string): KeyPair | Problem {
     const secret = this.view.get("Secret", secretKey);
     const pair = secret === undefined ? "does not exist" : this.view.keyPairOf(secret);
@@ -119,8 +123,16 @@ export class Draft {
   }
 
   /** A target with the profile that its backend and filters need. */
-  target(weight: number, backend: Backend, filters: Filter[], retryCodes: number[] = []): Target {
-    const profile: Profile = { transport: backend.transport };
+  target(
+    weight: number,
+    backend: Backend,
+    filters: Filter[],
+    {
+      retryCodes = [],
+      headerBytesMax,
+    }: { retryCodes?: number[] | undefined; headerBytesMax?: number | undefined },
+  ): Target {
+    const profile: Profile = { transport: backend.transport, ...(headerBytesMax && { headerBytesMax }) };
     if (retryCodes.length > 0) profile.retryCodes = retryCodes.toSorted((a, b) => a - b);
     for (const filter of filters) {
       if (filter.type === "mirror") (profile.mirrors ??= []).push(filter.transport);
@@ -128,7 +140,7 @@ export class Draft {
       if (filter.type === "basicAuth") profile.basicAuth = true;
       if (filter.type === "bodyLimit") profile.bodyBytesMax = filter.bytes;
     }
-    const isPlain = filters.length + retryCodes.length === 0 && !backend.transport.isHttp2;
+    const isPlain = filters.length + retryCodes.length === 0 && !headerBytesMax && !backend.transport.isHttp2;
     if (isPlain && backend.transport.tls === undefined) return { weight, backend: backend.key };
     const name = this.#profile(profile);
     return name ? { weight, backend: backend.key, filters, profile: name } : answering(weight, 503);

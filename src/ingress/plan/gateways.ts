@@ -132,6 +132,9 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
     })),
   };
   draft.reports.push({ kind: "Gateway", object, status });
+  const lacking = addresses.nodes.find(({ h2cTrouble }) => h2cTrouble);
+  if (lacking && ports.some((port) => draft.ports.get(port)?.takesH2c))
+    draft.warn(object, new Problem("UnsupportedProtocol", `node ${lacking.name}: ${lacking.h2cTrouble}`));
 }
 
 function parametersProblem(reference: Reference | undefined): Problem | undefined {

@@ -23,6 +23,10 @@ export type FindBackend = (
 /** Beside those that have no cost of their own choosing: bcrypt, SHA-crypt and yescrypt. */
 const quickHash = /^\$((apr)?1|2[abxy]\$(0\d|10)|[56](\$rounds=\d{1,5}|(?!\$rounds=))|y\$j9T)\$|^[^$_]|^$/;
 
+/** The snippets that the manuals of login services ask for. */
+const sentAnyway =
+  /^(proxy_set_header\s+X-Forwarded-(Host\s+\$(http_)?host|Method\s+\$request_method)\s*;\s*)+$/i;
+
 /** For each host of the Ingress, since a URL may have `$host`. What goes wrong is noted in `annotations`. */
 export function loginsOf(
   draft: Draft,
@@ -32,10 +36,20 @@ export function loginsOf(
 ): (host: string) => Filter[] {
   const basic = basicAuthOf(draft, annotations, namespace);
   const url = annotations.text("auth-url", /^https?:\/\/[\w$.-]+(:\d+)?(\/[!-~]*)?$/, "a URL");
-  const signIn = annotations.text("auth-signin", /^(https?:\/\/|\/)[!-~]*$/, "a URL");
+  const signIn = signInOf(annotations);
   const headers = (annotations.list("auth-response-headers") ?? []).filter((name) => !isFraming(name));
+  const method = annotations.text("auth-method", /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)$/, "a method");
+  const more = {
+    ...(signIn && { signIn }),
+    ...(method && { method }),
+    ...(annotations.flag("auth-always-set-cookie") && { alwaysSetsCookies: true as const }),
+  };
+  annotations.text(
+    "auth-snippet",
+    sentAnyway,
+    "no more than X-Forwarded-Host and X-Forwarded-Method, which are sent anyway",
+  );
   if (url === undefined) return always(basic);
-  const returnTo = `${signIn?.includes("?") ? "&" : "?"}rd=$scheme://$http_host$escaped_request_uri`;
   return (host) => {
     const [, secure, named = "", port, uri = "/"] =
       /^http(s?):\/\/([^:/]+)(?::(\d+))?(\/.*)?$/.exec(url) ?? [];
@@ -47,10 +61,9 @@ export function loginsOf(
     if (isProblem(backend))
       return annotations.refuse("auth-url", `can't be asked (${backend.message})`) ?? [];
     const { key, transport } = backend;
-    const filter: Filter = { type: "externalAuth", backend: key, transport, hostname: named, uri, headers };
     return [
       ...basic,
-      signIn ? { ...filter, signIn: /[?&]rd=/.test(signIn) ? signIn : signIn + returnTo } : filter,
+      { type: "externalAuth", backend: key, transport, hostname: named, uri, headers, ...more },
     ];
   };
 }
@@ -62,6 +75,14 @@ export function asksForLogin(annotations: Annotations): boolean {
 /** Made apart from the draft, which it would keep in memory for as long as its Ingress is known. */
 function always(filters: Filter[]): () => Filter[] {
   return () => filters;
+}
+
+/** With the way back, unless it names one. */
+function signInOf(annotations: Annotations): string | undefined {
+  const url = annotations.text("auth-signin", /^((https?|\$scheme):\/\/|\/)[!-~]*$/, "a URL");
+  const name = annotations.text("auth-signin-redirect-param", /^[\w-]+$/, "the name of a parameter") ?? "rd";
+  if (url === undefined || RegExp(`[?&]${name}=`).test(url)) return url;
+  return `${url}${url.includes("?") ? "&" : "?"}${name}=$scheme://$http_host$escaped_request_uri`;
 }
 
 function basicAuthOf(draft: Draft, annotations: Annotations, namespace: string): Filter[] {

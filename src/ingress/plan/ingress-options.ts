@@ -1,13 +1,19 @@
 /** What the everyday annotations of ingress-nginx mean, by its documentation. Those for logins are in `ingress-auth.ts`. */
 import type { Annotations } from "./annotations.ts";
-import type { Filter, Rule, Session, Timeouts, Transport, ValueMatch } from "./model.ts";
+import { usualHeaderBytesMax } from "./model.ts";
+import type { Filter, Session, Timeouts, Transport, ValueMatch } from "./model.ts";
 import { escaped, isRegex, originsRegex } from "./patterns.ts";
 
 export interface IngressOptions {
   /** Before a login is asked for, and after. */
   guards: Filter[];
   changes: Filter[];
-  rule: Omit<Rule, "targets">;
+  /** It does not hold for a path that is written as its target. */
+  rewrite: { target: string; filter: Filter } | undefined;
+  timeouts: Timeouts | undefined;
+  /** Without a path of its own, a cookie has the route's. */
+  session: (Session & { path: string | undefined }) | undefined;
+  headerBytesMax: number | undefined;
   transport: Transport | undefined;
   usesRegex: boolean;
   /** "never", or where the host has a certificate, or "always". */
@@ -31,16 +37,14 @@ const path = /^\/[!-:<-~]*$/;
 
 /** `owner` tells its counters from other Ingresses'. */
 export function optionsOf(annotations: Annotations, owner: string): IngressOptions {
-  const template = annotations.text("rewrite-target");
+  const target = annotations.text("rewrite-target", /^([ ->@-~]*)(\?[!-~]*)?$/, "a path or a URL");
   const hostname = annotations.text("upstream-vhost", /^[\w.:-]+$/, "a hostname");
   const forwardedPrefix = annotations.text("x-forwarded-prefix", path, "a path");
   const changes: Filter[] = [];
-  if (template) changes.push({ type: "rewrite", path: { template } });
   if (hostname) changes.push({ type: "rewrite", hostname });
   if (forwardedPrefix)
     changes.push({ type: "requestHeaders", set: [{ name: "X-Forwarded-Prefix", value: forwardedPrefix }] });
   const protocol = annotations.text("backend-protocol", /^(HTTP|GRPC)S?$/i, "HTTP, HTTPS, GRPC or GRPCS");
-  const [timeouts, session] = [timeoutsOf(annotations), sessionOf(annotations)];
   const [redirects, mustRedirect] = [
     annotations.flag("ssl-redirect"),
     annotations.flag("force-ssl-redirect"),
@@ -48,17 +52,41 @@ export function optionsOf(annotations: Annotations, owner: string): IngressOptio
   return {
     guards: [...limitsOf(annotations, owner), ...corsOf(annotations), ...redirectsOf(annotations)],
     changes,
-    rule: { ...(timeouts && { timeouts }), ...(session && { session }) },
+    rewrite: target === undefined ? undefined : { target, filter: rewriteTo(target) },
+    timeouts: timeoutsOf(annotations),
+    session: sessionOf(annotations),
+    headerBytesMax: headerBytesOf(annotations),
     transport: protocol
       ? { isHttp2: /^grpc/i.test(protocol), ...(/s$/i.test(protocol) && { tls: {} }) }
       : undefined,
-    usesRegex: annotations.flag("use-regex") === true || template !== undefined,
+    usesRegex: annotations.flag("use-regex") === true || target !== undefined,
     httpsRedirect: mustRedirect ? "always" : redirects === false ? "never" : "withTls",
     passesTls: annotations.flag("ssl-passthrough") === true,
     appRoot: annotations.text("app-root", path, "a path"),
     aliases: annotations.text("server-alias", /^[a-z\d*., -]+$/, "hostnames")?.match(/[^ ,]+/g) ?? [],
     canary: canaryOf(annotations),
   };
+}
+
+/** As nginx's `rewrite` has it: a URL redirects, and the request's query follows the target's unless that ends with "?". */
+function rewriteTo(target: string): Filter {
+  const keepsOld = !target.endsWith("?");
+  const whole = keepsOld ? target : target.slice(0, -1);
+  if (/^(https?:\/\/|\$scheme)/.test(whole))
+    return { type: "answer", status: 302, location: whole, keepsQuery: keepsOld };
+  const [template = "", query = ""] = whole.split(/\?(.*)/);
+  return {
+    type: "rewrite",
+    path: { template },
+    ...(target.includes("?") && { query: { template: query, keepsOld } }),
+  };
+}
+
+/** Logins need it for their cookies. There are two sizes, since each takes a profile. */
+function headerBytesOf(annotations: Annotations): number | undefined {
+  const bytes = annotations.bytes("proxy-buffer-size") ?? 0;
+  if (bytes <= usualHeaderBytesMax) return undefined;
+  return bytes <= 64 << 10 ? 64 << 10 : 256 << 10;
 }
 
 function limitsOf(annotations: Annotations, owner: string): Filter[] {
@@ -116,20 +144,20 @@ function timeoutsOf(annotations: Annotations): Timeouts | undefined {
   return Object.keys(timeouts).length > 0 ? timeouts : undefined;
 }
 
-function sessionOf(annotations: Annotations): Session | undefined {
+function sessionOf(annotations: Annotations): IngressOptions["session"] {
   const [maxAge, expires] = ["max-age", "expires"].map((each) =>
     annotations.number(`session-cookie-${each}`),
   );
   const attributes = Object.entries({
-    Path: annotations.text("session-cookie-path", path, "a path") ?? "/",
     Domain: annotations.text("session-cookie-domain", /^[\w.-]+$/, "a hostname"),
     "Max-Age": maxAge ?? expires,
     SameSite: annotations.text("session-cookie-samesite", /^(None|Lax|Strict)$/i, "None, Lax or Strict"),
   }).map(([name, value]) => (value === undefined ? "" : `; ${name}=${value}`));
+  const ownPath = annotations.text("session-cookie-path", path, "a path");
   const secure = annotations.flag("session-cookie-secure") ? "; Secure" : "";
   const name = annotations.text("session-cookie-name", token, "the name of a cookie") ?? "INGRESSCOOKIE";
   if (annotations.text("affinity", /^cookie$/, "cookie") === undefined) return undefined;
-  return { carrier: "cookie", name, attributes: `${attributes.join("")}; HttpOnly${secure}` };
+  return { carrier: "cookie", name, path: ownPath, attributes: `${attributes.join("")}; HttpOnly${secure}` };
 }
 
 function canaryOf(annotations: Annotations): Canary | undefined {

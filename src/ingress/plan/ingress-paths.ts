@@ -1,104 +1,139 @@
 /** One path of an Ingress, with its canary, as candidates on both ports. */
-import type { IngressBackend } from "kubernetes-types/networking/v1.js";
-import { equalJson } from "#base/json.ts";
 import { httpPort, httpsPort } from "../names.ts";
-import type { Annotations } from "./annotations.ts";
-import type { Backends } from "./backends.ts";
+import type { Backends, BackendWish } from "./backends.ts";
 import { challengePath } from "./challenges.ts";
 import { answering } from "./draft.ts";
-import type { Backend, Draft } from "./draft.ts";
-import type { IngressOptions } from "./ingress-options.ts";
-import type { Candidate, Filter, Match, Target } from "./model.ts";
-import { anyHostname } from "./patterns.ts";
+import type { Backend, Draft, Warning } from "./draft.ts";
+import type { Claim } from "./ingress-claims.ts";
+import { Inquiry } from "./inquiry.ts";
+import type { Ask, Memory } from "./inquiry.ts";
+import type { Candidate, Filter, Rule, Session, Target } from "./model.ts";
+import { anyHostname, withoutLastSlash } from "./patterns.ts";
 import { isProblem, namespaceOf, Problem } from "./view.ts";
-import type { Ingress } from "./view.ts";
 
-export interface ReadIngress {
-  object: Ingress;
-  annotations: Annotations;
-  options: IngressOptions;
-  logins: (host: string) => Filter[];
+interface Translation {
+  candidates: Candidate[];
+  toHttps: Candidate;
+  warnings: Warning[];
 }
-
-export interface Claim {
-  ingress: ReadIngress;
-  host: string;
-  path: Match["path"];
-  backend: IngressBackend;
-  isFallback: boolean;
-  canary?: Claim;
-}
-
-/** Candidates that are the last plan's are neither made nor written out again. */
-const known = new WeakMap<Claim, { choices: Choice[]; candidates: Candidate[]; toHttps: Candidate }>();
 
 type Choice = Pick<Candidate, "rule" | "headers">;
+type AskForPath = Ask<ReturnType<typeof pathQuestions>>;
 
-export function serveClaim(draft: Draft, backends: Backends, claim: Claim, isSecured: boolean): void {
-  const { host, path } = claim;
-  const { options } = claim.ingress;
-  const choices = choicesOf(draft, backends, claim);
-  if (!equalJson(known.get(claim)?.choices, choices))
-    known.set(claim, { choices, ...candidatesOf(claim, choices) });
-  const { candidates, toHttps } = known.get(claim)!;
-  const redirects =
-    (options.httpsRedirect === "always" ||
-      (options.httpsRedirect === "withTls" && (isSecured || options.passesTls))) &&
-    !path.value.startsWith(challengePath);
-  for (const each of redirects ? [toHttps] : candidates) draft.addCandidate(httpPort, host, each);
-  for (const each of candidates) draft.addCandidate(httpsPort, host, each);
-  if (options.passesTls && host !== anyHostname) passTls(draft, backends, claim);
+const memory: Memory<Translation> = new WeakMap();
+
+export function serveClaims(
+  draft: Draft,
+  backends: Backends,
+  claims: Iterable<Claim>,
+  isSecured: (host: string) => boolean,
+): void {
+  const inquiry = new Inquiry(pathQuestions(draft, backends));
+  for (const claim of claims) {
+    const { host, ingress, backend } = claim;
+    const { httpsRedirect, passesTls } = ingress.options;
+    const { candidates, toHttps, warnings } = inquiry.translation(memory, claim, (ask) =>
+      translate(ask, claim),
+    );
+    draft.warnings.push(...warnings);
+    const redirects =
+      (httpsRedirect === "always" || (httpsRedirect === "withTls" && (passesTls || isSecured(host)))) &&
+      !isChallenge(claim);
+    for (const each of redirects ? [toHttps] : candidates) draft.addCandidate(httpPort, host, each);
+    for (const each of candidates) draft.addCandidate(httpsPort, host, each);
+    if (passesTls && backend && host !== anyHostname) passTls(draft, backends, claim);
+  }
 }
 
-function candidatesOf(claim: Claim, choices: Choice[]): { candidates: Candidate[]; toHttps: Candidate } {
-  const { host, path, isFallback } = claim;
-  const { options } = claim.ingress;
+export function backendOf(backends: Backends, claim: Claim): Backend | Problem {
+  const wish = wishOf(claim);
+  return isProblem(wish) ? wish : resolve(backends, wish);
+}
+
+/** All that the translation of a path may know of other objects (see `inquiry.ts`). */
+function pathQuestions(draft: Draft, backends: Backends) {
+  return {
+    backend: (wish: BackendWish) => resolve(backends, wish),
+    hasEndpoints: (backend: Backend) => draft.hasEndpoints(backend),
+    target: (parts: Parameters<Draft["target"]>) => draft.target(...parts),
+  };
+}
+
+function translate(ask: AskForPath, claim: Claim): Translation {
+  const { host, path, isFallback, backend, ingress } = claim;
   const common = {
     path,
     ...(isFallback && { isFallback }),
     ...(host.startsWith("*.") && { isOneLabel: true as const }),
   };
-  const candidates = choices.map((each): Candidate => ({ ...common, ...each }));
-  const answer = (filter: Filter): Candidate => ({
-    ...common,
-    rule: { targets: [{ weight: 1, filters: [filter] }] },
-  });
-  if (options.appRoot && options.appRoot !== "/" && path.value === "") {
-    const toRoot = answer({ type: "answer", status: 302, location: options.appRoot });
-    candidates.push({ ...toRoot, path: { type: "exact", value: "/" } });
-  }
-  return { candidates, toHttps: answer({ type: "redirect", status: 308, scheme: "https" }) };
-}
-
-export function backendOf(backends: Backends, claim: Claim): Backend | Problem {
-  const service = serviceOf(claim);
-  return isProblem(service)
-    ? service
-    : backends.resolve({ ...service, transport: claim.ingress.options.transport });
-}
-
-/** A canary gets the annotations of the Ingress that it stands beside. */
-function choicesOf(draft: Draft, backends: Backends, claim: Claim): Choice[] {
-  const { options, annotations, logins } = claim.ingress;
-  const filters = [...options.guards, ...logins(claim.host), ...options.changes];
-  const target = (of: Claim, weight: number): Target => {
-    const backend = backendOf(backends, of);
-    if (isProblem(backend)) draft.warn(of.ingress.object, backend);
-    if (annotations.isUnsafe) return answering(weight, 503);
-    return isProblem(backend)
-      ? answering(weight, 503, options.guards)
-      : draft.target(weight, backend, filters);
+  const answer = (filter: Filter): Choice => ({ rule: { targets: [{ weight: 1, filters: [filter] }] } });
+  const warnings: Warning[] = [];
+  const choices = backend
+    ? choicesOf(ask, claim, warnings)
+    : [answer({ type: "answer", status: 302, location: ingress.options.appRoot! })];
+  return {
+    candidates: choices.map((each) => ({ ...common, ...each })),
+    toHttps: { ...common, ...answer({ type: "redirect", status: 308, scheme: "https" }) },
+    warnings,
   };
-  const to = (...targets: Target[]): Pick<Candidate, "rule"> => ({
-    rule: { ...options.rule, targets: targets.filter(({ weight }) => weight > 0) },
+}
+
+/** A canary gets the annotations of the Ingress that it stands beside, and no requests while it has no pods. */
+function choicesOf(ask: AskForPath, claim: Claim, warnings: Warning[]): Choice[] {
+  const { options, annotations } = claim.ingress;
+  const { timeouts, headerBytesMax } = options;
+  const { early, late } = filtersOf(claim);
+  const session = sessionOf(claim);
+  const backendAt = (of: Claim): Backend | undefined => {
+    const wish = wishOf(of, options.transport);
+    const found = isProblem(wish) ? wish : ask("backend", wish);
+    if (!isProblem(found)) return found;
+    warnings.push({ object: of.ingress.object, problem: found });
+    return undefined;
+  };
+  const target = (backend: Backend | undefined, weight: number): Target => {
+    if (annotations.isUnsafe) return answering(weight, 503);
+    if (!backend) return answering(weight, 503, early);
+    return ask("target", [weight, backend, [...early, ...late], { headerBytesMax }]);
+  };
+  const to = (...targets: Target[]): { rule: Rule } => ({
+    rule: {
+      ...(timeouts && { timeouts }),
+      ...(session && { session }),
+      targets: targets.filter(({ weight }) => weight > 0),
+    },
   });
-  const { canary } = claim;
-  if (!canary?.ingress.options.canary) return [to(target(claim, 1))];
-  const { switches, weight, total } = canary.ingress.options.canary;
+  const main = backendAt(claim);
+  const canary = claim.canary && backendAt(claim.canary);
+  if (!canary || !ask("hasEndpoints", canary)) return [to(target(main, 1))];
+  const { switches, weight, total } = claim.canary!.ingress.options.canary!;
   return [
-    ...switches.map(({ header, isOn }) => ({ headers: [header], ...to(target(isOn ? canary : claim, 1)) })),
-    to(target(claim, total - weight), target(canary, weight)),
+    ...switches.map(({ header, isOn }) => ({ headers: [header], ...to(target(isOn ? canary : main, 1)) })),
+    to(target(main, total - weight), target(canary, weight)),
   ];
+}
+
+/** The early ones need no backend. */
+function filtersOf(claim: Claim): { early: Filter[]; late: Filter[] } {
+  const { guards, changes, rewrite } = claim.ingress.options;
+  const logins = isChallenge(claim) ? [] : claim.ingress.logins(claim.host);
+  const rewrites = rewrite && rewrite.target !== claim.written ? [rewrite.filter] : [];
+  return rewrite?.filter.type === "answer"
+    ? { early: [...guards, ...rewrites], late: [...logins, ...changes] }
+    : { early: guards, late: [...logins, ...rewrites, ...changes] };
+}
+
+/** Paths with the same cookie would take each other's sessions away. */
+function sessionOf({ ingress, path: { type }, written }: Claim): Session | undefined {
+  if (!ingress.options.session) return undefined;
+  const isFit = type !== "regex" && /^\/[!-:<-~]+$/.test(written);
+  const { path = isFit ? withoutLastSlash(written) : "/", ...session } = ingress.options.session;
+  return { ...session, attributes: `; Path=${path}${session.attributes}` };
+}
+
+/** cert-manager may add such a path to any Ingress, and the authority has neither a password nor a certificate to trust. */
+function isChallenge({ path }: Claim): boolean {
+  return path.value.startsWith(challengePath);
 }
 
 /** Nothing of a request is seen then, so an Ingress that asks for guards passes none. */
@@ -110,18 +145,26 @@ function passTls(draft: Draft, backends: Backends, claim: Claim): void {
     options.guards.some(({ type }) => type === "sources");
   if (isGuarded)
     draft.warn(object, new Problem("InvalidAnnotation", "ssl-passthrough can't keep anybody out"));
-  const service = serviceOf(claim);
-  const found = isProblem(service) || isGuarded ? [] : backends.forStream(service.serviceKey, service.port);
+  const wish = wishOf(claim);
+  const found =
+    isProblem(wish) || isGuarded
+      ? []
+      : backends.forStream(wish.serviceKey, backends.portMeantBy(wish.serviceKey, wish.port));
   const endpoints = isProblem(found) ? [] : found.map((each) => ({ ...each, weight: 1 }));
   draft.addStream(object, httpsPort, { hostname: claim.host, endpoints });
 }
 
-function serviceOf({
-  ingress,
-  backend: { service },
-}: Claim): { serviceKey: string; port: number | string } | Problem {
+function resolve(backends: Backends, wish: BackendWish): Backend | Problem {
+  return backends.resolve({ ...wish, port: backends.portMeantBy(wish.serviceKey, wish.port) });
+}
+
+function wishOf({ ingress, backend }: Claim, inherited?: BackendWish["transport"]): BackendWish | Problem {
+  const service = backend?.service;
   if (service === undefined)
     return new Problem("InvalidKind", "backends other than Services are not implemented");
-  const port = service.port?.name || service.port?.number || 0;
-  return { serviceKey: `${namespaceOf(ingress.object)}/${service.name}`, port };
+  return {
+    serviceKey: `${namespaceOf(ingress.object)}/${service.name}`,
+    port: service.port?.name || service.port?.number || 0,
+    transport: ingress.options.transport ?? inherited,
+  };
 }

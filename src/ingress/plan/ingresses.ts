@@ -1,57 +1,51 @@
-/**
- * Ingresses: which are ours, their certificates, and their paths on ports 80 and 443. Of two that claim the same, the older
- * is served. An Ingress has no conditions, so all that is wrong is a warning.
- */
-import type { HTTPIngressPath, IngressBackend } from "kubernetes-types/networking/v1.js";
-import { defaultIngressClass } from "#kinds/default-class.ts";
+/** Ingresses: their certificates, and their paths on ports 80 and 443. They have no conditions, so all that is wrong is a warning. */
 import { parseIp } from "#kinds/ip.ts";
-import { acmeAnnotation, className, controllerName, httpPort, httpsPort } from "../names.ts";
+import { acmeAnnotation, httpPort, httpsPort } from "../names.ts";
 import type { Addresses } from "./addresses.ts";
 import { Annotations } from "./annotations.ts";
 import type { Backends } from "./backends.ts";
 import type { Draft } from "./draft.ts";
 import { asksForLogin, loginsOf } from "./ingress-auth.ts";
 import type { FindBackend } from "./ingress-auth.ts";
+import { stakeClaims } from "./ingress-claims.ts";
+import type { Claim, ReadIngress } from "./ingress-claims.ts";
 import { optionsOf } from "./ingress-options.ts";
-import { backendOf, serveClaim } from "./ingress-paths.ts";
-import type { Claim, ReadIngress } from "./ingress-paths.ts";
-import type { Match } from "./model.ts";
-import { anyHostname, covers, isRegex, literalPath } from "./patterns.ts";
+import { backendOf, serveClaims } from "./ingress-paths.ts";
+import { anyHostname, covers } from "./patterns.ts";
 import type { Status } from "./status.ts";
 import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
-import type { Ingress, View } from "./view.ts";
+import type { Ingress } from "./view.ts";
 
 /** A plan follows every change, and most Ingresses are those of the last. One with a login depends on others, and is read anew. */
 const known = new WeakMap<Ingress, ReadIngress>();
-const knownClaims = new WeakMap<ReadIngress, { claims: Claim[]; problems: Problem[] }>();
 
 /** Before Gateways are judged, which may be newer. */
-export function claimHostnames({ view, owners }: Draft): void {
-  for (const object of ourIngresses(view))
+export function claimHostnames({ owners }: Draft, ours: Ingress[]): void {
+  for (const object of ours)
     for (const { host } of object.spec?.rules ?? []) if (host) owners.claim(host, object);
 }
 
-export function serveIngresses(draft: Draft, backends: Backends, addresses: Addresses): void {
-  warnOfMissingClasses(draft);
+export function serveIngresses(
+  draft: Draft,
+  backends: Backends,
+  addresses: Addresses,
+  ours: Ingress[],
+): void {
   const claims = new Map<string, Claim>();
   const find = backendFinder(draft, backends, claims);
-  const all = ourIngresses(draft.view).map((object) => known.get(object) ?? read(draft, object, find));
+  const all = ours.map((object) => known.get(object) ?? read(draft, object, find));
   const [mains, canaries] = [
     all.filter((each) => !each.options.canary),
     all.filter((each) => each.options.canary),
   ];
-  for (const ingress of [...mains, ...canaries]) {
-    const own = knownClaims.getOrInsertComputed(ingress, claimsOf);
-    for (const problem of own.problems) draft.warn(ingress.object, problem);
-    for (const claim of own.claims) stake(draft, claims, claim);
-  }
+  for (const ingress of [...mains, ...canaries]) stakeClaims(draft, claims, ingress);
   const securedHosts = new Set(
     mains.flatMap((each) => (each.object.spec?.tls ? serveCertificates(draft, each) : [])),
   );
   const hasWildcards = securedHosts.values().some((host) => host.startsWith("*"));
   const isSecured = (host: string): boolean =>
     securedHosts.has(host) || (hasWildcards && securedHosts.has(host.replace(/^[^.]+/, "*")));
-  for (const claim of claims.values()) serveClaim(draft, backends, claim, isSecured(claim.host));
+  serveClaims(draft, backends, claims.values(), isSecured);
   const [plain, secure] = [[httpPort], [httpPort, httpsPort]].map((ports) => reachOf(addresses, ports));
   for (const { object, annotations } of all) {
     for (const problem of annotations.problems) draft.warn(object, problem);
@@ -71,82 +65,14 @@ function read(draft: Draft, object: Ingress, find: FindBackend): ReadIngress {
   return ingress;
 }
 
-function ourIngresses(view: View): Ingress[] {
-  const classes = view.list("IngressClass");
-  const ours = classes.filter(({ spec }) => spec?.controller === controllerName).map(keyOf);
-  const usual = defaultIngressClass(classes) ?? "";
-  return view
-    .list("Ingress")
-    .filter(({ spec, metadata: { annotations } }) =>
-      ours.includes(spec?.ingressClassName ?? annotations?.["kubernetes.io/ingress.class"] ?? usual),
-    );
-}
-
-/** Charts name the class `nginx`, and nobody would say why nothing answers. */
-function warnOfMissingClasses(draft: Draft): void {
-  const classes = new Set(draft.view.list("IngressClass").map(keyOf));
-  for (const object of draft.view.list("Ingress")) {
-    const name = object.spec?.ingressClassName;
-    if (name === undefined || classes.has(name) || object.status?.loadBalancer?.ingress?.length) continue;
-    const advice = `name the class ${className}, or create one with the controller ${controllerName}`;
-    draft.warn(object, new Problem("ClassNotFound", `IngressClass ${name} does not exist: ${advice}`));
-  }
-}
-
-/** The default backend takes what is left of the Ingress's hosts; without rules, of all. */
-function claimsOf(ingress: ReadIngress): { claims: Claim[]; problems: Problem[] } {
-  const { object, options } = ingress;
-  const { rules = [], defaultBackend } = object.spec ?? {};
-  const claims: Claim[] = [];
-  const problems: Problem[] = [];
-  const add = (
-    host: string | undefined,
-    path: Match["path"],
-    backend: IngressBackend,
-    isFallback: boolean,
-  ): void => {
-    for (const each of host ? [host, ...options.aliases] : [anyHostname])
-      claims.push({ ingress, host: each, path, backend, isFallback });
-  };
-  for (const { host, http } of rules.length > 0 ? rules : [{}]) {
-    for (const each of http?.paths ?? []) {
-      const path = pathOf(each, options.usesRegex);
-      if (path) add(host, path, each.backend, false);
-      else problems.push(new Problem("InvalidPath", `${each.path} is no regular expression`));
-    }
-    if (defaultBackend) add(host, { type: "prefix", value: "" }, defaultBackend, true);
-  }
-  return { claims, problems };
-}
-
-function pathOf({ path = "/", pathType }: HTTPIngressPath, usesRegex: boolean): Match["path"] | undefined {
-  if (pathType === "Exact") return literalPath("exact", path);
-  const isPlain = pathType === "Prefix" && !/[\\^$*+?()[\]{}|]/.test(path);
-  if (!usesRegex || isPlain) return literalPath("prefix", path);
-  return isRegex(path) ? { type: "regex", value: `(?i)^(?:${path})` } : undefined;
-}
-
-function stake(draft: Draft, claims: Map<string, Claim>, claim: Claim): void {
-  const { ingress, host, path, isFallback } = claim;
-  const key = `${host} ${isFallback ? "fallback" : path.type} ${path.value}`;
-  const older = claims.get(key);
-  const what = isFallback ? `the default backend of ${host}` : `${host}${path.value || "/"}`;
-  const warn = (reason: string, message: string): void =>
-    draft.warn(ingress.object, new Problem(reason, message));
-  if (ingress.options.canary) {
-    // From another namespace, a canary could take over anybody's requests.
-    if (older && namespaceOf(older.ingress.object) === namespaceOf(ingress.object))
-      claims.set(key, { canary: claim, ...older });
-    else warn("CanaryAlone", `no other Ingress of the namespace serves ${what}`);
-  } else if (older === undefined) claims.set(key, claim);
-  else if (older.ingress !== ingress)
-    warn("PathConflict", `${what} is served by the older Ingress ${keyOf(older.ingress.object)}`);
-}
-
 /** Returns the hosts that are meant to have TLS, whether or not their certificate can be used. */
 function serveCertificates(draft: Draft, { object, options }: ReadIngress): string[] {
   const { tls = [], rules = [] } = object.spec ?? {};
   const ruleHosts = [...rules.flatMap(({ host }) => host ?? []), ...options.aliases];
+  // ingress-nginx gives these any of the Ingress's certificates that is for them.
+  const unlisted = ruleHosts.filter(
+    (host) => !tls.some(({ hosts }) => hosts?.some((each) => covers(each, host))),
+  );
   const isOwn = (host: string): boolean => draft.mayDecide(object, host);
   return tls.flatMap(({ hosts = [], secretName }) => {
     const wished = hosts.length > 0 ? hosts : ruleHosts;
@@ -163,8 +89,7 @@ function serveCertificates(draft: Draft, { object, options }: ReadIngress): stri
       return named;
     }
     const fits = (host: string): boolean => pair.hostnames.some((name) => covers(name, host));
-    const served =
-      hosts.length > 0 ? [...named, ...options.aliases.filter(fits).filter(isOwn)] : named.filter(fits);
+    const served = hosts.length > 0 ? [...named, ...unlisted.filter(fits).filter(isOwn)] : named.filter(fits);
     for (const host of named.length > 0 ? served : [anyHostname]) {
       const winner = draft.addServerName(httpsPort, host, { certificate }, pair);
       if (winner !== certificate) warn("CertificateConflict", `${host} is served with Secret ${winner}`);
@@ -186,7 +111,7 @@ function backendFinder(draft: Draft, backends: Backends, claims: ReadonlyMap<str
     if (!name) {
       byHost ??= Map.groupBy(claims.values(), ({ host }) => host);
       const [claim] = (byHost.get(hostname) ?? [])
-        .filter((each) => each.path.type !== "regex" && path.startsWith(each.path.value))
+        .filter((each) => each.backend && each.path.type !== "regex" && path.startsWith(each.path.value))
         .filter(
           ({ ingress: { object } }) =>
             namespaceOf(object) === asker || !draft.owners.objectionTo(object, hostname),

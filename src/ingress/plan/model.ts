@@ -49,7 +49,11 @@ export interface Profile {
   externalAuth?: Transport;
   basicAuth?: true;
   bodyBytesMax?: number;
+  /** Of an answer's headers, where `usualHeaderBytesMax` won't do. */
+  headerBytesMax?: number;
 }
+
+export const usualHeaderBytesMax = 16 << 10;
 
 export interface Transport {
   isHttp2: boolean;
@@ -131,10 +135,10 @@ export interface Target {
 }
 
 export type Filter =
-  | { type: "answer"; status: number; location?: string }
+  | { type: "answer"; status: number; location?: string; keepsQuery?: boolean }
   | ({ type: "requestHeaders" | "responseHeaders" } & HeaderChanges)
   | { type: "redirect"; status: number; scheme?: string; hostname?: string; port?: number; path?: PathChange }
-  | { type: "rewrite"; hostname?: string; path?: PathChange }
+  | { type: "rewrite"; hostname?: string; path?: PathChange; query?: { template: string; keepsOld: boolean } }
   | { type: "mirror"; backend: string; transport: Transport; share: number }
   | ({ type: "cors" } & Cors)
   | { type: "sources"; admits: boolean; ranges: AddressRange[] }
@@ -150,7 +154,7 @@ export interface HeaderChanges {
   remove?: string[];
 }
 
-/** A template has `$1` for what the path's expression has captured. */
+/** Templates, and the URLs of answers and logins, are filled in by `templates.lua`. */
 export type PathChange = { full: string } | { prefix: string } | { template: string };
 
 export interface Cors {
@@ -172,8 +176,11 @@ export interface ExternalAuth {
   transport: Transport;
   hostname: string;
   uri: string;
+  method?: string;
   /** Of the answer, which are passed on to the backend. */
   headers: string[];
   /** Where 401 leads. */
   signIn?: string;
+  /** The answer's cookies reach the client also with an error. */
+  alwaysSetsCookies?: true;
 }

@@ -157,6 +157,47 @@ function frameOf({ table }: Plan): Frame {
   return JSON.parse(table.get("frame") ?? "") as Frame;
 }
 
+test("a node that can't take HTTP/2 without TLS serves its ports, and the Gateway that needs it is told", () => {
+  const world = [gatewayClass, gateway("a", {}), node(1, '{"80":"","h2c":"too old"}')];
+  const { troubles, warnings, reports } = planOf(...world, route("GRPCRoute", "a", []));
+  assert.deepEqual(
+    [troubles, warnings.map(({ problem }) => problem.message)],
+    [["node n1: too old"], ["node n1: too old"]],
+  );
+  assert.deepEqual(reports.at(-1)?.status["addresses"], [{ type: "IPAddress", value: "192.0.2.1" }]);
+  assert.deepEqual(planOf(...world, route("HTTPRoute", "a", [])).warnings, []);
+});
+
+test("an Ingress of no class that exists is told, unless somebody serves it", () => {
+  const classless = { ...ingress("h"), spec: {} };
+  assert.match(planOf(classless).warnings[0]?.problem.message ?? "", /none is the default/);
+  assert.deepEqual(
+    planOf({ ...classless, status: { loadBalancer: { ingress: [{ ip: "192.0.2.1" }] } } }).warnings,
+    [],
+  );
+});
+
+test("a path that is planned again follows its Service, its pods and its canary", () => {
+  const [own, canary] = [ingress("h"), ingress("h", { canary: "true", "canary-weight": "10" })];
+  const spec = {
+    targetRefs: [{ group: "", kind: "Service", name: "web" }],
+    validation: { hostname: "web", wellKnownCACertificates: "System" },
+  };
+  const policy = { kind: "BackendTLSPolicy", metadata: web.metadata, spec };
+  const broken = { ...policy, spec: { ...spec, validation: { hostname: "web" } } };
+  const worlds = [
+    [],
+    [slice("fd00::1")],
+    [policy],
+    [broken],
+    [broken],
+    [canary],
+    [canary, slice("fd00::1")],
+    [],
+  ];
+  for (const world of worlds) assert.deepEqual(planOf(own, ...world), planOf({ ...own }, ...world));
+});
+
 test("a Gateway's Service and address follow what the load balancer can give", () => {
   const settings = (name: string, data: object) => ({
     kind: "ConfigMap",

@@ -7,6 +7,7 @@ import { serveChallenges } from "./challenges.ts";
 import { Draft } from "./draft.ts";
 import type { CertificateWish, Warning } from "./draft.ts";
 import { judgeGateways, reportGateway } from "./gateways.ts";
+import { ourIngresses } from "./ingress-classes.ts";
 import { claimHostnames, serveIngresses } from "./ingresses.ts";
 import type { Table } from "./model.ts";
 import { serviceOf } from "./own-address.ts";
@@ -35,16 +36,14 @@ export function plan(view: View, { hasProxies = true } = {}): Plan {
   const addresses = new Addresses(view, hasProxies ? view.list("Node") : []);
   const policies = new BackendPolicies(draft);
   const backends = new Backends(draft, policies);
-  claimHostnames(draft);
+  const ingresses = ourIngresses(draft);
+  claimHostnames(draft, ingresses);
   const gateways = judgeGateways(draft, addresses);
   attachRoutes(draft, backends, gateways);
-  serveIngresses(draft, backends, addresses);
+  serveIngresses(draft, backends, addresses, ingresses);
   for (const gateway of gateways.values()) reportGateway(draft, gateway, addresses);
   policies.report();
   const wishes = serveChallenges(draft);
-  const troubles = addresses.nodes.flatMap(({ name, ports }) =>
-    [...new Set(ports.values())].filter((each) => each !== "").map((each) => `node ${name}: ${each}`),
-  );
   const { reports, warnings } = draft;
   const owns = [...gateways.values()].flatMap(({ own }) => own ?? []);
   const objects = serviceObjects(draft, addresses, owns);
@@ -53,5 +52,13 @@ export function plan(view: View, { hasProxies = true } = {}): Plan {
     .filter((each) => !(hasProxies && gateways.get(keyOf(each))?.own))
     .flatMap((each) => serviceOf(view, each) ?? []);
   const table = draft.table();
-  return { table, reports, warnings, wishes, objects, leftovers, troubles: [...troubles, ...draft.troubles] };
+  return {
+    table,
+    reports,
+    warnings,
+    wishes,
+    objects,
+    leftovers,
+    troubles: [...addresses.troubles, ...draft.troubles],
+  };
 }

@@ -52,7 +52,10 @@ export function compileRoute(
     return noted(ask("backend", { serviceKey, port: reference.port ?? 0, transport, gatewayKey }));
   }
   function filtersOf(filters: RouteFilter[] = []): Filter[] {
-    return filters.flatMap((each) => noted(filterOf(each, backendAt)) ?? { type: "answer", status: failure });
+    // A redirect ends the request, and is to get the headers of filters that follow it.
+    return filters
+      .toSorted((a, b) => Number("requestRedirect" in a) - Number("requestRedirect" in b))
+      .flatMap((each) => noted(filterOf(each, backendAt)) ?? { type: "answer", status: failure });
   }
   function targetsOf({ filters, backendRefs = [], retry }: RouteRule): Target[] {
     const common = filtersOf(filters);
@@ -61,7 +64,9 @@ export function compileRoute(
       const backend = backendAt(reference);
       const { weight } = reference;
       compiled.speaksHttp2 ||= backend?.transport.isHttp2 === true;
-      return backend ? ask("target", [weight, backend, all, retry?.codes]) : answering(weight, failure, all);
+      return backend
+        ? ask("target", [weight, backend, all, { retryCodes: retry?.codes }])
+        : answering(weight, failure, all);
     });
     const weighted = targets.filter(({ weight }) => weight > 0);
     return weighted.length > 0 ? weighted : [answering(1, failure, common)];

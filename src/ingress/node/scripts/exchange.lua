@@ -116,6 +116,8 @@ end
 function exchanges.ask()
   local exchange = present()
   ngx.ctx.aside, var.trivet_auth_uri, var.trivet_auth_host = exchange.authEndpoints, exchange.authUri, exchange.authHost
+  local method = exchange.externalAuth.method
+  if method then req.set_method(ngx["HTTP_" .. method]) end
 end
 
 function exchanges.hear()
@@ -126,6 +128,9 @@ end
 -- A header that the answer lacks is removed, also in the spellings that CGI takes for the same: else a client could say who it is.
 function exchanges.admit()
   local exchange = present()
+  -- The password was the proxy's to check. A backend with logins of its own would refuse it.
+  if exchange.basicAuth then req.clear_header("Authorization") end
+  if not exchange.externalAuth then return end
   local given = req.get_headers(0)
   for _, name in ipairs(exchange.externalAuth.headers) do
     local plain = name:lower():gsub("_", "-")

@@ -2,6 +2,7 @@
 local endpoints = require("endpoints")
 local expressions = require("expressions")
 local paths = require("paths")
+local templates = require("templates")
 local var, req = ngx.var, ngx.req
 
 local usual_ports = { http = "80", https = "443" }
@@ -11,17 +12,10 @@ local function hex(bytes)
   return (bytes:gsub(".", function(byte) return ("%02x"):format(byte:byte()) end))
 end
 
-local function escaped_path(path)
-  return (path:gsub("[^%w/._~!$&'()*+,;=:@-]", function(byte) return "%" .. hex(byte):upper() end))
-end
-
 local function changed_path(change, exchange)
-  local path, matched = exchange.path, exchange.candidate.path
-  local new = change.full or (change.prefix and change.prefix .. path:sub(#matched.value + 1))
-  if not new then
-    local groups = matched.type == "regex" and expressions.groups(path, matched.value) or {}
-    new = change.template:gsub("%$(%d)", function(digit) return groups[tonumber(digit)] or "" end)
-  end
+  local new = change.full
+    or change.prefix and change.prefix .. exchange.path:sub(#exchange.candidate.path.value + 1)
+    or templates.path(change.template, exchange)
   return new:sub(1, 1) == "/" and new or "/" .. new
 end
 
@@ -44,8 +38,10 @@ local function on_response(exchange, changes)
   table.insert(exchange.onResponse, function() change_headers(changes, response_header, set_response_header) end)
 end
 
-function filters.answer(filter)
-  if filter.location then ngx.header.location = filters.expanded(filter.location) end
+function filters.answer(filter, exchange)
+  if not filter.location then return filter.status end
+  local location, query = templates.url(filter.location, exchange), filter.keepsQuery and var.args or ""
+  ngx.header.location = query == "" and location or location .. (location:find("?", 1, true) and "&" or "?") .. query
   return filter.status
 end
 
@@ -64,7 +60,7 @@ function filters.redirect(filter, exchange)
   local port = tostring(filter.port or usual_ports[filter.scheme] or exchange.port)
   local authority = (filter.hostname or exchange.hostname) .. (port == usual_ports[scheme] and "" or ":" .. port)
   local uri = var.request_uri
-  if filter.path then uri = escaped_path(changed_path(filter.path, exchange)) .. var.is_args .. (var.args or "") end
+  if filter.path then uri = templates.escaped_path(changed_path(filter.path, exchange)) .. var.is_args .. (var.args or "") end
   ngx.header.location = scheme .. "://" .. authority .. uri
   return filter.status
 end
@@ -76,6 +72,9 @@ function filters.rewrite(filter, exchange)
   -- "/files(.*)" has captured "../secret" of "/files../secret".
   if paths.climbs(path) then return 400 end
   req.set_uri(path, false, true)
+  if not filter.query then return end
+  local new, old = templates.query(filter.query.template, exchange), filter.query.keepsOld and var.args or ""
+  req.set_uri_args(new .. (new ~= "" and old ~= "" and "&" or "") .. old)
 end
 
 function filters.mirror(filter, exchange)
@@ -127,16 +126,26 @@ function filters.basicAuth(filter, exchange)
   exchange.basicAuth = filter
 end
 
+-- A login service that has renewed a session says so by cookies.
+local function pass_cookies(exchange)
+  local cookies, add = exchange.authHeaders and exchange.authHeaders["set-cookie"], {}
+  for index, value in ipairs(type(cookies) == "table" and cookies or { cookies }) do
+    add[index] = { name = "Set-Cookie", value = value }
+  end
+  change_headers({ add = add }, response_header, set_response_header)
+end
+
 function filters.externalAuth(filter, exchange)
   -- It would be asked about another spelling of the path than the backend gets.
   if exchange.spelling == "resolved" then return 400 end
   exchange.externalAuth = filter
-  exchange.authUri, exchange.authHost = filters.expanded(filter.uri), filters.expanded(filter.hostname)
+  exchange.authUri, exchange.authHost = templates.url(filter.uri, exchange), templates.url(filter.hostname, exchange)
   exchange.authEndpoints = endpoints.of(filter.backend)
-  local sign_in = filter.signIn and filters.expanded(filter.signIn)
   table.insert(exchange.onResponse, function()
-    if not sign_in or exchange.authStatus ~= 401 then return end
-    ngx.status, ngx.header.location = 302, sign_in
+    if filter.signIn and exchange.authStatus == 401 then
+      ngx.status, ngx.header.location = 302, templates.url(filter.signIn, exchange)
+    end
+    if ngx.status < 400 or filter.alwaysSetsCookies then pass_cookies(exchange) end
   end)
   return not exchange.authEndpoints and 503 or nil
 end
@@ -145,19 +154,6 @@ function filters.acmeChallenge(filter, exchange)
   local token = exchange.path:match("^/%.well%-known/acme%-challenge/([%w_-]+)$")
   exchange.body = token and token .. "." .. filter.thumbprint
   return token and 200 or 404
-end
-
--- The variables that annotations may name. No others are looked up.
-function filters.expanded(text)
-  local uri = var.request_uri
-  return (text:gsub("%$([%l_]+)", {
-    scheme = var.scheme,
-    host = var.host,
-    http_host = var.http_host,
-    best_http_host = var.http_host,
-    request_uri = uri,
-    escaped_request_uri = ngx.escape_uri(uri),
-  }))
 end
 
 return filters

@@ -1,0 +1,114 @@
+/** Certificates from an ACME authority, which is Debian's pebble. */
+import { spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { get } from "node:https";
+import { dirname, join } from "node:path";
+import dns from "dns-packet";
+import { issue } from "#cluster/certificates.ts";
+import { acmeAnnotation, ownKey } from "#ingress/names.ts";
+import { ingressPrograms } from "../../scripts/ingress-programs.ts";
+import { expectAnswers } from "./clients.ts";
+import { ingress } from "./ingresses.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { addresses, named } from "./stage.ts";
+import type { Stage } from "./stage.ts";
+
+export const acmeScenarios: Scenarios = {
+  async "certificates by ACME, renewed when a third of their life is left"(stage) {
+    const stop = await startPebble(stage);
+    try {
+      const data = {
+        "acme-directory": "https://127.0.0.1:14000/dir",
+        "acme-ca": stage.authority.certificate,
+      };
+      const wish = (name: string, ...hosts: string[]) =>
+        ingress(
+          name,
+          hosts.map((host) => `${host}/*=v1`),
+          { [acmeAnnotation]: "true" },
+          { tls: [{ hosts, secretName: name }] },
+        );
+      await stage.apply(named("ConfigMap", ownKey, { data }), await stage.tlsSecret("theirs", "theirs.test"));
+      await stage.apply(
+        wish("shop", "shop.test"),
+        wish("theirs", "theirs.test"),
+        wish("wild", "*.wild.test"),
+        wish("wrong", "nowhere.test"),
+      );
+      await stage.warning("shop", "CertificateIssued");
+      await stage.warning("wild", "AcmeFailed", "none with a wildcard");
+      await stage.warning("wrong", "AcmeFailed", "nowhere.test was not proved");
+      await stage.apply(wish("shop", "shop.test", "www.shop.test"));
+      await stage.warning("shop", "CertificateIssued", "shop.test, www.shop.test");
+      // Its life began some minutes ago, as that of every certificate made here, and ends in one.
+      const pair = {
+        commonName: "old",
+        hosts: ["old.test"],
+        usages: ["server" as const],
+        validDays: 1 / 1440,
+      };
+      const old = await issue(stage.authority, pair);
+      const ours = { [acmeAnnotation]: data["acme-directory"] };
+      const young = await stage.tlsSecret("fresh", "fresh.test");
+      await stage.apply(
+        { ...young, metadata: { ...young.metadata, annotations: ours } },
+        named("Secret", "old", { stringData: { "tls.crt": old.certificate, "tls.key": old.key } }, ours),
+        wish("fresh", "fresh.test"),
+        wish("old", "old.test"),
+      );
+      await stage.warning("old", "CertificateIssued");
+      const root = await once(
+        get("https://127.0.0.1:15000/roots/0", {
+          ca: stage.authority.certificate,
+        }),
+        "response",
+      );
+      const ca = Buffer.concat(await Array.fromAsync<Buffer>(root[0]));
+      await expectAnswers(
+        ["https://www.shop.test/", "v1", { ca, rejectUnauthorized: true }],
+        ["https://old.test/", "v1", { ca, rejectUnauthorized: true }],
+        ["https://fresh.test/", "v1", { ca: stage.authority.certificate, rejectUnauthorized: true }],
+        ["https://theirs.test/", { certificate: "theirs.test" }],
+      );
+    } finally {
+      stop();
+    }
+  },
+};
+
+/** With a name server for which all names but "nowhere.test" lead to the node. */
+async function startPebble({ dir, authority }: Stage): Promise<() => void> {
+  const names = createSocket("udp4", (message, { port, address }) => {
+    const { id, questions = [] } = dns.decode(message);
+    const known = questions.filter(({ type, name }) => type === "A" && name !== "nowhere.test");
+    const answers = known.map(({ name }) => ({ type: "A" as const, name, data: addresses.node }));
+    names.send(dns.encode({ type: "response", id, questions, answers }), port, address);
+  }).bind(8053, "127.0.0.1");
+  const pair = await issue(authority, {
+    commonName: "pebble",
+    hosts: ["127.0.0.1"],
+    usages: ["server"],
+    validDays: 1,
+  });
+  const [config, pem] = ["pebble.json", "pebble.pem"].map((name) => join(dirname(dir), name)) as [
+    string,
+    string,
+  ];
+  writeFileSync(pem, `${pair.certificate}\n${pair.key}`);
+  const listen = { listenAddress: "127.0.0.1:14000", managementListenAddress: "127.0.0.1:15000" };
+  writeFileSync(
+    config,
+    JSON.stringify({ pebble: { ...listen, certificate: pem, privateKey: pem, httpPort: 80, tlsPort: 443 } }),
+  );
+  const pebble = spawn(ingressPrograms.pebble, ["-config", config, "-dnsserver", "127.0.0.1:8053"], {
+    env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "10" },
+    stdio: "ignore",
+  });
+  await expectAnswers(["https://localhost:14000/dir", 200, { host: "127.0.0.1", localAddress: "127.0.0.1" }]);
+  return () => {
+    pebble.kill();
+    names.close();
+  };
+}

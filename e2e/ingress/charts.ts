@@ -1,0 +1,142 @@
+/** What charts that were written for ingress-nginx rely on, beyond the first sentence of each annotation's manual. */
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { ask, expectAnswers } from "./clients.ts";
+import { ingress } from "./ingresses.ts";
+import type { Scenarios } from "./scenarios.ts";
+import { named, service } from "./stage.ts";
+
+const login = "http://v3.default.svc/check";
+
+function leadsTo(location: string, status = 302) {
+  return { status, got: { location } };
+}
+
+export const chartScenarios: Scenarios = {
+  async "targets of rewrites: the path itself, a query, a URL"(stage) {
+    const to = (target: string) => ({ "rewrite-target": target });
+    await stage.apply(
+      ingress("same", ["a.test/*=v1", "b.test/~=v1", "a.test/flat*=v1"], to("/")),
+      ingress("query", ["/query/(.*)~=v1"], to("/index.php?page=${1}x")),
+      ingress("bare", ["/bare/(.*)~=v1"], to("/$1?")),
+      ingress("away", ["/away/(.*)~=gone"], to("https://new.test/$1")),
+      ingress("back", ["/back/(.*)~=v1"], to("$scheme://$host/find?q=$1?")),
+      ingress("moved", ["/moved/(.*)~=v1"], {
+        "use-regex": "1",
+        "permanent-redirect": "https://new.test/$1$is_args$args",
+      }),
+    );
+    await expectAnswers(
+      ["a.test/style.css?v=1", { url: "/style.css?v=1" }],
+      ["b.test/style.css", { url: "/style.css" }],
+      ["a.test/flat/x", { url: "/" }],
+      ["/query/a%20b%26c?d=%20", { url: "/index.php?page=a%20b%26cx&d=%20" }],
+      ["/query/a", { url: "/index.php?page=ax" }],
+      ["/bare/a%3Fb?c", { url: "/a%3Fb" }],
+      ["/away/a%0D%0Ab?c", leadsTo("https://new.test/a%0D%0Ab?c")],
+      ["/back/a%26b?c", leadsTo("http://any.test/find?q=a%26b")],
+      ["/moved/a?b", leadsTo("https://new.test/a?b", 301)],
+    );
+  },
+
+  async "app-root holds whatever the paths are"(stage) {
+    const root = { "app-root": "/app" };
+    await stage.apply(
+      ingress("deep", ["a.test/app*=v1", "b.test/=v1"], root),
+      ingress("expression", ["c.test/(.*)~=v1"], { ...root, "rewrite-target": "/$1" }),
+    );
+    await expectAnswers(
+      ["a.test/", leadsTo("/app")],
+      ["https://b.test/", leadsTo("/app")],
+      ["c.test/", leadsTo("/app")],
+      ["c.test/app", "v1"],
+      ["a.test/other", 404],
+    );
+  },
+
+  async "a class that the old annotation names is missed, and served once it exists"(stage) {
+    await stage.apply(ingress("old", ["a.test/*=v2"], { "kubernetes.io/ingress.class": "nginx" }));
+    await stage.warning("old", "ClassNotFound", "IngressClass nginx does not exist");
+    await stage.apply(named("IngressClass", "nginx", { spec: { controller: "trivet.dev/ingress" } }));
+    await expectAnswers(["a.test/", "v2"]);
+  },
+
+  async "a login's cookies reach the client, and its password does not reach the pod"(stage, pods) {
+    const cookies = "set=set-cookie:a&set=set-cookie:b";
+    await stage.apply(
+      named("Secret", "users", { stringData: { auth: `ann:{SHA}${hash("sha1", "word", "base64")}\n` } }),
+      ingress("basic", ["a.test/*=v1", "a.test/.well-known/acme-challenge/token~=v2"], {
+        "auth-type": "basic",
+        "auth-secret": "users",
+        "use-regex": "true",
+        "force-ssl-redirect": "true",
+      }),
+      ingress("renewing", ["/renewing=v1"], { "auth-url": `${login}?${cookies}` }),
+      ingress("always", ["/always=v1"], {
+        "auth-url": `${login}?${cookies}&fail=403`,
+        "auth-always-set-cookie": "true",
+      }),
+      ingress("unknown", ["/unknown=v1"], {
+        "auth-url": `${login}?${cookies}&fail=401`,
+        "auth-method": "POST",
+        "auth-signin": "https://login.test/?rm=$request_method",
+        "auth-signin-redirect-param": "next",
+        "auth-snippet": "proxy_set_header X-Forwarded-Method $request_method;\n",
+      }),
+    );
+    const signIn = "https://login.test/?rm=PUT&next=http://any.test%2Funknown";
+    await expectAnswers(
+      ["https://a.test/", 401],
+      ["https://a.test/", { pod: "v1", headers: { authorization: undefined } }, { auth: "ann:word" }],
+      ["a.test/.well-known/acme-challenge/token", "v2"],
+      ["/renewing?set=set-cookie:own", { pod: "v1", got: { "set-cookie": ["own", "a", "b"] } }],
+      ["/renewing?fail=500&set=set-cookie:own", { status: 500, got: { "set-cookie": ["own"] } }],
+      ["/always", { status: 403, got: { "set-cookie": ["a", "b"] } }],
+      ["/unknown", { status: 302, got: { location: signIn, "set-cookie": ["a", "b"] } }, { method: "PUT" }],
+    );
+    const { method, headers } = pods.v3.heard.at(-1)!;
+    assert.deepEqual([method, headers["x-forwarded-method"]], ["POST", "PUT"]);
+  },
+
+  async "proxy-buffer-size makes room for large headers, also a login's"(stage) {
+    const room = { "proxy-buffer-size": "128k" };
+    await stage.apply(
+      ingress("tight", ["/tight=v1"]),
+      ingress("roomy", ["/roomy=v1"], room),
+      ingress("rpc", ["/rpc=v1"], { ...room, "backend-protocol": "GRPC" }),
+      ingress("known", ["/known=v1"], { ...room, "auth-url": `${login}?headerBytes=70000` }),
+    );
+    await expectAnswers(
+      ["/tight?headerBytes=70000", 502],
+      ["/roomy?headerBytes=70000", "v1", { maxHeaderSize: 1 << 17 }],
+      ["/known", "v1"],
+    );
+  },
+
+  async "canaries of expressions and without pods, and a session's cookie for each path"(stage) {
+    const canary = { canary: "true", "canary-weight": "100" };
+    await stage.apply(
+      ...service("none", []),
+      ingress("main", ["/api/(.*)~=v1", "/idle~=v1"], { "rewrite-target": "/$1" }),
+      ingress("canary", ["/api/(.*)~=v2", "/idle~=none"], canary),
+      ingress("sticky", ["/one/*=v1", "s.test/*=v1"], { affinity: "cookie" }),
+    );
+    await expectAnswers(["/api/x", { pod: "v2", url: "/x" }], ["/idle", "v1"], ["/one", "v1"]);
+    assert.match(String((await ask("/one/x")).got["set-cookie"]), /; Path=\/one;/);
+    assert.match(String((await ask("s.test/x")).got["set-cookie"]), /; Path=\/;/);
+  },
+
+  async "a port named by its target, and a certificate for a host that `tls` leaves out"(stage, pods) {
+    const [own, slice] = service("aimed", [pods.v2.port]);
+    const spec = { clusterIP: "None", ports: [{ name: "web", port: 80, targetPort: 8080 }] };
+    const defaultBackend = { service: { name: "aimed", port: { number: 8080 } } };
+    const tls = [{ hosts: ["a.test"], secretName: "both" }];
+    await stage.apply(
+      { ...own!, spec },
+      slice!,
+      await stage.tlsSecret("both", "a.test", "b.test"),
+      ingress("loose", ["a.test/x=v1", "b.test/x=v1", "c.test/x=v1"], {}, { tls, defaultBackend }),
+    );
+    await expectAnswers(["https://b.test/", { pod: "v2", certificate: "a.test" }], ["c.test/x", "v1"]);
+  },
+};

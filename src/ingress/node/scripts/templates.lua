@@ -1,0 +1,65 @@
+-- Fills in the texts of annotations: "$1" is what the path's expression has captured, and a few of nginx's variables may be
+-- named. No others are looked up.
+local expressions = require("expressions")
+local var = ngx.var
+
+local templates = {}
+
+local function percent(byte) return ("%%%02X"):format(byte:byte()) end
+local function in_query(text) return (text:gsub("[^%w/._~!$'()*,:@=-]", percent)) end
+local function as_it_is(text) return text end
+
+function templates.escaped_path(path)
+  return (path:gsub("[^%w/._~!$&'()*+,;=:@-]", percent))
+end
+
+-- By the names that annotations use.
+local variables = {
+  args = "args",
+  best_http_host = "http_host",
+  host = "host",
+  http_host = "http_host",
+  is_args = "is_args",
+  pass_access_scheme = "scheme",
+  query_string = "args",
+  request_method = "request_method",
+  request_uri = "request_uri",
+  scheme = "scheme",
+}
+
+-- `escape` is for what comes from the request's path, which is decoded.
+local function filled(text, exchange, escape)
+  local groups
+  local function value_of(name)
+    local digit, rest = name:match("^(%d)(.*)")
+    if digit then
+      local matched = exchange.candidate.path
+      groups = groups or matched.type == "regex" and expressions.groups(exchange.path, matched.value) or {}
+      return escape(groups[tonumber(digit)] or "") .. rest
+    end
+    if name == "uri" then return escape(exchange.path) end
+    if name == "escaped_request_uri" then return ngx.escape_uri(var.request_uri) end
+    return variables[name] and (var[variables[name]] or "")
+  end
+  return (text:gsub("%$({?)([%w_]+)(}?)", function(opening, name, closing)
+    local value = value_of(name)
+    return value and (opening == "" and value .. closing or value)
+  end))
+end
+
+-- Decoded.
+function templates.path(text, exchange)
+  return filled(text, exchange, as_it_is)
+end
+
+function templates.query(text, exchange)
+  return filled(text, exchange, in_query)
+end
+
+function templates.url(text, exchange)
+  if not text:find("$", 1, true) then return text end
+  local place, query = text:match("^([^?]*)(.*)")
+  return filled(place, exchange, templates.escaped_path) .. filled(query, exchange, in_query)
+end
+
+return templates
