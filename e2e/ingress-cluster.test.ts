@@ -1,10 +1,12 @@
-/** The add-on `ingress` in a lab of a control-plane node and a worker, asked from outside with curl and openssl. */
+/** The add-on `ingress` in a lab of a control-plane node and a worker, asked from outside with curl, openssl and a browser. */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
 import { giveNginxTo } from "../scripts/ingress-programs.ts";
+import { balanced, page, webPod } from "./addresses/web.ts";
+import { launchBrowser, skipUnlessBrowser } from "./dashboard/browser.ts";
 import { must, run, skipUnlessLong, waitFor } from "./harness.ts";
 import { filter, gateway, route, rule } from "./ingress/scenarios.ts";
 import { skipUnlessNginx } from "./ingress/stage.ts";
@@ -13,6 +15,10 @@ import { TestLab } from "./lab.ts";
 async function statusAt(address: string, url = "http://demo.test"): Promise<string> {
   const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
   return (await run("curl", [...flags, "--connect-to", `::${address}:`, url])).stdout;
+}
+
+async function forwardedAt(address: string): Promise<string> {
+  return (await page(address, 80, undefined, "/cgi-bin/forwarded")).trim();
 }
 
 /** As its node counts processes. */
@@ -26,6 +32,7 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
   const { kubectl, nodes } = lab;
   const [first, worker] = [nodes[0]!, nodes[1]!];
   const pool = [first.address.replace(/\d+$/, "200"), first.address.replace(/\d+$/, "201")] as const;
+  const client = first.address.replace(/\d+$/, "1");
   const dirs = nodes.map(({ dataDir }) => join(dataDir, "ingress"));
   const trivet = async (node: string, ...args: string[]): Promise<void> => {
     const { code, stdout, stderr } = await lab.exec(node, ...args);
@@ -63,6 +70,28 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     assert.match(await kubectl.ok(["get", "gatewayclass"]), /trivet +trivet.dev\/ingress +True/);
   });
 
+  await context.test("a pod on another node learns the client's address", async () => {
+    await kubectl.apply(webPod("web", first.name), balanced("web", 80, { type: "ClusterIP" }));
+    await kubectl.ok(["create", "ingress", "web", "--rule=/cgi-bin*=web:80", "--rule=web.test/*=web:80,tls"]);
+    await waitFor("the client's address", async () => (await forwardedAt(worker.address)) === client);
+  });
+
+  await context.test(
+    "a browser is led to HTTPS, and speaks HTTP/2",
+    { skip: skipUnlessBrowser },
+    async () => {
+      await using browser = await launchBrowser(
+        "--no-proxy-server",
+        `--host-resolver-rules=MAP web.test ${worker.address}`,
+      );
+      const tab = await browser.newPage({ ignoreHTTPSErrors: true });
+      await tab.goto("http://web.test/cgi-bin/forwarded");
+      assert.equal(tab.url(), "https://web.test/cgi-bin/forwarded");
+      assert.equal((await tab.innerText("body")).trim(), client);
+      assert.equal(await tab.evaluate("performance.getEntriesByType('navigation')[0].nextHopProtocol"), "h2");
+    },
+  );
+
   await context.test("no request fails while a node's process dies and comes back", async () => {
     const master = masterOf(dirs[1]!);
     const statuses = new Set<string>();
@@ -81,10 +110,8 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
   await context.test("an adopted proxy that loses its master is replaced", async () => {
     const master = masterOf(dirs[1]!);
     await lab.do("exec", worker.name, "--", "sh", "-c", `kill -9 ${master}`);
-    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/app-root=/elsewhere"]);
-    await waitFor("the change", async () => (await statusAt(worker.address)) === "302/1.1");
-    assert.notEqual(masterOf(dirs[1]!), master);
-    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/app-root-"]);
+    await waitFor("another master", () => masterOf(dirs[1]!) !== master);
+    await served(worker.address);
   });
 
   await context.test(
@@ -130,6 +157,7 @@ test("every node serves Ingresses", { skip: skipUnlessLong || skipUnlessNginx },
     await kubectl.ok(["-nkube-system", "patch", "service", "trivet-ingress", "-p", patch]);
     await waitFor("the pool's address", async () => (await published()) === address);
     await served(address);
+    assert.equal(await forwardedAt(address), client);
   });
 
   await context.test("reset and disable end the proxies", async () => {

@@ -145,7 +145,16 @@ describe("addresses in a cluster of three", { skip }, () => {
     assert.notEqual(await bearerOf("10.66.0.200"), dead);
   });
 
-  test("the machine comes back, and one node has the address", { skip: skipUnlessLong }, async () => {
+  // Without a majority no Node becomes NotReady, so only the silence of its machine can move it.
+  test("it moves again, to the last of three, while its Node still counts as ready", async (t) => {
+    const dead = await bearerOf("10.66.0.200");
+    const ask = (signal: AbortSignal) => page("10.66.0.200", 80, signal);
+    t.diagnostic(`outage: ${Math.round(await outageOf(ask, () => lab.do("kill", dead, "--power")))} ms`);
+    const { pod } = await waitFor("the page", () => who("10.66.0.200", 80));
+    assert.equal(pod, `on-${await bearerOf("10.66.0.200")}`);
+  });
+
+  test("the machines come back, and one node has the address", { skip: skipUnlessLong }, async () => {
     for (const { name } of lab.nodes) await lab.do("start", name);
     for (const { name } of lab.nodes) await trivet(name, "status", "--wait-ready");
     await waitFor("one bearer", async () => {

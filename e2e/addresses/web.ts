@@ -11,6 +11,7 @@ import { readKubeconfig } from "#client/kubeconfig.ts";
 
 const script = `mkdir -p /tmp/www/cgi-bin && cd /tmp/www
 printf '#!/bin/sh\\nprintf "Content-Type: text/plain\\\\r\\\\n\\\\r\\\\n"; echo "$HOSTNAME $REMOTE_ADDR:0"' > cgi-bin/who && chmod +x cgi-bin/who
+printf '#!/bin/sh\\nprintf "Content-Type: text/plain\\\\r\\\\n\\\\r\\\\n"; echo "$HTTP_X_FORWARDED_FOR"' > cgi-bin/forwarded && chmod +x cgi-bin/forwarded
 echo ok > index.html && exec httpd -f -p 8080`;
 
 export function webPod(

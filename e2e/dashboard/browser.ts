@@ -13,8 +13,8 @@ const browserPath = process.env["TRIVET_BROWSER"] ?? "/usr/bin/chromium-headless
 export const skipUnlessBrowser = existsSync(browserPath) ? false : needs.debianPackages;
 export const desk = { width: 1360, height: 860 };
 
-export function launchBrowser(): Promise<Browser> {
-  const args = ["--no-sandbox", "--disable-gpu"];
+export function launchBrowser(...flags: string[]): Promise<Browser> {
+  const args = ["--no-sandbox", "--disable-gpu", ...flags];
   return chromium.launch({ executablePath: browserPath, args });
 }
 
