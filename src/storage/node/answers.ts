@@ -15,7 +15,7 @@ const keepMs = 60_000;
 const jobsMax = 64;
 
 interface Job {
-  answer: Promise<Answer<unknown>>;
+  answer: Promise<Answer<unknown> | StatusError>;
   staleMs: number;
 }
 
@@ -30,7 +30,7 @@ export class Answers {
     this.#clock = clock;
   }
 
-  /** Throws BadRequest for what is no call. */
+  /** Throws BadRequest for what is no call, and ServiceUnavailable for one that has failed and may have left something. */
   async answer(call: string, request: unknown): Promise<Answer<unknown>> {
     if (!isObject(request)) throw new StatusError("BadRequest", "the body is no JSON object");
     const key = JSON.stringify([call, request]);
@@ -43,6 +43,7 @@ export class Answers {
     const answer = await Promise.race([job.answer, late.promise]);
     timer.cancel();
     if (answer !== undefined) job.staleMs = 0;
+    if (answer instanceof StatusError) throw answer;
     return answer ?? { state: "working" };
   }
 
@@ -53,8 +54,9 @@ export class Answers {
         job.staleMs = 0;
         return { state: "done", result };
       },
-      (error: unknown): Answer<unknown> => {
+      (error: unknown): Answer<unknown> | StatusError => {
         job.staleMs = this.#clock.monotonicMs() + keepMs;
+        if (error instanceof StatusError) return error;
         return { state: "failed", message: error instanceof Error ? error.message : String(error) };
       },
     );

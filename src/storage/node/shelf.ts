@@ -5,6 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import {
+  lstat,
   mkdir,
   open,
   readFile,
@@ -15,6 +16,7 @@ import {
   rm,
   rmdir,
   symlink,
+  writeFile,
 } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
@@ -126,17 +128,36 @@ export class Shelf {
     for (const name of [recordName, `${recordName}.new`]) await rm(join(entry, name), { force: true });
     const left = await readdir(entry).catch(ignoring("ENOENT"));
     if (left?.length) throw new Error(`${entry} still has ${left.join(", ")}`);
-    await rmdir(entry)
-      .catch(ignoring("ENOENT"))
-      .catch(async (error: unknown) => {
-        ignoring("ENOTDIR")(error);
-        await rename(entry, passing(entry));
-        await flush(this.path);
-      });
+    await this.forgetClosing(id);
+    const found = await lstat(entry).catch(ignoring("ENOENT"));
+    if (found?.isSymbolicLink()) {
+      await rename(entry, passing(entry));
+      await flush(this.path);
+    } else if (found) await rmdir(entry);
     const directory = await readlink(passing(entry)).catch(ignoring("ENOENT"));
     if (directory === undefined) return;
     await rmdir(directory).catch(ignoring("ENOENT"));
     await rm(passing(entry));
+  }
+
+  /** True if its disk is missing. It is then noted here that the volume is to be closed when the disk is back. */
+  async postponeClosing(id: string): Promise<boolean> {
+    if ((await this.#absentDirectory(id)) === undefined) return false;
+    await writeFile(this.#closingNote(id), "");
+    await flush(this.path);
+    return true;
+  }
+
+  awaitsClosing(id: string): boolean {
+    return existsSync(this.#closingNote(id));
+  }
+
+  async forgetClosing(id: string): Promise<void> {
+    await rm(this.#closingNote(id), { force: true });
+  }
+
+  #closingNote(id: string): string {
+    return join(this.path, `${id}.closing`);
   }
 
   async #absentDirectory(id: string): Promise<string | undefined> {

@@ -52,12 +52,12 @@ function order(id: string, mebibytes: number, more: Partial<NewVolume> = {}): Ne
 class BookLvm implements Tools {
   readonly volumes = new Map<string, { sizeBytes: number; word: string }>();
   readonly freedWords: string[] = [];
-  failing = "";
+  failing: string[] = [];
   has = (): boolean => true;
 
   async run(argv: readonly string[]): Promise<string> {
     const [program = "", ...words] = argv[0] === "lvm" ? argv.slice(1) : argv;
-    if (program === this.failing) throw new Error(`${program}: broken`);
+    if (this.failing.includes(program)) throw new Error(`${program}: broken`);
     const flag = (name: string): string => words[words.indexOf(name) + 1] ?? "";
     const at = (path = ""): { sizeBytes: number; word: string } =>
       this.volumes.get(path.split("/").at(-1)!) ?? assert.fail(`${program}: there is no ${path}`);
@@ -163,17 +163,19 @@ test("removing a node names its volumes, and leaves those on other disks", async
   assert.ok(fs.existsSync(join(disk, "outside", "data")));
 });
 
-test("a volume whose disk is not mounted is not taken for removed", async (t) => {
+test("a volume whose disk is not mounted can be given up, and is not taken for removed", async (t) => {
   const { store, top, directory } = await setUp(t);
   const disk = join(top, "disk");
   fs.mkdirSync(disk);
   const outside = order("one", 1, { placement: { ...plain, enforcement: "none", directory: disk } });
   await store.create(outside);
+  await store.open("one", false, []);
   // What stays of a disk is its mount point.
   fs.renameSync(disk, `${disk}.away`);
   fs.mkdirSync(disk);
   for (const work of [() => store.remove("one"), () => store.inspect("one"), () => store.create(outside)])
     await assert.rejects(work, /disk\/one is not there: mount its disk, or remove the link .*storage\/one/);
+  await store.close("one");
   assert.deepEqual(await volumeFates(top), [`${disk}/one stays on its disk, which is not mounted`]);
   fs.renameSync(`${disk}.away`, disk);
   await store.remove("one");
@@ -205,11 +207,31 @@ test("logical volumes are made, copied, grown, and erased before their room is g
     store.create(order("big", 40, inGroup)),
     /volume group disks has room for 32Mi, and 40Mi are needed/,
   );
-  lvm.failing = "dd";
+  lvm.failing = ["dd"];
   await assert.rejects(store.create(order("three", 20, { ...inGroup, source: "one" })), /dd: broken/);
   assert.deepEqual([...lvm.volumes.keys()], ["one", "snap-1", "two"]);
   for (const id of ["one", "snap-1", "two"]) await store.remove(id);
   assert.deepEqual([lvm.volumes.size, lvm.freedWords.join("")], [0, ""]);
+});
+
+test("a creation is said to have failed only if nothing of it is left", async (t) => {
+  const lvm = new BookLvm();
+  const answers = new Answers((await setUp(t, { tools: lvm })).store, systemClock);
+  const request = order("one", 20, { isBlock: true, placement: { ...plain, volumeGroup: "disks" } });
+  const create = async (failing: string[]) => {
+    lvm.failing = failing;
+    for (;;) {
+      const answer = await answers.answer("create", request);
+      if (answer.state !== "working") return answer;
+    }
+  };
+  await assert.rejects(create(["sync", "lvremove"]), {
+    code: 503,
+    message: "sync: broken; cleaning up has failed too: lvremove: broken",
+  });
+  await assert.rejects(create(["lvremove"]), { code: 503, message: "lvremove: broken" });
+  assert.deepEqual(await create(["sync"]), { state: "failed", message: "sync: broken" });
+  assert.equal(lvm.volumes.size, 0);
 });
 
 test("a call names no path and no option of a program", async (t) => {

@@ -4,6 +4,7 @@
  */
 import { mkdir, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { ignoring } from "#files/pinned.ts";
 import type { NewVolume, Placement, RequestOf, VolumeFacts } from "../plan/calls.ts";
@@ -145,6 +146,7 @@ export class VolumeStore {
   remove(id: string): Promise<void> {
     return this.#turns.take(id, async () => {
       const volume = await this.#shelf.read(id);
+      if (this.#shelf.awaitsClosing(id)) await this.#close(id);
       if (volume !== undefined && (await isOpen(volume))) throw new Error(`a pod still has volume ${id}`);
       await this.#remove(id);
     });
@@ -160,6 +162,7 @@ export class VolumeStore {
       await this.#finishGrowing(volume).catch((error: unknown) =>
         this.#options.logger.warn("a volume can't grow", { id, error: String(error) }),
       );
+      await this.#shelf.forgetClosing(id);
       await mkdir(pointOf(volume), { recursive: true });
       return this.#backend(volume).open(volume, pointOf(volume), mountOptions);
     });
@@ -189,7 +192,10 @@ export class VolumeStore {
     return this.#shelf.absent();
   }
 
-  /** `reserve` writes the record. The source's turn is taken too: it neither goes nor grows meanwhile. */
+  /**
+   * `reserve` writes the record. The source's turn is taken too: it neither goes nor grows meanwhile.
+   * Rejects with a StatusError where something of the volume may be left.
+   */
   #make(
     id: string,
     sourceId: string | undefined,
@@ -202,14 +208,14 @@ export class VolumeStore {
         const volume = reserved.isSnapshot ? reserved : await this.#finishGrowing(reserved);
         return this.#facts(await this.#shelf.write({ ...volume, state: "ready" }));
       } catch (error) {
-        await this.#remove(id);
+        await this.#remove(id).catch(leftAfter(error));
         throw error;
       }
     };
     return this.#turns.take(id, async () => {
-      const there = await this.#shelf.read(id);
+      const there = await this.#shelf.read(id).catch(leftAfter());
       if (there?.state === "ready") return this.#facts(there);
-      await this.#remove(id);
+      await this.#remove(id).catch(leftAfter());
       if (sourceId === undefined) return work();
       // Before its turn is waited for: two that are to be copies of each other would wait for ever.
       await this.#ready(sourceId);
@@ -244,10 +250,12 @@ export class VolumeStore {
   }
 
   async #close(id: string): Promise<void> {
+    if (await this.#shelf.postponeClosing(id)) return;
     const volume = await this.#shelf.read(id);
     if (volume === undefined) return;
     await this.#backend(volume).close(volume, pointOf(volume));
     await rmdir(pointOf(volume)).catch(ignoring("ENOENT"));
+    await this.#shelf.forgetClosing(id);
   }
 
   async #remove(id: string): Promise<void> {
@@ -280,6 +288,14 @@ export class VolumeStore {
   #backend(volume: Volume): Backend {
     return this.#site.backendOf(volume);
   }
+}
+
+/** For `catch`. The leader must not take the claim to another node, and forget what this one has. */
+function leftAfter(failure?: unknown): (cause: unknown) => never {
+  return (cause) => {
+    const texts = [failure, cause].flatMap((each) => (each instanceof Error ? each.message : []));
+    throw new StatusError("ServiceUnavailable", texts.join("; cleaning up has failed too: "), { cause });
+  };
 }
 
 /** It exists while the volume is open, also where nothing is mounted on it. */
