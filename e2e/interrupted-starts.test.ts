@@ -10,6 +10,8 @@ import type { Containerd } from "#agent/containerd.ts";
 import { bundlesIn, findShims, isAlive, killShims } from "#agent/containerd-processes.ts";
 import { undoInterruptedStarts } from "#agent/cri/interrupted-starts.ts";
 import type { ContainerConfig } from "#agent/cri/messages.ts";
+import { networkNamespacesOf } from "#agent/containerd-config.ts";
+import { Sweeper } from "#agent/containerd-sweeper.ts";
 import { RuntimeCache } from "#agent/cri/runtime-cache.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { sandboxConfig } from "#agent/cri/sandbox-config.ts";
@@ -109,6 +111,34 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     assert.deepEqual((await snapshots()).toSorted(), staying.toSorted());
     await until(() => !existsSync(join(networks, "cni-stray")), "the stray network's end");
     assert.deepEqual(readdirSync(networks), inhabited);
+  });
+
+  test("in a directory that others use too, only the network namespaces that a runtime has lost are removed", async (t) => {
+    const own = join(dir, "sharing");
+    const shared = { dir: own, sandboxImage: "", cniConfDir: "", sharesNetworkNamespaces: true };
+    assert.equal(networkNamespacesOf(shared), "/run/netns");
+    const networks = join(own, "netns");
+    const none = () => Promise.resolve([]);
+    const sweeper = new Sweeper({
+      dir: own,
+      socket: join(own, "containerd.sock"),
+      networks,
+      runtime: {
+        listSandboxes: none,
+        listContainers: none,
+        containerSnapshots: none,
+      } as unknown as RuntimeClient,
+      clock: { ...systemClock, setTimer: (_, run) => systemClock.setTimer(0, run) },
+      logger: quiet,
+    });
+    t.after(() => sweeper.close());
+    mkdirSync(networks, { recursive: true });
+    for (const name of ["blue", "cni-lost"]) writeFileSync(join(networks, name), "");
+    sweeper.noteBreak();
+    writeFileSync(join(networks, "cni-young"), "");
+    sweeper.sweepSoon();
+    await until(() => !readdirSync(networks).includes("cni-lost"), "the sweep");
+    assert.deepEqual(readdirSync(networks), ["blue", "cni-young"]);
   });
 
   test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {

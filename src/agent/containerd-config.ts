@@ -70,6 +70,11 @@ export async function containerdSetup(
   };
 }
 
+/** The directory in which containerd mounts those of pods. */
+export function networkNamespacesOf({ dir, sharesNetworkNamespaces }: ContainerdSettings): string {
+  return sharesNetworkNamespaces ? "/run/netns" : join(dir, "state", "io.containerd.grpc.v1.cri", "netns");
+}
+
 /** containerd's configuration. Without CAP_SYS_RESOURCE no process may be protected from the OOM killer. */
 function containerdConfig(options: ContainerdSettings, socket: string, mayProtect: boolean): string {
   const quote = JSON.stringify;

@@ -9,8 +9,7 @@ import { join } from "node:path";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { commandLineOf, sendSignal } from "#client/host-processes.ts";
 import { ignoring } from "#files/pinned.ts";
-import { removeTree } from "#files/remove-tree.ts";
-import { unmountBelow } from "#volumes/mounts.ts";
+import { removeWithMounts } from "#volumes/mounts.ts";
 import { bundlesIn, deleteContainer, findShims, inhabitedNetworks } from "./containerd-processes.ts";
 import { errorText } from "./cri/runtime-client.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
@@ -19,6 +18,8 @@ export interface SweeperOptions {
   /** Of containerd. */
   dir: string;
   socket: string;
+  /** Where it keeps the network namespaces of pods. Others may have theirs there too, under other names. */
+  networks: string;
   runtime: RuntimeClient;
   clock: Clock;
   logger: Logger;
@@ -44,9 +45,10 @@ export class Sweeper {
 
   /** containerd, or its caller, is about to begin anew. */
   noteBreak(): void {
-    const networks = join(this.#options.dir, "state", "io.containerd.grpc.v1.cri", "netns");
-    this.#breakMs = this.#options.clock.nowMs();
-    this.#oldNetworks = existsSync(networks) ? readdirSync(networks).map((name) => join(networks, name)) : [];
+    const { networks, clock } = this.#options;
+    const names = existsSync(networks) ? readdirSync(networks) : [];
+    this.#breakMs = clock.nowMs();
+    this.#oldNetworks = names.filter((name) => name.startsWith("cni-")).map((name) => join(networks, name));
   }
 
   sweepSoon(): void {
@@ -98,8 +100,7 @@ export class Sweeper {
         const isHidden = name.startsWith(".");
         if (!isHidden && !(await isLost(name))) continue;
         if (!isHidden && half === "state") await this.#kill(name);
-        await unmountBelow(join(directory, name));
-        await removeTree(join(directory, name));
+        await removeWithMounts(join(directory, name));
       }
     }
   }
@@ -124,8 +125,7 @@ export class Sweeper {
     for (const path of paths) {
       const found = await stat(path).catch(ignoring("ENOENT"));
       if (found === undefined || inhabited.has(found.ino)) continue;
-      await unmountBelow(path);
-      await removeTree(path);
+      await removeWithMounts(path);
     }
     if (this.#oldNetworks === paths) this.#oldNetworks = [];
   }

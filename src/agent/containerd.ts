@@ -13,7 +13,7 @@ import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { readTail } from "#client/file-tail.ts";
 import { systemClock } from "#client/system-clock.ts";
 import type { ContainerdSettings } from "./containerd-config.ts";
-import { containerdSetup } from "./containerd-config.ts";
+import { containerdSetup, networkNamespacesOf } from "./containerd-config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
 import { Sweeper } from "./containerd-sweeper.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
@@ -75,6 +75,7 @@ class Supervisor implements Containerd {
     this.#sweeper = new Sweeper({
       dir: options.dir,
       socket: this.socket,
+      networks: networkNamespacesOf(options),
       runtime: this.#runtime,
       clock: this.#clock,
       logger: options.logger,

@@ -17,9 +17,8 @@ import { machineKubeletDir } from "#agent/paths.ts";
 import { stopSandboxes } from "#agent/shutdown/without-agent.ts";
 import { attempt } from "#cli/progress.ts";
 import { readIfThere } from "#cluster/files.ts";
-import { removeTree } from "#files/remove-tree.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
-import { unmountBelow, unmountInside } from "#volumes/mounts.ts";
+import { removeWithMounts, unmountInside } from "#volumes/mounts.ts";
 import { detachVolumes } from "#volumes/remains.ts";
 import { stopProxy } from "#ingress/node/processes.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
@@ -51,7 +50,7 @@ export async function stopPods(
   await killContainers(paths, report);
   await killShims(paths.containerdSocket);
   for (const path of networks)
-    await attempt("removing a pod's network", report, () => unmountBelow(path).then(() => removeTree(path)));
+    await attempt("removing a pod's network", report, () => removeWithMounts(path));
   if (manner === "abrupt") return;
   await attempt("detaching volumes", report, async () => {
     await detachVolumes(new VolumeLayout(machineKubeletDir, paths.agent));

@@ -4,6 +4,7 @@ import { basename, dirname, join, relative } from "node:path";
 import { mountIdOf, mountTable, visibleMountsBelow } from "#files/host-mounts.ts";
 import type { Mount } from "#files/host-mounts.ts";
 import { ignoring, Pinned } from "#files/pinned.ts";
+import { removeTree } from "#files/remove-tree.ts";
 import { ToolError, explained, runTool } from "./tools.ts";
 import type { ToolOptions } from "./tools.ts";
 
@@ -66,10 +67,11 @@ export async function isMountPoint(directory: string): Promise<boolean> {
   return (await inner.mountId()) !== (await outer.mountId());
 }
 
-/** `sizeBytes` undefined: half of the memory, the kernel's default. */
+/** `sizeBytes` undefined: half of the memory, the kernel's default. From Linux 6.4 on, its files stay out of the swap. */
 export async function mountTmpfs(path: string, sizeBytes: number | undefined, mode: string): Promise<void> {
   const options = [`mode=${mode}`, ...(sizeBytes === undefined ? [] : [`size=${sizeBytes}`])].join(",");
-  await mount(["-t", "tmpfs", "-o", options, "tmpfs", path]);
+  const mountWith = (all: string) => mount(["-t", "tmpfs", "-o", all, "tmpfs", path]);
+  await mountWith(`${options},noswap`).catch(() => mountWith(options));
 }
 
 /** Read-only, and nothing in it acts as a device or runs as its owner. */
@@ -141,7 +143,13 @@ export async function unmountBelow(path: string): Promise<void> {
   }
 }
 
-/** The same, but the directory itself stays: it may be a disk of its own. */
+/** Removes a file or directory, but nothing of what is mounted at or below it. */
+export async function removeWithMounts(path: string): Promise<void> {
+  await unmountBelow(path);
+  await removeTree(path);
+}
+
+/** Like `unmountBelow`, but the directory itself stays mounted: it may be a disk of its own. */
 export async function unmountInside(directory: string): Promise<void> {
   for (const { point } of visibleMountsBelow(directory)) await unmountBelow(point);
 }
