@@ -60,3 +60,8 @@ test("a server that hangs up or switches protocols fails the probe", async () =>
   const upgrade = "HTTP/1.1 101 Yes\r\nconnection: upgrade\r\nupgrade: other\r\n\r\n";
   assert.equal((await probe(({ socket }) => void socket.end(upgrade))).outcome, "failed");
 });
+
+test("an answer that a script has written with plain line ends will do", async () => {
+  const answer: RequestListener = ({ socket }) => void socket.end("HTTP/1.1 200 OK\nA: b\n\nfine\n");
+  assert.deepEqual(await probe(answer), { outcome: "succeeded", message: "" });
+});

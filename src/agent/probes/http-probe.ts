@@ -22,6 +22,8 @@ export interface HttpTarget {
 
 const bodyLimitBytes = 10 * 1024;
 const requestLimit = 10;
+/** Go's client takes lines without a carriage return, as scripts write them. No connection has a second answer to confuse. */
+const lenient = { rejectUnauthorized: false, maxHeaderSize: maxHeadBytes, insecureHTTPParser: true };
 const redirects = new Set([301, 302, 303, 307, 308]);
 
 /** Throws when the container has no port of that name. */
@@ -86,7 +88,7 @@ export async function httpGet(target: HttpTarget, signal: AbortSignal): Promise<
 
 function send({ url, headers }: HttpTarget, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const options = { headers, signal, agent: false, rejectUnauthorized: false, maxHeaderSize: maxHeadBytes };
+    const options = { ...lenient, headers, signal, agent: false };
     const request = (url.startsWith("https:") ? httpsRequest : httpRequest)(url, options, resolve);
     const fail = (why: string) => reject(new Error(`Get ${JSON.stringify(url)}: ${why}`));
     request.on("error", (error) =>

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import { container, podOf } from "../plan/pod-fixture.test-suite.ts";
+import type { Container } from "../types.ts";
 import { ProbeManager } from "./probe-manager.ts";
 
 /** A ready container "c" whose probes end as `exitCode` says, and what lets a period pass. */
@@ -78,4 +79,44 @@ test("an adopted container that had started and is not ready does not face its s
   probes.watch({ pod: podOf({}), container: slow, ...adopted });
   await period();
   assert.deepEqual([probes.started("s"), probes.ready("s"), probes.failed("s")], [true, false, undefined]);
+});
+
+/** The seconds at which a new container is probed until it is found dead. Each probe fails after `takesMs`. */
+async function probeTimes(context: TestContext, more: Partial<Container>, takesMs = 0): Promise<number[]> {
+  context.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  const times: number[] = [];
+  const probes = new ProbeManager({
+    runtime: {
+      async execSync() {
+        times.push(Date.now() / 1000);
+        if (takesMs > 0) await new Promise((resolve) => void setTimeout(resolve, takesMs));
+        return { exitCode: 1, stdout: Buffer.of(), stderr: Buffer.of() };
+      },
+    },
+    clock: { ...systemClock, nowMs: () => Date.now(), monotonicMs: () => Date.now() },
+    random: systemRandom,
+    onVerdict() {},
+    onWarning() {},
+  });
+  const fresh = { containerId: "c", podIp: "", startedAtMs: 0, wasReady: false, wasStarted: false };
+  probes.watch({ pod: podOf({}), container: container("main", more), ...fresh });
+  while (!probes.failed("c") && Date.now() < 100_000) {
+    context.mock.timers.tick(1000);
+    await new Promise(setImmediate);
+  }
+  context.mock.timers.reset();
+  return times;
+}
+
+test("a container has a period for each failure that it is allowed, however long its probes take", async (context) => {
+  const probe = { exec: { command: ["check"] }, failureThreshold: 2 };
+  assert.deepEqual(await probeTimes(context, { livenessProbe: probe }, 4000), [10, 20]);
+  assert.deepEqual(
+    await probeTimes(context, { livenessProbe: { ...probe, initialDelaySeconds: 15 } }),
+    [15, 25],
+  );
+  assert.deepEqual(
+    await probeTimes(context, { startupProbe: { ...probe, initialDelaySeconds: 2 } }),
+    [2, 10, 20],
+  );
 });

@@ -1,6 +1,7 @@
 /**
  * Runs the probes of all running containers at their periods and keeps their verdicts by container id.
- * A startup probe holds the others back until it has succeeded.
+ * A startup probe holds the others back until it has succeeded. The kubelet's first probe of a new pod comes about a period
+ * after its start, and manifests count on that time: no failure before it counts against a container's life.
  */
 import type { Family, Sample } from "#base/exposition.ts";
 import type { Clock, Random, Timer } from "#base/ports.ts";
@@ -70,7 +71,11 @@ export class ProbeManager {
       if ((kind === "readiness" && target.wasReady) || (kind === "startup" && target.wasStarted))
         watched.states.set(kind, { ...state, success: true, known: true });
       else watched.states.set(kind, state);
-      this.#schedule(watched, kind, probe, this.#firstDelayMs(target, probe));
+      const delayMs = this.#firstDelayMs(target, probe);
+      const sparedMs = kind === "readiness" ? 0 : this.#leftMs(target, periodMsOf(probe));
+      // A container that starts fast is ready early all the same.
+      if (kind === "startup" && delayMs < sparedMs) this.#schedule(watched, kind, probe, delayMs, "early");
+      else this.#schedule(watched, kind, probe, Math.max(delayMs, sparedMs));
     }
   }
 
@@ -133,16 +138,22 @@ export class ProbeManager {
     const ageMs = this.#options.clock.nowMs() - target.startedAtMs;
     if (ageMs < initialMs) return initialMs - ageMs;
     // After a restart of the agent all probes would fall on the same instant.
-    return ageMs > 10_000 ? this.#options.random.integer((probe.periodSeconds ?? 10) * 1000) : 0;
+    return ageMs > 10_000 ? this.#options.random.integer(periodMsOf(probe)) : 0;
   }
 
-  #schedule(watched: Watched, kind: ProbeKind, probe: Probe, delayMs: number): void {
+  /** Until the container is of that age. */
+  #leftMs({ startedAtMs }: ProbedContainer, ageMs: number): number {
+    return Math.min(Math.max(startedAtMs + ageMs - this.#options.clock.nowMs(), 0), ageMs);
+  }
+
+  /** An early probe counts only if it succeeds. */
+  #schedule(watched: Watched, kind: ProbeKind, probe: Probe, delayMs: number, early?: "early"): void {
     if (watched.stopped) return;
-    const timer = this.#options.clock.setTimer(delayMs, () => void this.#run(watched, kind, probe));
+    const timer = this.#options.clock.setTimer(delayMs, () => void this.#run(watched, kind, probe, early));
     watched.timers.set(kind, timer);
   }
 
-  async #run(watched: Watched, kind: ProbeKind, probe: Probe): Promise<void> {
+  async #run(watched: Watched, kind: ProbeKind, probe: Probe, early?: "early"): Promise<void> {
     const { target, states } = watched;
     const startup = states.get("startup");
     const held = kind !== "startup" && startup !== undefined && !startup.success;
@@ -152,9 +163,12 @@ export class ProbeManager {
       this.#schedule(watched, kind, probe, 250);
       return;
     }
-    const { runtime } = this.#options;
+    const { runtime, clock } = this.#options;
+    const nextAtMs = clock.monotonicMs() + periodMsOf(probe);
     const { outcome, message } = await runProbe({ ...target, probe, runtime });
     if (!isWanted(watched, kind)) return;
+    if (early && outcome === "failed")
+      return this.#schedule(watched, kind, probe, this.#leftMs(target, periodMsOf(probe)));
     if (outcome !== "succeeded") {
       const reason = outcome === "warning" ? "ProbeWarning" : "Unhealthy";
       this.#options.onWarning(
@@ -168,7 +182,7 @@ export class ProbeManager {
     if (outcome !== "errored") this.#judge(watched, kind, probe, outcome !== "failed");
     // A container that is about to be stopped for this is not probed again.
     if (!isFatal(states.get(kind)!, kind))
-      this.#schedule(watched, kind, probe, (probe.periodSeconds ?? 10) * 1000);
+      this.#schedule(watched, kind, probe, Math.max(0, nextAtMs - clock.monotonicMs()));
   }
 
   #judge(watched: Watched, kind: ProbeKind, probe: Probe, success: boolean): void {
@@ -183,6 +197,10 @@ export class ProbeManager {
 
 function isWanted({ stopped, ending }: Watched, kind: ProbeKind): boolean {
   return !stopped && (!ending || kind === "readiness");
+}
+
+function periodMsOf({ periodSeconds = 10 }: Probe): number {
+  return periodSeconds * 1000;
 }
 
 function titleOf(kind: ProbeKind): string {
