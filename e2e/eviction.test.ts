@@ -1,16 +1,19 @@
 /** What a node does with pods that take too much, and the same beside upstream's kubelet. */
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync } from "node:fs";
-import { test } from "node:test";
+import { mkdirSync, mkdtempSync, readdirSync } from "node:fs";
+import { describe, test } from "node:test";
 import { changeEnabled } from "#addons/state.ts";
 import { Cgroups } from "#agent/cgroups.ts";
+import { readTasks } from "#agent/node/machine.ts";
 import { nodes, pods } from "#agent/types.ts";
 import type { Node, Pod } from "#agent/types.ts";
 import { needs } from "#base/needs.test-suite.ts";
+import { removeWithMounts } from "#volumes/mounts.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { missingContainers } from "./containers.ts";
-import { skipUnlessLong, waitFor } from "./harness.ts";
+import { must, skipUnlessLong, waitFor } from "./harness.ts";
 import { overLimit, underPressure } from "./pods/evictions.ts";
+import { podWhen, runPod } from "./pods/observing.ts";
 import { createPod, play } from "./pods/play.ts";
 import { cgroupParent, nodeName, startScratchNode } from "./pods/scratch-node.ts";
 import type { ScratchNode } from "./pods/scratch-node.ts";
@@ -63,6 +66,47 @@ test(
     assert.equal(Number(limit), all - 256 * 2 ** 20);
   },
 );
+
+describe("a node evicts the pod that has used up", { skip: skipUnlessLong || missingContainers }, () => {
+  /** The message of the pod that runs the script. Its neighbour stays. */
+  async function evicted(options: object, script: string, condition: string): Promise<string | undefined> {
+    await using stack = new AsyncDisposableStack();
+    const node = await startScratchNode("trivet", { upkeepIntervalMs: 250, ...options });
+    stack.defer(() => node.close());
+    await runPod(node, "modest", {});
+    const volumeMounts = [{ name: "data", mountPath: "/data" }];
+    const spec = {
+      volumes: [{ name: "data", emptyDir: {} }],
+      ...main(`${script}; ${idle}`, { volumeMounts }),
+    };
+    const { status } = await runPod(node, "greedy", spec, isOver);
+    assert.equal(status?.reason, "Evicted");
+    await waitFor(condition, async () => {
+      const { conditions } = (await node.client.get<Node>(nodes, undefined, nodeName)).status ?? {};
+      return conditions?.some((each) => each.type === condition && each.status === "True");
+    });
+    await podWhen(node, "modest", isReady);
+    return status.message;
+  }
+
+  test("its inodes", async (context) => {
+    const dataDir = mkdtempSync("/tmp/trivet-inodes-");
+    context.after(() => removeWithMounts(dataDir));
+    await must("mount", ["-t", "tmpfs", "-o", "nr_inodes=1000", "none", dataDir]);
+    const settings = { evictionHard: { "nodefs.inodesFree": "50%" } };
+    const message = await evicted({ dataDir, settings }, "cd /data; touch $(seq 600)", "DiskPressure");
+    assert.match(
+      message ?? "",
+      /^The node was low on resource: inodes\. Threshold quantity: 500, available: /,
+    );
+  });
+
+  test("its process ids", async () => {
+    const settings = { evictionHard: { "pid.available": String((await readTasks()).available - 1000) } };
+    const message = await evicted({ settings }, "for _ in $(seq 2000); do sleep 999 & done", "PIDPressure");
+    assert.match(message ?? "", /^The node was low on resource: pids\. /);
+  });
+});
 
 const skip = skipUnlessLong || (hasUpstream ? missingContainers : needs.condaForge);
 

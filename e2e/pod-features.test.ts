@@ -1,14 +1,13 @@
-/** Static pods, RuntimeClasses and the logins of pulls, on the machine's own containerd. */
+/** Static pods, RuntimeClasses, confinement, quotas and the logins of pulls, on the machine's own containerd. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { Cgroups } from "#agent/cgroups.ts";
 import { podNameLabel } from "#agent/cri/labels.ts";
-import { dockerArchive } from "#agent/images/docker-archive.ts";
-import { hostArchitecture, importArchive } from "#agent/images/images.ts";
-import { sharedLibraries } from "#agent/images/shared-libraries.ts";
-import { pods, runtimeClasses, secrets } from "#agent/types.ts";
-import type { Pod } from "#agent/types.ts";
+import { nodes, pods, runtimeClasses, secrets } from "#agent/types.ts";
+import type { Node, Pod } from "#agent/types.ts";
+import type { GivenSettings } from "#agentconfig/settings.ts";
 import { privateImagesKey, writeSetting } from "#client/cluster-settings.ts";
 import { findProgram } from "#client/host-paths.ts";
 import { missingContainers } from "./containers.ts";
@@ -16,20 +15,28 @@ import { waitFor } from "./harness.ts";
 import { startRegistry } from "./pod-files/registry.ts";
 import { eventOf, podWhen, removePod, runPod, shellIn } from "./pods/observing.ts";
 import { createPod } from "./pods/play.ts";
-import { nodeName, startScratchNode } from "./pods/scratch-node.ts";
+import { importBusybox, processCases } from "./pods/processes.ts";
+import { cgroupParent, nodeName, startScratchNode } from "./pods/scratch-node.ts";
 import type { ScratchNode } from "./pods/scratch-node.ts";
-import { has, idle, isOver, isReady, main, waits } from "./pods/story.ts";
+import { has, idle, isOver, isReady, isSettled, main, patch, sized, waits } from "./pods/story.ts";
 
 describe("a node's pods", { skip: missingContainers }, () => {
   const stack = new AsyncDisposableStack();
   let node: ScratchNode;
   let own: string;
+  const taint = { key: "site", value: "edge", effect: "PreferNoSchedule" };
+  /** Each new agent reads them. */
+  const settings: GivenSettings = {
+    seccompDefault: true,
+    registerWithTaints: [taint],
+    cpuCFSQuotaPeriod: 20,
+  };
 
   before(async () => {
     own = stack.adopt(mkdtempSync("/tmp/trivet-features-"), (path) => rmSync(path, { recursive: true }));
     for (const name of ["manifests", "bin"]) mkdirSync(join(own, name));
     process.env["PATH"] += `:${own}/bin`;
-    const settings = { staticPodPath: join(own, "manifests"), seccompDefault: true };
+    settings.staticPodPath = join(own, "manifests");
     node = await startScratchNode("trivet", { settings, credentialProviderDir: join(own, "providers") });
     stack.defer(() => node.close());
   });
@@ -126,16 +133,7 @@ describe("a node's pods", { skip: missingContainers }, () => {
 
   test("are stopped by the signal of their image, whatever the API was told", async () => {
     const busybox = findProgram("busybox")!;
-    const entries = [busybox, ...(await sharedLibraries(busybox))].map((path) => ({
-      path: path.slice(1),
-      type: "file" as const,
-      mode: 0o755,
-      data: readFileSync(path),
-    }));
-    const image = "trivet.local/signalled:1";
-    const config = { Entrypoint: [busybox], StopSignal: "SIGUSR1" };
-    const archive = await dockerArchive({ name: image, architecture: hostArchitecture(), entries, config });
-    await importArchive(join(node.directory, "c.sock"), archive);
+    const image = await importBusybox(node, "signalled", { StopSignal: "SIGUSR1" });
     const script = `trap 'exit 10' USR1; trap 'exit 12' USR2; ${busybox} sleep 999 & wait`;
     const lifecycle = { stopSignal: "SIGUSR2" };
     const containers = [{ name: "main", image, args: ["sh", "-c", script], lifecycle }];
@@ -166,6 +164,41 @@ describe("a node's pods", { skip: missingContainers }, () => {
       await eventOf(node, "users", "FailedCreatePodSandBox"),
       "Failed to create pod sandbox: can't set `spec.hostUsers: false`, runtime does not support user namespaces",
     );
+  });
+
+  test("meet the taints that it has registered with", async () => {
+    const { spec } = await node.client.get<Node>(nodes, undefined, nodeName);
+    assert.deepEqual(
+      spec?.taints?.filter(({ key }) => key === taint.key),
+      [taint],
+    );
+  });
+
+  test("have the CPU quotas that it had at their start, also after a resize", async () => {
+    const cgroups = new Cgroups(cgroupParent);
+    const quotasAfterResize = async (pod: Pod) => {
+      await patch({ spec: { containers: [{ name: "main", ...sized("250m", "32Mi") }] } }, "resize")(
+        node,
+        pod,
+      );
+      const { status } = await podWhen(node, pod.metadata.name!, isSettled(2));
+      assert.deepEqual(status?.containerStatuses?.[0]?.resources, sized("250m", "32Mi").resources);
+      const id = pod.status!.containerStatuses![0]!.containerID!.replace("containerd://", "");
+      const files = cgroups.version === 2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"];
+      const texts = ["", id].flatMap((each) => files.map((file) => cgroups.filesOf(pod, each)("cpu", file)));
+      return (await Promise.all(texts)).join("").replaceAll("-1", "max").replaceAll("\n", " ").trim();
+    };
+    const throttled = await runPod(node, "throttled", main(idle, sized("300m", "32Mi")));
+    await node.withoutAgent(async () => (settings.cpuCFSQuota = false));
+    const free = await runPod(node, "free", main(idle, sized("300m", "32Mi")));
+    assert.deepEqual(await Promise.all([throttled, free].map(quotasAfterResize)), [
+      "5000 20000 5000 20000",
+      "max 100000 max 100000",
+    ]);
+  });
+
+  describe("have processes that", { concurrency: true }, () => {
+    for (const [title, body] of Object.entries(processCases)) test(title, () => body(node));
   });
 
   test("get a private image by a login of their own or of a provider, not by another pod's", async () => {

@@ -17,6 +17,7 @@ import { must, skipUnlessLong } from "../harness.ts";
 import { startScratchNode } from "../pods/scratch-node.ts";
 import type { ScratchNode } from "../pods/scratch-node.ts";
 import { alone, sideBySide } from "./failures.ts";
+import { realDrivers } from "./real-drivers.ts";
 import { Scene } from "./scene.ts";
 import { normalized, stories } from "./stories.ts";
 
@@ -55,7 +56,7 @@ describe("volumes of plugins", { skip: missingContainers }, () => {
     stack.defer(() => unmountBelow(kubeletDir));
     await must("mount", ["--bind", "--make-private", kubeletDir, kubeletDir]);
     await must("mount", ["--make-shared", kubeletDir]);
-    node = await startScratchNode("trivet", { kubeletDir });
+    node = await startScratchNode("trivet", { kubeletDir, hasSeLinux: true });
     stack.defer(() => node.close());
   });
   after(() => stack.disposeAsync());
@@ -73,5 +74,6 @@ describe("volumes of plugins", { skip: missingContainers }, () => {
         assert.deepEqual(await play(node, kubeletDir, name), recorded()[name]));
     run(sideBySide);
   });
+  describe("of real drivers", { skip: skipUnlessLong }, () => run(realDrivers));
   describe("afterwards", () => run(alone));
 });

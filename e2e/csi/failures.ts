@@ -41,6 +41,43 @@ export const sideBySide: Cases = {
     assert.deepEqual([...first.violations, ...second.violations], []);
   },
 
+  async "a driver with seLinuxMount is given the pod's label, for a volume that no other pod can have"(
+    scene,
+  ) {
+    await scene.open({ seLinuxMount: true });
+    const driver = await scene.driver();
+    const securityContext = { seLinuxOptions: { level: "s0:c1,c2" } };
+    const flagsFor = async (name: string, mode: string) => {
+      const claim = await scene.claim(name, { accessModes: [mode], mountOptions: ["noatime"] });
+      await scene.start(name, claim, { securityContext });
+      const calls = driver.calls.filter(({ request }) => request.volumeId === claim);
+      await scene.remove(name);
+      return calls.map(({ request }) => request.volumeCapability.mount?.mountFlags);
+    };
+    const labelled = ["noatime", 'context="system_u:object_r:container_file_t:s0:c1,c2"'];
+    assert.deepEqual(
+      await Promise.all([flagsFor("own", "ReadWriteOncePod"), flagsFor("any", "ReadWriteOnce")]),
+      [
+        [labelled, labelled],
+        [["noatime"], ["noatime"]],
+      ],
+    );
+    const stages = join(scene.kubeletDir, "plugins/kubernetes.io/csi", scene.name);
+    await waitFor("both are unstaged", async () => (await readdir(stages)).length === 0);
+  },
+
+  async "a read-only inline volume is so also where its driver takes no notice"(scene) {
+    await scene.open({ volumeLifecycleModes: ["Ephemeral"] });
+    const driver = await scene.driver();
+    driver.faults.set("NodePublishVolume", (request, proceed) => {
+      request.readonly = false;
+      return proceed();
+    });
+    await scene.start("reader", { csi: { driver: scene.name, readOnly: true } });
+    assert.match(await scene.sh("reader", "touch /data/x"), /Read-only file system/);
+    await scene.remove("reader");
+  },
+
   async "a driver that lies starts no pod on the node's disk, and loses no data"(scene) {
     await scene.open({});
     const driver = await scene.driver();

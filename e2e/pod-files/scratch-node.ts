@@ -77,6 +77,7 @@ export async function startScratchNode(stack: AsyncDisposableStack, subnet: stri
     directory,
     varLog,
     tls,
+    client,
     kubectl,
     /** Creates a pod. Resolves once each container has started, or waits for a reason. */
     async run(name: string, spec: PodSpec): Promise<Pod> {

@@ -9,8 +9,10 @@ import { ctr } from "#agent/images/ctr.ts";
 import { demoImageName, importArchive, removeImage } from "#agent/images/images.ts";
 import { AgentPaths } from "#agent/paths.ts";
 import { podOf } from "#agent/plan/pod-fixture.test-suite.ts";
-import type { Pod } from "#agent/types.ts";
+import { pods } from "#agent/types.ts";
+import type { Node, Pod } from "#agent/types.ts";
 import { containerMounts } from "#agent/volumes/container-mounts.ts";
+import { quantityValue } from "#kinds/quantity.ts";
 import { mountTmpfs, mountsBelow } from "#volumes/mounts.ts";
 import { missingContainers } from "../containers.ts";
 import { kubectlPath, must, waitFor } from "../harness.ts";
@@ -174,6 +176,62 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     await remove(pod);
   });
 
+  test("a volume is made only once a container has it, and keeps its files when their source is deleted", async () => {
+    await node.kubectl.apply(configMap("deleted", "kept"), configMap("for-later", "late"));
+    await node.run("thrifty", {
+      volumes: [
+        { name: "map", configMap: { name: "deleted" } },
+        { name: "later", configMap: { name: "for-later" } },
+        { name: "secret", secret: { secretName: "none" } },
+        { name: "host", hostPath: { path: join(node.directory, "unwanted"), type: "DirectoryOrCreate" } },
+      ],
+      containers: [shell({ volumeMounts: [at("map", "/map")] }, "until [ -e /tmp/end ]; do sleep 0.1; done")],
+    });
+    assert.equal(existsSync(join(node.directory, "unwanted")), false);
+    await node.kubectl.ok(["delete", "configmap", "deleted"]);
+    await waitFor("the warning", async () =>
+      (await node.kubectl.ok(["get", "events"])).includes('volume "map" : configmap "deleted" not found'),
+    );
+    // The container may end before the command has.
+    await Promise.allSettled([node.sh("thrifty", "touch /tmp/end")]);
+    await waitFor("the restart", async () => {
+      const { status } = await node.client.get<Pod>(pods, "default", "thrifty");
+      return (
+        status?.containerStatuses?.[0]?.restartCount === 1 &&
+        (await node.sh("thrifty", "cat /map/key")) === "kept"
+      );
+    });
+    const spec = { ephemeralContainers: [shell({ name: "debug", volumeMounts: [at("later", "/later")] })] };
+    await node.client.patch(
+      pods,
+      "default",
+      "thrifty",
+      "strategic",
+      { spec },
+      { subresource: "ephemeralcontainers" },
+    );
+    await waitFor(
+      "the late volume",
+      async () => (await node.sh("thrifty", "cat /later/key", "debug")) === "late",
+    );
+  });
+
+  test("an emptyDir in memory is as large as its pod could fill", async () => {
+    const mebibytes = async (name: string, limits: Record<string, string>) => {
+      const volumes = ["", "8Mi", "1Pi"].map((sizeLimit, index) => ({
+        name: `v${index}`,
+        emptyDir: { medium: "Memory", ...(sizeLimit && { sizeLimit }) },
+      }));
+      const volumeMounts = volumes.map((each) => at(each.name, `/${each.name}`));
+      await node.run(name, { volumes, containers: [shell({ volumeMounts, resources: { limits } })] });
+      return node.sh(name, "for v in /v0 /v1 /v2; do echo $(($(stat -fc '%b * %S' $v) >> 20)); done | xargs");
+    };
+    const sizes = await Promise.all([mebibytes("limited", { memory: "64Mi" }), mebibytes("unlimited", {})]);
+    const { status } = await node.kubectl.json<Node>(["get", "node", nodeName]);
+    const all = Math.floor(quantityValue(status!.allocatable!["memory"]!) / 2 ** 20);
+    assert.deepEqual(sizes, ["64 8 64\n", `${all} 8 ${all}\n`]);
+  });
+
   test("a token is its user's, and its group's", async () => {
     const script =
       "cd /var/run/secrets/kubernetes.io/serviceaccount; test -r token; stat -Lc '%a %u:%g' . token ca.crt";
@@ -233,7 +291,7 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     assert.equal(await readFile(await source(), "utf8"), "swap/other");
   });
 
-  test("fsGroup is applied once; it and removal stop at mount points", async () => {
+  test("a volume brings its group; fsGroup is applied once; it and removal stop at mount points", async () => {
     const [disk, foreign] = [await onNode("disk"), await onNode("foreign")];
     await must("mount", ["--bind", foreign, await onNode("disk/point")]);
     const [size, accessModes] = [{ storage: "1Gi" }, ["ReadWriteOnce"]];
@@ -243,6 +301,7 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     await node.kubectl.apply(
       configMap("tick", "one"),
       object("PersistentVolume", "disk", {
+        metadata: { name: "disk", annotations: { "pv.beta.kubernetes.io/gid": "44" } },
         spec: {
           capacity: size,
           accessModes,
@@ -261,6 +320,7 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
       ],
       containers: [shell({ volumeMounts: [at("disk", "/disk"), at("view", "/view"), at("tick", "/tick")] })],
     });
+    assert.equal(await node.sh("owner", "id -G"), "0 9 44\n");
     const look = "stat -c '%a %g' /disk/precious /disk/point/precious";
     assert.equal(
       await node.sh("owner", `${look}; chmod 400 /disk/precious; ! touch /view/x`),

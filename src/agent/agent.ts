@@ -1,7 +1,7 @@
 /**
  * The node agent, which does the work of upstream's kubelet: wires its parts together, starts and stops them.
  */
-import { keptFileName } from "#agentconfig/settings.ts";
+import { keptFileName, taintsOf } from "#agentconfig/settings.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -153,7 +153,10 @@ class NodeAgent implements Agent {
       logger,
       nodeName: options.nodeName,
       labels: { ...wellKnownLabels(options.nodeName, machine.architecture), ...options.staticLabels },
-      initialMarks: options.initialMarks,
+      initialMarks: () => {
+        const { labels = {}, taints = [] } = options.initialMarks?.() ?? {};
+        return { labels, taints: [...taints, ...taintsOf(settings.current)] };
+      },
       providerId: () => settings.current.providerID,
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,

@@ -84,7 +84,7 @@ test("v2: a controller that the kernel has switched off is named", async (contex
 test("v2: a pod with processors of its own has no quota, and its huge pages are limited", async (context) => {
   const { root, cgroups, read } = treeOf(context, "cpuset cpu hugetlb memory pids");
   const pod = podOf({ containers: [limited("1Mi")] });
-  await cgroups.create(pod, -1, true);
+  await cgroups.create(pod, -1, 0);
   await cgroups.limitHugePages(pod, [{ pageSize: "2MB", limit: 4_194_304 }]);
   assert.ok(!existsSync(join(root, "kubepods/podu-1/cpu.max")));
   assert.deepEqual(["kubepods/cgroup.subtree_control", "kubepods/podu-1/hugetlb.2MB.max"].map(read), [

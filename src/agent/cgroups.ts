@@ -14,7 +14,7 @@ import { ignoring } from "#files/pinned.ts";
 import type { Pod } from "./types.ts";
 import { claimed } from "./plan/admission.ts";
 import type { Claim } from "./plan/admission.ts";
-import { cpuPeriodUs, cpuShares, cpuWeight, podLimits } from "./plan/resources.ts";
+import { cpuShares, cpuWeight, defaultCpuPeriodUs, podLimits } from "./plan/resources.ts";
 import type { CgroupLimits } from "./plan/resources.ts";
 import { Semaphore } from "./semaphore.ts";
 import type { CgroupFiles } from "./stats/cgroup-usage.ts";
@@ -83,8 +83,8 @@ export class Cgroups {
   }
 
   /** Makes the pod's cgroup with its limits. Idempotent. */
-  async create(pod: Pod, pids = -1, hasOwnCpus = false): Promise<void> {
-    await this.limit(pod, { ...podLimits(pod.spec), ...(hasOwnCpus && { cpuQuotaUs: undefined }) });
+  async create(pod: Pod, pids = -1, cpuPeriodUs = defaultCpuPeriodUs): Promise<void> {
+    await this.limit(pod, podLimits(pod.spec, cpuPeriodUs), cpuPeriodUs);
     if (pids > 0) await this.confine(this.podPath(pod), { pids }, "make");
   }
 
@@ -151,7 +151,11 @@ export class Cgroups {
   }
 
   /** Like `create`, with the given limits. None is ever lifted, since no resize can do that. */
-  async limit(pod: Pod, { cpuShares: shares, cpuQuotaUs, memoryLimitBytes }: CgroupLimits): Promise<void> {
+  async limit(
+    pod: Pod,
+    { cpuShares: shares, cpuQuotaUs, memoryLimitBytes }: CgroupLimits,
+    cpuPeriodUs = defaultCpuPeriodUs,
+  ): Promise<void> {
     const path = this.podPath(pod);
     await this.#make(path, shares);
     if (this.version === 2) {

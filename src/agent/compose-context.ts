@@ -57,7 +57,11 @@ export function composeContext(
   const clock = options.clock ?? systemClock;
   const settings = new LiveSettings(options.settings);
   const meter = new AgentMeter(options.metrics ?? new Metrics(), clock);
-  const runtime = new RuntimeClient(options.containerdSocket, meter);
+  const runtime = new RuntimeClient(
+    options.containerdSocket,
+    meter,
+    () => settings.current.runtimeRequestTimeout,
+  );
   const references = new References(client, clock, logger);
   const tokens = new Tokens(client, clock);
   const node = () => nodeFactsOf(options, machine, settings.current);
@@ -82,7 +86,7 @@ export function composeContext(
     recorder,
     nodeName: options.nodeName,
     layout: new VolumeLayout(paths.kubeletDir, paths.dataDir),
-    hasSeLinux: existsSync("/sys/fs/selinux/enforce"),
+    hasSeLinux: options.hasSeLinux ?? existsSync("/sys/fs/selinux/enforce"),
     morePlugins: options.volumePlugins,
     token: (pod, request) => tokens.withExpiry(pod, request),
     meter: (operation, plugin) => meter.volumeMount(plugin, operation),

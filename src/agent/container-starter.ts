@@ -49,6 +49,8 @@ export interface StartInput {
   ids: IdMapping | undefined;
   podIps: readonly string[];
   volumes: ReadonlyMap<string, string>;
+  /** Of the pod's quotas. */
+  cpuPeriodUs: number;
   view: PodView;
   signal: AbortSignal;
 }
@@ -172,10 +174,18 @@ async function describe(
     files: await readEnvFiles(container, input.volumes),
   });
   const target = "targetContainerName" in container ? container.targetContainerName : undefined;
-  const targetId = target ? (latest(input.view, target)?.id ?? "") : "";
+  const targetId = target ? latest(input.view, target)?.id : "";
+  if (targetId === undefined) throw new ContainerConfigError(`unable to find target container ${target}`);
   const uid = image.uid === null ? undefined : Number(image.uid.value);
-  const { volumes, ids, handler } = input;
-  const confinement = { ids, targetId, seccompDefault: context.settings.current.seccompDefault };
+  const { volumes, ids, handler, cpuPeriodUs } = input;
+  const { seccompDefault, singleProcessOOMKill } = context.settings.current;
+  const confinement = {
+    ids,
+    targetId,
+    seccompDefault,
+    seccompDir: context.paths.seccompProfiles,
+    volumeGroups: context.volumes.groupsOf(pod),
+  };
   const security = containerSecurity(pod, container, { uid, username: image.username }, confinement);
   const mounts = await containerMounts({
     pod,
@@ -197,7 +207,9 @@ async function describe(
     mounts: mounts.map((mount) => ({ ...mount, ...(ids && { uidMappings: [ids], gidMappings: [ids] }) })),
     devices: volumeDevices({ pod, container, volumes }),
     security,
-    limits: containerLimits(pod.spec, container),
+    limits: containerLimits(pod.spec, container, cpuPeriodUs),
+    cpuPeriodUs,
+    singleProcessOOMKill,
     oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),
     swapLimitBytes: await context.swapLimitBytes(pod, container),
     hugepageLimits: await hugePagesFor(context, pod, container),
@@ -243,7 +255,8 @@ async function postStart(
   try {
     const podIp = input.podIps[0] ?? "";
     const { runtime, clock } = context;
-    await runHook({ handler, container, containerId, podIp, runtime, clock, signal: input.signal });
+    const warn = (reason: string, message: string) => event("Warning", reason, message);
+    await runHook({ handler, container, containerId, podIp, runtime, clock, warn, signal: input.signal });
   } catch (error) {
     if (input.signal.aborted) throw error;
     event("Warning", "FailedPostStartHook", `PostStartHook failed`);

@@ -2,6 +2,8 @@
 import { kubernetesLevel } from "#base/version.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import { httpGet, httpTarget } from "./probes/http-probe.ts";
+import type { HttpTarget } from "./probes/http-probe.ts";
+import { plainAnswer } from "./probes/target.ts";
 import type { AnyContainer } from "./types.ts";
 import type { Clock } from "#base/ports.ts";
 
@@ -16,6 +18,8 @@ export interface HookInput {
   podIp: string;
   runtime: RuntimeClient;
   clock: Clock;
+  /** For an event of the pod. */
+  warn?: (reason: string, message: string) => void;
   /** A hook takes as long as it likes, until this is aborted. */
   signal: AbortSignal;
 }
@@ -32,12 +36,10 @@ export async function runHook(input: HookInput): Promise<void> {
       throw new Error(`command '${command.join(" ")}' exited with ${exitCode}: ${output}`);
     }
   } else if (handler.httpGet) {
-    // As upstream: any answer will do, whatever its status.
-    const response = await httpGet(
+    await httpHook(
       httpTarget(handler.httpGet, container, input.podIp, `kube-lifecycle/${kubernetesLevel}`),
-      signal,
+      input,
     );
-    response.destroy();
   } else if (handler.sleep) {
     const seconds = handler.sleep.seconds;
     await new Promise<void>((resolve) => {
@@ -49,5 +51,21 @@ export async function runHook(input: HookInput): Promise<void> {
       const timer = input.clock.setTimer(seconds * 1000, end);
       signal.addEventListener("abort", end);
     });
+  }
+}
+
+/** As upstream: any answer will do, whatever its status, and a server that speaks no TLS is asked again without. */
+async function httpHook(target: HttpTarget, { signal, warn }: HookInput): Promise<void> {
+  try {
+    (await httpGet(target, signal)).destroy();
+  } catch (error) {
+    if (!(error as Error).message.endsWith(plainAnswer)) throw error;
+    const { authorization: _, ...headers } = target.headers;
+    const url = target.url.replace("https:", "http:");
+    (await httpGet({ url, headers }, signal).catch(() => Promise.reject(error))).destroy();
+    warn?.(
+      "LifecycleHTTPFallback",
+      `request to HTTPS lifecycle hook ${new URL(url).host} got HTTP response, retry with HTTP succeeded`,
+    );
   }
 }

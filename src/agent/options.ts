@@ -25,6 +25,8 @@ export interface AgentOptions extends PullOptions {
   /** What plugins know as /var/lib/kubelet. Default: `dataDir`. */
   kubeletDir?: string;
   volumePlugins?: VolumeContext["morePlugins"];
+  /** Whether volumes can be mounted with a label. Default: as the kernel has it. */
+  hasSeLinux?: boolean;
   logger: Logger;
   clock?: Clock;
   random?: Random;

@@ -35,6 +35,10 @@ export class AgentPaths {
     return join(this.dataDir, "memory");
   }
 
+  get seccompProfiles(): string {
+    return join(this.kubeletDir, "seccomp");
+  }
+
   pod(uid: string): string {
     return join(this.pods, uid);
   }

@@ -14,10 +14,12 @@ const parse = (text: string) => parseKubeletConfiguration({ path: "/etc/k.yaml",
 test("what kubeadm writes is read, and its fields that do not apply are named", () => {
   const { settings, warning } = parse(
     "cgroupDriver: systemd\nimageMinimumGCAge: 0s\nstaticPodPath: manifests\nlogging: {verbosity: 0}\n" +
+      "runtimeRequestTimeout: 0s\ncpuCFSQuota: false\n" +
       "memorySwap: {}\nshutdownGracePeriod: 1m\nkubeReserved: {cpu: 1}\nclusterDNS: [10.96.0.10, 'fd00::a']",
   );
   assert.deepEqual(settings, {
     staticPodPath: "/etc/manifests",
+    cpuCFSQuota: false,
     memorySwap: {},
     shutdownGracePeriod: 60_000,
     kubeReserved: { cpu: "1" },
@@ -41,6 +43,10 @@ test("a mistake is named with its file and line", () => {
     "shutdownGracePeriodCriticalPods: 5s": ":3: shutdownGracePeriodCriticalPods: Forbidden",
     "reservedSystemCPUs: 3-1": ':3: reservedSystemCPUs: Invalid value: "3-1"',
     "clusterDNS: [10.1]": ':3: clusterDNS[0]: Invalid value: "10.1"',
+    "cpuCFSQuotaPeriod: 2s": ":3: cpuCFSQuotaPeriod: Forbidden: must be between 1ms and 1s",
+    "runtimeRequestTimeout: -1s": ":3: runtimeRequestTimeout: Forbidden",
+    "registerWithTaints: [{key: a, effect: Never}]":
+      ':3: registerWithTaints[0].effect: Unsupported value: "Never"',
     "memorySwap: {swapBehavior: UnlimitedSwap}": ":3: memorySwap.swapBehavior: Unsupported value",
   };
   for (const [text, start] of Object.entries(mistakes))

@@ -8,15 +8,15 @@ import { validateSettings } from "./validation.ts";
 
 const fieldsPassedOver = `
   address authentication authorization cgroupDriver cgroupRoot cgroupsPerQOS clusterDomain
-  configMapAndSecretChangeDetectionStrategy containerLogMaxWorkers containerRuntimeEndpoint contentType cpuCFSQuota
-  cpuCFSQuotaPeriod cpuManagerReconcilePeriod enableContentionProfiling enableControllerAttachDetach
+  configMapAndSecretChangeDetectionStrategy containerLogMaxWorkers containerRuntimeEndpoint contentType
+  cpuManagerReconcilePeriod enableContentionProfiling enableControllerAttachDetach
   enableDebugFlagsHandler enableProfilingHandler enableServer eventBurst eventRecordQPS failCgroupV1 failSwapOn
   featureGates hairpinMode healthzBindAddress healthzPort httpCheckFrequency
   imageServiceEndpoint iptablesDropBit iptablesMasqueradeBit kernelMemcgNotification kubeAPIBurst kubeAPIQPS
   kubeletCgroups logging makeIPTablesUtilChains maxOpenFiles memoryReservationPolicy memoryThrottlingFactor
   nodeLeaseDurationSeconds nodeStatusReportFrequency nodeStatusUpdateFrequency podCIDR podLogsDir port
-  protectKernelDefaults qosReserved readOnlyPort registerNode registerWithTaints
-  rotateCertificates runOnce runtimeRequestTimeout serverTLSBootstrap showHiddenMetricsForVersion singleProcessOOMKill
+  protectKernelDefaults qosReserved readOnlyPort registerNode
+  rotateCertificates runOnce serverTLSBootstrap showHiddenMetricsForVersion
   staticPodURL staticPodURLHeader streamingConnectionIdleTimeout syncFrequency systemCgroups tlsCertFile
   tlsCipherSuites tlsCurvePreferences tlsMinVersion tlsPrivateKeyFile tracing volumePluginDir`
   .trim()
@@ -25,6 +25,7 @@ const fieldsPassedOver = `
 /** The kubelet takes a zero in these for absent, and kubeadm writes all durations out as 0s. */
 const zeroIsAbsent: readonly string[] = [
   "maxPods",
+  "runtimeRequestTimeout",
   "evictionPressureTransitionPeriod",
   "imageMinimumGCAge",
   "volumeStatsAggPeriod",

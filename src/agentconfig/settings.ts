@@ -2,6 +2,7 @@
  * The node agent's settings, under the names that they have in a KubeletConfiguration, and what holds without a file.
  * Durations are milliseconds, quantities and thresholds text that has been checked. Pure.
  */
+import type { Taint } from "kubernetes-types/core/v1.js";
 import type { Decoded } from "#apiconfig/layout.ts";
 
 export const kubeletApiVersion = "kubelet.config.k8s.io/v1beta1";
@@ -14,6 +15,8 @@ export const settingsLayout = {
   podsPerCore: "integer",
   podPidsLimit: "integer",
   providerID: "string",
+  registerWithTaints: [{ key: "string", value: "string", effect: "string", timeAdded: "string" }],
+  runtimeRequestTimeout: "duration",
   nodeStatusMaxImages: "integer",
   clusterDNS: ["string"],
   resolvConf: "string",
@@ -25,6 +28,9 @@ export const settingsLayout = {
   enforceNodeAllocatable: ["string"],
   memorySwap: { swapBehavior: "string" },
   oomScoreAdj: "integer",
+  singleProcessOOMKill: "boolean",
+  cpuCFSQuota: "boolean",
+  cpuCFSQuotaPeriod: "duration",
 
   evictionHard: "map",
   evictionSoft: "map",
@@ -87,11 +93,15 @@ export const defaultSettings = {
   maxPods: 110,
   podsPerCore: 0,
   podPidsLimit: -1,
+  runtimeRequestTimeout: 120_000,
   nodeStatusMaxImages: 50,
   kubeReserved: {},
   systemReserved: {},
   enforceNodeAllocatable: ["pods"],
   oomScoreAdj: -999,
+  singleProcessOOMKill: false,
+  cpuCFSQuota: true,
+  cpuCFSQuotaPeriod: 100,
   evictionSoft: {},
   evictionSoftGracePeriod: {},
   evictionMinimumReclaim: {},
@@ -126,6 +136,15 @@ export const defaultSettings = {
   topologyManagerScope: "container",
   topologyManagerPolicyOptions: {},
 } satisfies GivenSettings;
+
+/** Those that a new Node gets. */
+export function taintsOf({ registerWithTaints = [] }: AgentSettings): Taint[] {
+  return registerWithTaints.map(({ key = "", value, effect = "" }) => ({
+    key,
+    ...(value && { value }),
+    effect,
+  }));
+}
 
 /** The settings in force. Read `current` at the moment of use: the file is applied at the agent's start, and whenever it changes. */
 export class LiveSettings {

@@ -1,12 +1,13 @@
 /** The kubelet's rules for the values of its settings. */
 import { isIP } from "node:net";
+import { validateTaints } from "#kinds/core/node.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import { forbidden, invalid, notSupported, required } from "#kinds/field-error.ts";
 import { quantityValue, tryParseQuantity } from "#kinds/quantity.ts";
 import { parseDuration } from "#kinds/time.ts";
 import { parseCpuList } from "./cpu-list.ts";
 import type { AgentSettings, GivenSettings } from "./settings.ts";
-import { defaultSettings } from "./settings.ts";
+import { defaultSettings, taintsOf } from "./settings.ts";
 import { parseThreshold, signals } from "./thresholds.ts";
 
 type KeysOf<T> = { [Key in keyof AgentSettings]-?: AgentSettings[Key] extends T | undefined ? Key : never };
@@ -36,6 +37,7 @@ const shortestSeconds: [KeyOf<number>, number][] = [
   ["containerLogMonitorInterval", 3],
   ["volumeStatsAggPeriod", 1],
   ["fileCheckFrequency", 1],
+  ["runtimeRequestTimeout", 1],
 ];
 
 const choices: [KeyOf<string>, string[]][] = [
@@ -68,6 +70,11 @@ function* scalarErrors(settings: AgentSettings): Iterable<FieldError> {
   for (const field of ["kubeReservedCgroup", "systemReservedCgroup"] as const)
     if (settings[field]?.split("/").includes("..") || settings[field]?.match(/^\/+$/))
       yield invalid(field, settings[field], "must be a cgroup below the root, such as /system.slice");
+  if (settings.cpuCFSQuotaPeriod < 1 || settings.cpuCFSQuotaPeriod > 1000)
+    yield forbidden("cpuCFSQuotaPeriod", "must be between 1ms and 1s");
+  yield* validateTaints({ taints: taintsOf(settings) }, "registerWithTaints");
+  for (const [index, { timeAdded }] of (settings.registerWithTaints ?? []).entries())
+    if (timeAdded !== undefined) yield forbidden(`registerWithTaints[${index}].timeAdded`, "must not be set");
   for (const [index, address] of (settings.clusterDNS ?? []).entries())
     if (isIP(address) === 0) yield invalid(`clusterDNS[${index}]`, address, "must be an IP address");
 }

@@ -14,6 +14,7 @@ import { MountedVolume } from "./mounted-volume.ts";
 import type { Surroundings } from "./mounted-volume.ts";
 import type { Node, Pod } from "./objects.ts";
 import type { VolumePlugin, VolumeUsage } from "./plugin.ts";
+import { groupOf } from "./pod-volumes.ts";
 import { PodWishes } from "./pod-wishes.ts";
 import { readRecords } from "./records.ts";
 import type { VolumeRecord } from "./records.ts";
@@ -29,6 +30,8 @@ export interface PodVolume {
   name: string;
   plugin: string;
   claim: string | undefined;
+  /** The pod's processes belong to it. */
+  group: number | undefined;
   /** Undefined until it is there. */
   path: string | undefined;
   /** Asks its plugin, which may take two minutes. */
@@ -115,6 +118,7 @@ export class NodeVolumes {
         name,
         plugin: volume.plugin.name,
         claim: wish.spec.persistent?.claim.metadata.name,
+        group: groupOf(wish.spec),
         path: wish.isReady ? wish.description.path : undefined,
         usage: async () => place && volume.plugin.measure(place),
       };

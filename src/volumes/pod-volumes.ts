@@ -13,12 +13,25 @@ export function needsPlugin(volume: Volume): boolean {
   return !ownSources.some((source) => source in volume);
 }
 
-/** As upstream, a volume that no container has is not mounted. */
-export function pluginVolumesOf(pod: Pod): Volume[] {
-  const candidates = (pod.spec.volumes ?? []).filter(needsPlugin);
-  return candidates.filter(
-    ({ name }) => isNamedIn(pod, "volumeMounts", name) || isNamedIn(pod, "volumeDevices", name),
+/** As upstream, a volume that no container has is not made. An ephemeral container may add to them. */
+export function usedVolumesOf(pod: Pod): Volume[] {
+  const names = new Set(
+    containersOf(pod).flatMap(({ volumeMounts = [], volumeDevices = [], env = [] }) => [
+      ...[...volumeMounts, ...volumeDevices].map(({ name }) => name),
+      ...env.flatMap(({ valueFrom }) => valueFrom?.fileKeyRef?.volumeName ?? []),
+    ]),
   );
+  return (pod.spec.volumes ?? []).filter(({ name }) => names.has(name));
+}
+
+export function pluginVolumesOf(pod: Pod): Volume[] {
+  return usedVolumesOf(pod).filter(needsPlugin);
+}
+
+/** The group that an administrator has named on a PersistentVolume, for all pods that use it. */
+export function groupOf({ persistent }: VolumeSpec): number | undefined {
+  const text = persistent?.volume.metadata.annotations?.["pv.beta.kubernetes.io/gid"] ?? "";
+  return /^\d+$/.test(text) && Number(text) < 2 ** 31 ? Number(text) : undefined;
 }
 
 export async function resolveVolume(client: Client, pod: Pod, volume: Volume): Promise<VolumeSpec> {

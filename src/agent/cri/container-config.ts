@@ -2,9 +2,9 @@
 import { containerLogPath } from "../paths.ts";
 import { expand } from "../plan/expansion.ts";
 import type { CgroupLimits } from "../plan/resources.ts";
-import { cpuPeriodUs } from "../plan/resources.ts";
+import { defaultCpuPeriodUs } from "../plan/resources.ts";
 import type { AnyContainer, Pod } from "../types.ts";
-import { containerAnnotations, containerLabels } from "./labels.ts";
+import { containerAnnotations, containerLabels, cpuPeriodAnnotation } from "./labels.ts";
 import type { ContainerConfig, ContainerSecurity, LinuxResources, Mount } from "./messages.ts";
 
 export interface ContainerInput {
@@ -18,7 +18,9 @@ export interface ContainerInput {
   devices: ContainerConfig["devices"];
   security: ContainerSecurity;
   limits: CgroupLimits;
+  cpuPeriodUs: number;
   oomScoreAdj: number;
+  singleProcessOOMKill: boolean;
   swapLimitBytes?: number | undefined;
   hugepageLimits?: LinuxResources["hugepageLimits"];
   cgroupVersion: 1 | 2;
@@ -38,7 +40,10 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     mounts: input.mounts,
     devices: input.devices,
     labels: containerLabels(input.pod, container),
-    annotations: containerAnnotations(input.pod, container, restartCount, input.round),
+    annotations: {
+      ...containerAnnotations(input.pod, container, restartCount, input.round),
+      [cpuPeriodAnnotation]: String(input.cpuPeriodUs),
+    },
     logPath: containerLogPath(container.name, restartCount),
     stdin: container.stdin === true,
     stdinOnce: container.stdinOnce === true,
@@ -47,7 +52,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
   };
 }
 
-export function linuxLimits(limits: CgroupLimits): LinuxResources {
+export function linuxLimits(limits: CgroupLimits, cpuPeriodUs = defaultCpuPeriodUs): LinuxResources {
   return {
     cpuShares: limits.cpuShares,
     cpuPeriod: cpuPeriodUs,
@@ -63,16 +68,19 @@ export function swapLimit(bytes: number | undefined): Record<string, string> {
 
 function linuxResources({
   limits,
+  cpuPeriodUs,
   oomScoreAdj,
+  singleProcessOOMKill,
   swapLimitBytes,
   hugepageLimits = [],
   cgroupVersion,
 }: ContainerInput): LinuxResources {
+  // One process killed for memory takes its container with it, as upstream does on cgroup v2.
+  const oomGroup = singleProcessOOMKill ? {} : { "memory.oom.group": "1" };
   return {
-    ...linuxLimits(limits),
+    ...linuxLimits(limits, cpuPeriodUs),
     oomScoreAdj,
     ...(hugepageLimits.length > 0 && { hugepageLimits }),
-    // One process killed for memory takes its container with it, as upstream does on cgroup v2.
-    ...(cgroupVersion === 2 ? { unified: { "memory.oom.group": "1", ...swapLimit(swapLimitBytes) } } : {}),
+    ...(cgroupVersion === 2 ? { unified: { ...oomGroup, ...swapLimit(swapLimitBytes) } } : {}),
   };
 }

@@ -23,6 +23,8 @@ export const priorityAnnotation = "trivet.dev/priority";
 export const roundAnnotation = "trivet.dev/round";
 /** On a container with processors of its own: the quota that it does without. */
 export const cpuQuotaAnnotation = "trivet.dev/waived-cpu-quota";
+/** On sandboxes and containers, in microseconds; 0: no quotas. */
+export const cpuPeriodAnnotation = "trivet.dev/cpu-period";
 export const resourcesAnnotation = "trivet.dev/resources";
 
 export function podLabels(pod: Pod): Record<string, string> {

@@ -32,6 +32,8 @@ export interface SecurityProfile {
   localhostRef?: string;
 }
 
+export type SeLinuxOption = Partial<Record<"user" | "role" | "type" | "level", string>>;
+
 export interface Int64 {
   value: number | string;
 }
@@ -52,6 +54,7 @@ export interface SandboxConfig {
     resources?: LinuxResources;
     securityContext: {
       namespaceOptions: NamespaceOption;
+      selinuxOptions?: SeLinuxOption;
       runAsUser?: Int64;
       runAsGroup?: Int64;
       supplementalGroups: number[];
@@ -89,6 +92,7 @@ export interface ContainerSecurity {
   capabilities?: { addCapabilities: string[]; dropCapabilities: string[] };
   privileged: boolean;
   namespaceOptions: NamespaceOption;
+  selinuxOptions?: SeLinuxOption;
   runAsUser?: Int64;
   runAsGroup?: Int64;
   runAsUsername?: string;

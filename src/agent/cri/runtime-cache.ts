@@ -13,6 +13,7 @@ import { fileSource, sourceAnnotation } from "../plan/static-pod.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import {
   containerNameLabel,
+  cpuPeriodAnnotation,
   cpuQuotaAnnotation,
   hashAnnotation,
   podNameLabel,
@@ -249,6 +250,7 @@ export class RuntimeCache {
       createdAtMs: nanosecondsToMs(sandbox.createdAt),
       ips: known.ips,
       handler: sandbox.runtimeHandler,
+      cpuPeriodUs: cpuPeriodOf(sandbox),
     };
   }
 
@@ -305,6 +307,7 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
           memoryLimitBytes: Number(linux.memoryLimitInBytes) || undefined,
         }
       : undefined,
+    cpuPeriodUs: cpuPeriodOf(container),
     startedWith: startedWith ? (JSON.parse(startedWith) as ContainerView["startedWith"]) : undefined,
     user: user
       ? {
@@ -318,4 +321,9 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
 
 function nanosecondsToMs(nanoseconds: string): number {
   return Math.max(0, Number(BigInt(nanoseconds) / 1_000_000n));
+}
+
+function cpuPeriodOf({ annotations }: Sandbox | RuntimeContainer): number | undefined {
+  const text = annotations[cpuPeriodAnnotation];
+  return text === undefined ? undefined : Number(text);
 }

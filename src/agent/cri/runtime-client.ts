@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
+import { defaultSettings } from "#agentconfig/settings.ts";
 import { callForAll, callService, codeOf, errorText, openService } from "#client/grpc.ts";
 import type { Service } from "#client/grpc.ts";
 import { noAbilities } from "../plan/runtime-abilities.ts";
@@ -27,7 +28,6 @@ import type {
   SnapshotMount,
 } from "./messages.ts";
 
-const deadlineMs = 120_000;
 const pullDeadlineMs = 30 * 60_000;
 
 export class RuntimeClient {
@@ -41,9 +41,18 @@ export class RuntimeClient {
   #tasks: Service | undefined;
   #snapshots: Service | undefined;
   readonly #socketPath: string;
+  readonly #deadlineMs: () => number;
 
-  /** @param socketPath containerd's socket. No connection is made before the first call. */
-  constructor(socketPath: string, meter?: AgentMeter) {
+  /**
+   * @param socketPath containerd's socket. No connection is made before the first call.
+   * @param deadlineMs of the calls that have none of their own.
+   */
+  constructor(
+    socketPath: string,
+    meter?: AgentMeter,
+    deadlineMs = () => defaultSettings.runtimeRequestTimeout,
+  ) {
+    this.#deadlineMs = deadlineMs;
     this.#socketPath = socketPath;
     this.#runtime = metered(this.#open("cri.proto", "runtime.v1.RuntimeService"), meter);
     this.#images = metered(this.#open("cri.proto", "runtime.v1.ImageService"), meter);
@@ -51,13 +60,13 @@ export class RuntimeClient {
   }
 
   version(): Promise<{ runtimeName: string; runtimeVersion: string; runtimeApiVersion: string }> {
-    return call(this.#runtime, "Version", { version: "v1" }, 5_000);
+    return this.#call(this.#runtime, "Version", { version: "v1" }, 5_000);
   }
 
   /** The runtime's conditions: RuntimeReady, NetworkReady, and any of its own. */
   async conditions(): Promise<RuntimeCondition[]> {
     type Status = RuntimeAbilities & { status: { conditions: RuntimeCondition[] } | null };
-    const { status, runtimeHandlers, features } = await call<Status>(
+    const { status, runtimeHandlers, features } = await this.#call<Status>(
       this.#runtime,
       "Status",
       { verbose: false },
@@ -70,15 +79,18 @@ export class RuntimeClient {
   }
 
   async runSandbox(config: SandboxConfig, runtimeHandler = ""): Promise<string> {
-    const response = await call<{ podSandboxId: string }>(this.#runtime, "RunPodSandbox", {
-      config,
-      runtimeHandler,
-    });
+    const response = await this.#call<{ podSandboxId: string }>(
+      this.#runtime,
+      "RunPodSandbox",
+      { config, runtimeHandler },
+      // As upstream: it waits for the network's plugin too.
+      2 * this.#deadlineMs(),
+    );
     return response.podSandboxId;
   }
 
   async stopSandbox(podSandboxId: string): Promise<void> {
-    await call(this.#runtime, "StopPodSandbox", { podSandboxId });
+    await this.#call(this.#runtime, "StopPodSandbox", { podSandboxId });
   }
 
   async removeSandbox(podSandboxId: string): Promise<void> {
@@ -88,13 +100,13 @@ export class RuntimeClient {
   /** Undefined when the sandbox is gone. */
   async sandboxStatus(podSandboxId: string): Promise<SandboxStatus | undefined> {
     const response = await orMissing(
-      call<{ status: SandboxStatus }>(this.#runtime, "PodSandboxStatus", { podSandboxId }),
+      this.#call<{ status: SandboxStatus }>(this.#runtime, "PodSandboxStatus", { podSandboxId }),
     );
     return response?.status;
   }
 
   async listSandboxes(labels: Record<string, string> = {}): Promise<Sandbox[]> {
-    const response = await call<{ items: Sandbox[] }>(this.#runtime, "ListPodSandbox", {
+    const response = await this.#call<{ items: Sandbox[] }>(this.#runtime, "ListPodSandbox", {
       filter: { labelSelector: labels },
     });
     return response.items;
@@ -105,7 +117,7 @@ export class RuntimeClient {
     config: ContainerConfig,
     sandboxConfig: SandboxConfig,
   ): Promise<string> {
-    const response = await call<{ containerId: string }>(this.#runtime, "CreateContainer", {
+    const response = await this.#call<{ containerId: string }>(this.#runtime, "CreateContainer", {
       podSandboxId,
       config,
       sandboxConfig,
@@ -114,22 +126,22 @@ export class RuntimeClient {
   }
 
   async startContainer(containerId: string): Promise<void> {
-    await call(this.#runtime, "StartContainer", { containerId });
+    await this.#call(this.#runtime, "StartContainer", { containerId });
   }
 
   /** What is left out stays as it is. */
   async updateContainer(containerId: string, linux: LinuxResources): Promise<void> {
-    await orMissing(call(this.#runtime, "UpdateContainerResources", { containerId, linux }));
+    await orMissing(this.#call(this.#runtime, "UpdateContainerResources", { containerId, linux }));
   }
 
   /** SIGTERM, then SIGKILL after the timeout. Returns when the container has stopped. */
   async stopContainer(containerId: string, timeoutSeconds: number): Promise<void> {
     await orMissing(
-      call(
+      this.#call(
         this.#runtime,
         "StopContainer",
         { containerId, timeout: timeoutSeconds },
-        deadlineMs + timeoutSeconds * 1000,
+        this.#deadlineMs() + timeoutSeconds * 1000,
       ),
     );
   }
@@ -139,7 +151,7 @@ export class RuntimeClient {
   }
 
   async listContainers(labels: Record<string, string> = {}): Promise<RuntimeContainer[]> {
-    const response = await call<{ containers: RuntimeContainer[] }>(this.#runtime, "ListContainers", {
+    const response = await this.#call<{ containers: RuntimeContainer[] }>(this.#runtime, "ListContainers", {
       filter: { labelSelector: labels },
     });
     return response.containers;
@@ -148,19 +160,24 @@ export class RuntimeClient {
   /** Undefined when the container is gone. */
   async containerStatus(containerId: string): Promise<RuntimeContainerStatus | undefined> {
     const response = await orMissing(
-      call<{ status: RuntimeContainerStatus }>(this.#runtime, "ContainerStatus", { containerId }),
+      this.#call<{ status: RuntimeContainerStatus }>(this.#runtime, "ContainerStatus", { containerId }),
     );
     return response?.status;
   }
 
   /** A timeout of 0 is the usual one. */
   async checkpointContainer(containerId: string, location: string, timeoutSeconds: number): Promise<void> {
-    const timeout = timeoutSeconds || deadlineMs / 1000;
-    await call(this.#runtime, "CheckpointContainer", { containerId, location, timeout }, timeout * 1000);
+    const timeout = timeoutSeconds || Math.ceil(this.#deadlineMs() / 1000);
+    await this.#call(
+      this.#runtime,
+      "CheckpointContainer",
+      { containerId, location, timeout },
+      timeout * 1000,
+    );
   }
 
   async reopenLog(containerId: string): Promise<void> {
-    await call(this.#runtime, "ReopenContainerLog", { containerId });
+    await this.#call(this.#runtime, "ReopenContainerLog", { containerId });
   }
 
   /** Rejects with a grpc error of code DEADLINE_EXCEEDED when the command outlives the timeout. A signal takes the place of the deadline. */
@@ -170,8 +187,8 @@ export class RuntimeClient {
     timeoutSeconds: number,
     signal?: AbortSignal,
   ): Promise<{ stdout: Buffer; stderr: Buffer; exitCode: number }> {
-    const limitMs = timeoutSeconds > 0 ? timeoutSeconds * 1000 + 2_000 : deadlineMs;
-    return call(
+    const limitMs = timeoutSeconds > 0 ? timeoutSeconds * 1000 + 2_000 : this.#deadlineMs();
+    return this.#call(
       this.#runtime,
       "ExecSync",
       { containerId, cmd: command, timeout: timeoutSeconds },
@@ -188,7 +205,7 @@ export class RuntimeClient {
     stdout: boolean;
     stderr: boolean;
   }): Promise<string> {
-    return (await call<{ url: string }>(this.#runtime, "Exec", request)).url;
+    return (await this.#call<{ url: string }>(this.#runtime, "Exec", request)).url;
   }
 
   async attach(request: {
@@ -198,28 +215,29 @@ export class RuntimeClient {
     stdout: boolean;
     stderr: boolean;
   }): Promise<string> {
-    return (await call<{ url: string }>(this.#runtime, "Attach", request)).url;
+    return (await this.#call<{ url: string }>(this.#runtime, "Attach", request)).url;
   }
 
   async portForward(podSandboxId: string, ports: number[]): Promise<string> {
-    return (await call<{ url: string }>(this.#runtime, "PortForward", { podSandboxId, port: ports })).url;
+    return (await this.#call<{ url: string }>(this.#runtime, "PortForward", { podSandboxId, port: ports }))
+      .url;
   }
 
   async containerStats(): Promise<ContainerStats[]> {
-    const response = await call<{ stats: ContainerStats[] }>(this.#runtime, "ListContainerStats", {
+    const response = await this.#call<{ stats: ContainerStats[] }>(this.#runtime, "ListContainerStats", {
       filter: {},
     });
     return response.stats;
   }
 
   async listImages(): Promise<RuntimeImage[]> {
-    return (await call<{ images: RuntimeImage[] }>(this.#images, "ListImages", {})).images;
+    return (await this.#call<{ images: RuntimeImage[] }>(this.#images, "ListImages", {})).images;
   }
 
   /** Undefined when the image isn't on this node. */
   async imageStatus(image: string): Promise<RuntimeImage | undefined> {
     const response = await orMissing(
-      call<{ image: RuntimeImage | null }>(this.#images, "ImageStatus", { image: { image } }),
+      this.#call<{ image: RuntimeImage | null }>(this.#images, "ImageStatus", { image: { image } }),
     );
     return response?.image ?? undefined;
   }
@@ -235,18 +253,23 @@ export class RuntimeClient {
       ...(auth ? { auth } : {}),
       ...(sandboxConfig ? { sandboxConfig } : {}),
     };
-    const response = await call<{ imageRef: string }>(this.#images, "PullImage", request, pullDeadlineMs);
+    const response = await this.#call<{ imageRef: string }>(
+      this.#images,
+      "PullImage",
+      request,
+      pullDeadlineMs,
+    );
     return response.imageRef;
   }
 
   async removeImage(image: string): Promise<void> {
-    await call(this.#images, "RemoveImage", { image: { image } });
+    await this.#call(this.#images, "RemoveImage", { image: { image } });
   }
 
   /** Makes a read-only snapshot of the image's files, which keeps them until `removeSnapshot`, whatever becomes of the image. */
   async viewImage(key: string, image: string): Promise<SnapshotMount[]> {
     const request = { image: { image }, verbose: true };
-    const { info } = await call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
+    const { info } = await this.#call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
     const { chainID } = JSON.parse(info.info ?? "{}") as { chainID?: string };
     if (chainID === undefined) throw new Error(`image ${JSON.stringify(image)} is not present`);
     const labels = { "containerd.io/gc.root": "trivet" };
@@ -263,7 +286,7 @@ export class RuntimeClient {
     type Part = { info: { name: string; createdAt: { seconds: string; nanos: number } }[] };
     const request = { snapshotter, filters: ['kind==active,name~="^[0-9a-f]{64}$"'] };
     const parts = await callForAll<Part>(this.#snapshotService(), "List", request, {
-      limitMs: deadlineMs,
+      limitMs: this.#deadlineMs(),
       metadata: inCriNamespace(),
     });
     return parts
@@ -280,7 +303,7 @@ export class RuntimeClient {
 
   /** Where images are stored, and how much they take. */
   async imageFilesystem(): Promise<{ mountpoint: string; usedBytes: number; inodesUsed: number }> {
-    const response = await call<{
+    const response = await this.#call<{
       imageFilesystems: ({ fsId: { mountpoint: string } | null } & ContainerStats["writableLayer"])[];
     }>(this.#images, "ImageFsInfo", {});
     const first = response.imageFilesystems[0];
@@ -326,13 +349,23 @@ export class RuntimeClient {
   /** A start that was cut short may leave a task that CRI doesn't know, and for which it refuses the removal for ever. */
   async #remove(containerId: string, method: string, request: unknown): Promise<void> {
     try {
-      await orMissing(call(this.#runtime, method, request));
+      await orMissing(this.#call(this.#runtime, method, request));
     } catch (error) {
       if ((error as grpc.ServiceError).code !== grpc.status.FAILED_PRECONDITION) throw error;
       this.#tasks ??= this.#open("containerd-tasks.proto", "containerd.services.tasks.v1.Tasks");
-      await orMissing(call(this.#tasks, "Delete", { containerId }));
-      await orMissing(call(this.#runtime, method, request));
+      await orMissing(this.#call(this.#tasks, "Delete", { containerId }));
+      await orMissing(this.#call(this.#runtime, method, request));
     }
+  }
+
+  #call<T>(
+    service: Service,
+    method: string,
+    request: unknown,
+    limit: number | AbortSignal = this.#deadlineMs(),
+  ): Promise<T> {
+    const options = typeof limit === "number" ? { limitMs: limit } : { signal: limit };
+    return callService(service, method, request, { ...options, metadata: inCriNamespace() });
   }
 
   #askContainers<T>(method: string, request: object): Promise<T> {
@@ -340,11 +373,11 @@ export class RuntimeClient {
       "containerd-containers.proto",
       "containerd.services.containers.v1.Containers",
     );
-    return call(this.#containers, method, request);
+    return this.#call(this.#containers, method, request);
   }
 
   #askSnapshots(method: string, request: object): Promise<{ mounts: SnapshotMount[] }> {
-    return call(this.#snapshotService(), method, { snapshotter, ...request });
+    return this.#call(this.#snapshotService(), method, { snapshotter, ...request });
   }
 
   #snapshotService(): Service {
@@ -422,16 +455,6 @@ function inCriNamespace(): grpc.Metadata {
   const metadata = new grpc.Metadata();
   metadata.set("containerd-namespace", "k8s.io");
   return metadata;
-}
-
-function call<T>(
-  service: Service,
-  method: string,
-  request: unknown,
-  limit: number | AbortSignal = deadlineMs,
-): Promise<T> {
-  const options = typeof limit === "number" ? { limitMs: limit } : { signal: limit };
-  return callService(service, method, request, { ...options, metadata: inCriNamespace() });
 }
 
 /** For a service whose calls all have one answer. Its methods begin with a capital, those of the client don't. */

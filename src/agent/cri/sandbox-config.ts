@@ -1,14 +1,14 @@
 /** The CRI description of a pod's sandbox. Pure. */
 import { podDomain, podHostname } from "../plan/dns-config.ts";
 import type { DnsConfig } from "../plan/dns-config.ts";
-import { podLimits } from "../plan/resources.ts";
-import { groupsOf, namespaceOptions } from "../plan/security.ts";
-import { isSidecar } from "../plan/containers.ts";
+import { defaultCpuPeriodUs, podLimits } from "../plan/resources.ts";
+import { groupsOf, namespaceOptions, seLinuxOptions } from "../plan/security.ts";
+import { allContainers, isSidecar } from "../plan/containers.ts";
 import { fileSource, isStatic, sourceAnnotation } from "../plan/static-pod.ts";
 import { dotted } from "../plan/sysctls.ts";
 import type { Pod } from "../types.ts";
 import { linuxLimits } from "./container-config.ts";
-import { podLabels } from "./labels.ts";
+import { cpuPeriodAnnotation, podLabels } from "./labels.ts";
 import type { IdMapping, SandboxConfig } from "./messages.ts";
 
 export interface SandboxInput {
@@ -21,13 +21,19 @@ export interface SandboxInput {
   cgroupParent: string;
   /** Of the pod's user namespace. */
   ids?: IdMapping | undefined;
+  /** Those that its PersistentVolumes bring. */
+  volumeGroups?: readonly number[];
+  cpuPeriodUs?: number;
 }
 
+/** The kernel's limit. */
+const hostnameLengthMax = 64;
+
+/** Throws where the pod can have none. It also goes with each new container, for the pod as it is by then. */
 export function sandboxConfig(input: SandboxInput): SandboxConfig {
-  const { pod, attempt } = input;
+  const { pod, attempt, cpuPeriodUs = defaultCpuPeriodUs } = input;
   const { metadata, spec } = pod;
   const shared = spec.securityContext ?? {};
-  const all = [...spec.containers, ...(spec.initContainers ?? [])];
   const runAsUser = shared.runAsUser;
   return {
     metadata: {
@@ -42,7 +48,11 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
     dnsConfig: input.dns,
     portMappings: portMappings(pod),
     labels: { ...metadata.labels, ...podLabels(pod) },
-    annotations: { ...metadata.annotations, [sourceAnnotation]: isStatic(pod) ? fileSource : "api" },
+    annotations: {
+      ...metadata.annotations,
+      [sourceAnnotation]: isStatic(pod) ? fileSource : "api",
+      [cpuPeriodAnnotation]: String(cpuPeriodUs),
+    },
     linux: {
       cgroupParent: input.cgroupParent,
       sysctls: Object.fromEntries((shared.sysctls ?? []).map(({ name, value }) => [dotted(name), value])),
@@ -53,8 +63,10 @@ export function sandboxConfig(input: SandboxInput): SandboxConfig {
         ...(runAsUser === undefined || shared.runAsGroup === undefined
           ? {}
           : { runAsGroup: { value: shared.runAsGroup } }),
-        ...groupsOf(pod),
-        privileged: all.some((each) => each.securityContext?.privileged === true),
+        ...groupsOf(pod, input.volumeGroups),
+        ...seLinuxOptions(shared),
+        // By this the runtime allows a privileged container, also an ephemeral one in a sandbox that began without.
+        privileged: allContainers(spec).some(({ container }) => container.securityContext?.privileged),
         readonlyRootfs: false,
         // The pod's profile is written for its containers, and need not allow what the pause program does.
         seccomp: { profileType: "RuntimeDefault" },
@@ -73,8 +85,12 @@ function sizes({
 
 function sandboxHostname(pod: Pod, clusterDomain: string): string {
   const domain = podDomain(pod, clusterDomain);
-  const full = pod.spec.setHostnameAsFQDN === true && domain !== "";
-  return full ? `${podHostname(pod)}.${domain}` : podHostname(pod);
+  if (pod.spec.setHostnameAsFQDN !== true || domain === "") return podHostname(pod);
+  const full = `${podHostname(pod)}.${domain}`;
+  if (full.length <= hostnameLengthMax) return full;
+  throw new Error(
+    `failed to construct FQDN from pod hostname and cluster domain, FQDN ${full} is too long (${hostnameLengthMax} characters is the max, ${full.length} characters requested)`,
+  );
 }
 
 function portMappings(pod: Pod): SandboxConfig["portMappings"] {

@@ -214,6 +214,10 @@ export class Registration {
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
     const status = await this.#options.status(undefined);
     const initial = initialMarks?.();
+    const taints = Map.groupBy(
+      [notReady, ...(initial?.taints ?? [])],
+      ({ key, effect }) => `${key}:${effect}`,
+    );
     const made = await client.create<Node>(nodes, {
       apiVersion: "v1",
       kind: "Node",
@@ -223,7 +227,7 @@ export class Registration {
         annotations: { "volumes.kubernetes.io/controller-managed-attach-detach": "true" },
       },
       // Until the node controller has seen it Ready, nothing is put here.
-      spec: { ...spec, taints: [notReady, ...(initial?.taints ?? [])] },
+      spec: { ...spec, taints: Array.from(taints.values(), ([first]) => first!) },
       status,
     });
     this.#options.onStatus(undefined, status);

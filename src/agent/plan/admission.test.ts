@@ -6,6 +6,7 @@ import type { Host } from "./admission.ts";
 import { container, podOf } from "./pod-fixture.test-suite.ts";
 import { victimsFor } from "./preemption.ts";
 import { containerSecurity } from "./security.ts";
+import { fileSource, sourceAnnotation } from "./static-pod.ts";
 import { dotted, forbiddenSysctl } from "./sysctls.ts";
 
 function hostOf(pods: Pod[], node: Partial<Node> = {}): Host {
@@ -48,10 +49,12 @@ test("host ports collide by number, protocol and address", () => {
   assert.deepEqual(reasons, ["NodePorts", undefined, undefined]);
 });
 
-test("of taints only NoExecute counts", () => {
+test("of taints only NoExecute counts, and not for static pods", () => {
   const tainted = (effect: string) => hostOf([], { spec: { taints: [{ key: "a", effect }] } });
   assert.equal(refusalOf(podOf({}), tainted("NoSchedule")), undefined);
   assert.equal(refusalOf(podOf({}), tainted("NoExecute"))?.reason, "TaintToleration");
+  const fromFile = podOf({}, { annotations: { [sourceAnnotation]: fileSource } });
+  assert.equal(refusalOf(fromFile, tainted("NoExecute")), undefined);
   assert.equal(refusalOf(podOf({ tolerations: [{ operator: "Exists" }] }), tainted("NoExecute")), undefined);
 });
 

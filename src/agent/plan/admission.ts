@@ -162,7 +162,7 @@ function ports(pod: Pod, { claims }: Host): Failure | undefined {
 }
 
 function taints(pod: Pod, { node }: Host): Failure | undefined {
-  if (!untoleratedTaint(pod, node, ["NoExecute"])) return undefined;
+  if (isStatic(pod) || !untoleratedTaint(pod, node, ["NoExecute"])) return undefined;
   return failed("TaintToleration", "node(s) had taints that the pod didn't tolerate");
 }
 

@@ -35,6 +35,23 @@ export function podDns(pod: Pod, cluster: ClusterDns, host: HostDns): DnsConfig 
   };
 }
 
+/** Without what the resolvers of glibc and musl can't take. The warnings are the kubelet's. */
+export function withinResolverLimits(config: DnsConfig): { dns: DnsConfig; warnings: string[] } {
+  const servers = config.servers.slice(0, 3);
+  const searches = config.searches.slice(0, 32).filter(({ length }) => length <= 253);
+  while (searches.join(" ").length > 2048) searches.pop();
+  const warnings: string[] = [];
+  if (servers.length < config.servers.length)
+    warnings.push(
+      `Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: ${servers.join(" ")}`,
+    );
+  if (searches.length < config.searches.length)
+    warnings.push(
+      `Search Line limits were exceeded, some search paths have been omitted, the applied search line is: ${searches.join(" ")}`,
+    );
+  return { dns: { ...config, servers, searches }, warnings };
+}
+
 function basis(pod: Pod, cluster: ClusterDns, host: HostDns): DnsConfig {
   const policy = pod.spec.dnsPolicy ?? "ClusterFirst";
   const servers = pod.spec.hostNetwork ? host.servers : serversForPods(host, cluster);

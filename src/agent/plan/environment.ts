@@ -41,7 +41,7 @@ export function containerEnvironment(input: EnvironmentInput): Map<string, strin
 
 /** Docker-link style variables of the services that a pod may see. */
 export function serviceVariables(pod: Pod, services: readonly Service[]): Map<string, string> {
-  const result = new Map<string, string>();
+  const seen = new Map<string | undefined, { service: Service; ip: string }>();
   const links = pod.spec.enableServiceLinks !== false;
   for (const service of services) {
     const { name, namespace } = service.metadata;
@@ -50,8 +50,10 @@ export function serviceVariables(pod: Pod, services: readonly Service[]): Map<st
     const master = namespace === "default" && name === "kubernetes";
     if (!master && !(links && namespace === pod.metadata.namespace)) continue;
     // A service of the same name in the pod's own namespace wins.
-    addService(result, service, ip);
+    if (!master || !seen.has(name)) seen.set(name, { service, ip });
   }
+  const result = new Map<string, string>();
+  for (const { service, ip } of seen.values()) addService(result, service, ip);
   return result;
 }
 

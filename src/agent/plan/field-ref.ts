@@ -68,8 +68,7 @@ export function resourceValue(
   const ceiling =
     quantityValue(pod.spec.resources?.limits?.[resource]) ||
     node.allocatable[resource as keyof NodeFacts["allocatable"]];
-  const value =
-    quantityValue(container.resources?.[kind]?.[resource]) ?? (kind === "limits" ? ceiling : 0) ?? 0;
+  const value = quantityValue(container.resources?.[kind]?.[resource]) || (kind === "limits" && ceiling) || 0;
   const divisor = quantityValue(reference.divisor) || 1;
   return String(Math.ceil(Number((value / divisor).toFixed(6))));
 }

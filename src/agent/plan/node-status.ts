@@ -117,18 +117,32 @@ export function runtimeProblem(conditions: readonly RuntimeCondition[]): string 
   return problems.length > 0 ? problems.join(", ") : undefined;
 }
 
+const pressureWords = {
+  MemoryPressure: {
+    on: ["InsufficientMemory", "insufficient memory available"],
+    off: ["SufficientMemory", "sufficient memory available"],
+  },
+  DiskPressure: { on: ["DiskPressure", "disk pressure"], off: ["NoDiskPressure", "no disk pressure"] },
+  PIDPressure: {
+    on: ["InsufficientPID", "insufficient PID available"],
+    off: ["SufficientPID", "sufficient PID available"],
+  },
+} as const;
+
 export function nodeConditions(
   health: NodeHealth,
   old: readonly NodeCondition[],
   nowMs: number,
 ): NodeCondition[] {
-  const memory = health.pressures.includes("MemoryPressure");
-  const disk = health.pressures.includes("DiskPressure");
-  const pids = health.pressures.includes("PIDPressure");
+  const pressure = (type: Pressure): [string, boolean, string, string] => {
+    const isOn = health.pressures.includes(type);
+    const [reason, message] = pressureWords[type][isOn ? "on" : "off"];
+    return [type, isOn, `KubeletHas${reason}`, `kubelet has ${message}`];
+  };
   const own: [string, boolean, string, string][] = [
-    ["MemoryPressure", memory, ...pressure(memory, "Memory", "memory available")],
-    ["DiskPressure", disk, ...pressure(disk, "Disk", "disk pressure")],
-    ["PIDPressure", pids, ...pressure(pids, "PID", "PID available")],
+    pressure("MemoryPressure"),
+    pressure("DiskPressure"),
+    pressure("PIDPressure"),
     health.problem === undefined
       ? ["Ready", true, "KubeletReady", "kubelet is posting ready status"]
       : ["Ready", false, "KubeletNotReady", health.problem],
@@ -140,19 +154,4 @@ export function nodeConditions(
     const since = before?.status === status ? before.lastTransitionTime : undefined;
     return { type, status, lastHeartbeatTime: now, lastTransitionTime: since ?? now, reason, message };
   });
-}
-
-function pressure(on: boolean, what: string, words: string): [string, string] {
-  const name = what === "Memory" || what === "PID" ? `Sufficient${what}` : `NoDiskPressure`;
-  const positive = what === "Disk" ? "kubelet has no disk pressure" : `kubelet has sufficient ${words}`;
-  const negative = what === "Disk" ? "kubelet has disk pressure" : `kubelet has insufficient ${words}`;
-  return on
-    ? [
-        `KubeletHasInsufficient${what === "Disk" ? "Disk" : what}`.replace(
-          "InsufficientDisk",
-          "DiskPressure",
-        ),
-        negative,
-      ]
-    : [`KubeletHas${name}`, positive];
 }

@@ -49,10 +49,10 @@ export function lagsBehind(pod: Pod, view: PodView): boolean {
  * have more than their pod. The first step is always the pod's, and takes nothing away. `present`: the limits of its cgroup.
  */
 export function resizeSteps(pod: Pod, view: PodView, present: Omit<CgroupLimits, "cpuShares">): ResizeStep[] {
-  const wanted = podLimits(pod.spec);
+  const wanted = podLimits(pod.spec, view.sandboxes[0]?.cpuPeriodUs);
   const widest = combined({ ...wanted, ...present }, wanted, Math.max);
   const changes = runningOf(pod, view).flatMap(({ container, instance }) => {
-    const [from, to] = [instance.limits, containerLimits(pod.spec, container)];
+    const [from, to] = [instance.limits, containerLimits(pod.spec, container, instance.cpuPeriodUs)];
     return from ? [{ instance, from, between: combined(from, to, Math.min), to }] : [];
   });
   return [
@@ -111,7 +111,7 @@ const limitsBy = { cpu: ["cpuShares", "cpuQuotaUs"], memory: ["memoryLimitBytes"
 function laggingResources(pod: Pod, container: AnyContainer, instance: ContainerView): Resizable[] {
   const { limits } = instance;
   if (!limits) return [];
-  const wanted = containerLimits(pod.spec, container);
+  const wanted = containerLimits(pod.spec, container, instance.cpuPeriodUs);
   return resizable.filter((name) => {
     if (limitsBy[name].some((each) => limits[each] !== wanted[each])) return true;
     // The kernel doesn't know every request, but a program that is restarted for them does.

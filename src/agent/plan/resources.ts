@@ -1,6 +1,6 @@
 /**
  * Requests and limits turned into the kernel's numbers, for a container and for its pod's own cgroup.
- * The rules are upstream's: 2 to 262144 shares, 100 ms periods, a quota of at least 1 ms.
+ * The rules are upstream's: 2 to 262144 shares, and a quota of at least 1 ms in each period. With a period of 0 there are no quotas.
  */
 import {
   containerTotals,
@@ -14,7 +14,7 @@ import type { PodSpec } from "../types.ts";
 import type { SortedContainer } from "./containers.ts";
 import { milliCpu, quantityBytes } from "./quantity.ts";
 
-export const cpuPeriodUs = 100_000;
+export const defaultCpuPeriodUs = 100_000;
 
 export interface CgroupLimits {
   cpuShares: number;
@@ -28,8 +28,8 @@ export function cpuShares(milli: number): number {
   return Math.min(Math.max(Math.floor((milli * 1024) / 1000), 2), 262_144);
 }
 
-export function cpuQuotaUs(milli: number): number | undefined {
-  return milli === 0 ? undefined : Math.max(Math.floor((milli * cpuPeriodUs) / 1000), 1000);
+function cpuQuotaUs(milli: number, periodUs: number): number | undefined {
+  return milli === 0 || periodUs === 0 ? undefined : Math.max(Math.floor((milli * periodUs) / 1000), 1000);
 }
 
 /** cgroup v2's weight (1 to 10000) for v1's shares. */
@@ -38,19 +38,23 @@ export function cpuWeight(shares: number): number {
 }
 
 /** A container without a limit of its own has its pod's, where that names one. */
-export function containerLimits(spec: PodSpec, container: Sized): CgroupLimits {
+export function containerLimits(
+  spec: PodSpec,
+  container: Sized,
+  periodUs = defaultCpuPeriodUs,
+): CgroupLimits {
   const limit = (name: string, read: typeof milliCpu) =>
     read(container.resources?.limits?.[name]) || read(spec.resources?.limits?.[name]) || 0;
   const cpuLimit = limit("cpu", milliCpu);
   return {
     cpuShares: cpuShares(milliCpu(container.resources?.requests?.["cpu"]) ?? cpuLimit),
-    cpuQuotaUs: cpuQuotaUs(cpuLimit),
+    cpuQuotaUs: cpuQuotaUs(cpuLimit, periodUs),
     memoryLimitBytes: limit("memory", quantityBytes) || undefined,
   };
 }
 
 /** The pod's own cgroup: its own resources or what its containers add up to, and its overhead. */
-export function podLimits(spec: PodSpec): CgroupLimits {
+export function podLimits(spec: PodSpec, periodUs = defaultCpuPeriodUs): CgroupLimits {
   const limits = summedLimits(spec);
   // One container without a limit leaves the pod without one.
   const limit = (name: string) => {
@@ -60,7 +64,7 @@ export function podLimits(spec: PodSpec): CgroupLimits {
   };
   return {
     cpuShares: cpuShares(quantityMilliValue(podRequests(spec).get("cpu") ?? 0)),
-    cpuQuotaUs: cpuQuotaUs(quantityMilliValue(limit("cpu"))),
+    cpuQuotaUs: cpuQuotaUs(quantityMilliValue(limit("cpu")), periodUs),
     memoryLimitBytes: quantityValue(limit("memory")) || undefined,
   };
 }

@@ -14,6 +14,8 @@ export interface SandboxView {
   ips: readonly string[];
   /** That of its RuntimeClass. */
   handler?: string;
+  /** Of the pod's quotas. Undefined: the default. */
+  cpuPeriodUs?: number | undefined;
 }
 
 export type ContainerPhase = "created" | "running" | "exited" | "unknown";
@@ -38,6 +40,8 @@ export interface ContainerView {
   round: number;
   /** What its cgroup has. Undefined: the runtime doesn't tell, as containerd before 1.6.9. */
   limits: CgroupLimits | undefined;
+  /** As that of its sandbox. */
+  cpuPeriodUs?: number | undefined;
   /** Its resources at its start. Kept only where a resize would restart it. */
   startedWith: ResourceRequirements | undefined;
   /** Of its first process. containerd tells from 2.0 on. */

@@ -1,4 +1,5 @@
 /** The security settings of a sandbox and of a container, pod's and container's fields joined, in CRI's words. */
+import type { SELinuxOptions } from "kubernetes-types/core/v1.js";
 import { appArmorPrefix } from "#kinds/core/pod-annotation-keys.ts";
 import type { ContainerSecurity, IdMapping, NamespaceOption, SecurityProfile } from "../cri/messages.ts";
 import type { AnyContainer, Pod } from "../types.ts";
@@ -28,6 +29,10 @@ export interface Confinement {
   targetId?: string;
   /** Who names no seccomp profile gets the runtime's. */
   seccompDefault?: boolean;
+  /** Has the seccomp profiles of the type Localhost. */
+  seccompDir?: string;
+  /** Those that the pod's PersistentVolumes bring. */
+  volumeGroups?: readonly number[];
 }
 
 export function namespaceOptions(pod: Pod, { ids, targetId = "" }: Confinement = {}): NamespaceOption {
@@ -43,14 +48,25 @@ export function namespaceOptions(pod: Pod, { ids, targetId = "" }: Confinement =
 }
 
 /** Of all containers of the pod, and of its sandbox. */
-export function groupsOf({
-  spec,
-}: Pod): Pick<ContainerSecurity, "supplementalGroups" | "supplementalGroupsPolicy"> {
+export function groupsOf(
+  { spec }: Pod,
+  volumeGroups: readonly number[] = [],
+): Pick<ContainerSecurity, "supplementalGroups" | "supplementalGroupsPolicy"> {
   const { supplementalGroups = [], fsGroup, supplementalGroupsPolicy } = spec.securityContext ?? {};
   return {
-    supplementalGroups: [...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])],
+    supplementalGroups: [
+      ...new Set([...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup]), ...volumeGroups]),
+    ],
     ...(supplementalGroupsPolicy && { supplementalGroupsPolicy }),
   };
+}
+
+/** Of the first that has some. They are not joined field by field. */
+export function seLinuxOptions(
+  ...contexts: { seLinuxOptions?: SELinuxOptions }[]
+): Pick<ContainerSecurity, "selinuxOptions"> {
+  const selinuxOptions = contexts.find((each) => each.seLinuxOptions)?.seLinuxOptions;
+  return selinuxOptions ? { selinuxOptions } : {};
 }
 
 /** What the image says of its user: needed for runAsNonRoot and for the default user. */
@@ -68,9 +84,8 @@ export function containerSecurity(
   const own = container.securityContext ?? {};
   const shared = pod.spec.securityContext ?? {};
   const privileged = own.privileged === true;
-  const runAsUser = own.runAsUser ?? shared.runAsUser ?? image.uid;
-  const runAsGroup = own.runAsGroup ?? shared.runAsGroup;
-  checkNonRoot(pod, container, own.runAsUser ?? shared.runAsUser, image);
+  const runAsUser = own.runAsUser ?? shared.runAsUser;
+  checkNonRoot(pod, container, runAsUser, image);
   const seccomp = confinement.seccompDefault ? { type: "RuntimeDefault" } : undefined;
   const unmasked = privileged || own.procMount === "Unmasked";
   const apparmor = appArmorProfile(pod, container);
@@ -85,20 +100,31 @@ export function containerSecurity(
       : {}),
     privileged,
     namespaceOptions: namespaceOptions(pod, confinement),
-    ...(runAsUser === undefined
-      ? image.username === ""
-        ? {}
-        : { runAsUsername: image.username }
-      : { runAsUser: { value: runAsUser } }),
-    ...(runAsGroup === undefined || runAsUser === undefined ? {} : { runAsGroup: { value: runAsGroup } }),
+    ...identity(runAsUser ?? image.uid, image.username, own.runAsGroup ?? shared.runAsGroup),
     readonlyRootfs: own.readOnlyRootFilesystem === true,
-    ...groupsOf(pod),
+    ...groupsOf(pod, confinement.volumeGroups),
+    ...seLinuxOptions(own, shared),
     noNewPrivs: own.allowPrivilegeEscalation === false && !privileged,
     maskedPaths: unmasked ? [] : maskedPaths,
     readonlyPaths: unmasked ? [] : readonlyPaths,
-    seccomp: seccompProfile(own.seccompProfile ?? shared.seccompProfile ?? seccomp, privileged),
+    seccomp: seccompProfile(
+      privileged ? undefined : (own.seccompProfile ?? shared.seccompProfile ?? seccomp),
+      confinement,
+    ),
     ...(apparmor ? { apparmor } : {}),
   };
+}
+
+/** The runtime takes no group without a user. Where neither pod nor image names one, that is root. */
+function identity(
+  uid: number | undefined,
+  username: string,
+  gid: number | undefined,
+): Pick<ContainerSecurity, "runAsUser" | "runAsUsername" | "runAsGroup"> {
+  const group = gid === undefined ? undefined : { runAsGroup: { value: gid } };
+  if (uid !== undefined) return { runAsUser: { value: uid }, ...group };
+  if (username !== "") return { runAsUsername: username, ...group };
+  return group ? { runAsUser: { value: 0 }, ...group } : {};
 }
 
 /** The profile that is named for a container: by its own field, else by its annotation, else by the pod's field. */
@@ -117,15 +143,15 @@ export function appArmorProfile(pod: Pod, container: AnyContainer): SecurityProf
 }
 
 /** Without a profile a container is unconfined, upstream's default. */
-export function seccompProfile(
+function seccompProfile(
   profile: { type: string; localhostProfile?: string } | undefined,
-  privileged = false,
+  { seccompDir = "" }: Confinement,
 ): SecurityProfile {
-  if (privileged || !profile || profile.type === "Unconfined") return { profileType: "Unconfined" };
+  if (!profile || profile.type === "Unconfined") return { profileType: "Unconfined" };
   if (profile.type === "RuntimeDefault") return { profileType: "RuntimeDefault" };
   if (!profile.localhostProfile)
     throw new ContainerConfigError("localhostProfile must be set if seccompProfile type is Localhost.");
-  return { profileType: "Localhost", localhostRef: `/var/lib/kubelet/seccomp/${profile.localhostProfile}` };
+  return { profileType: "Localhost", localhostRef: `${seccompDir}/${profile.localhostProfile}` };
 }
 
 function checkNonRoot(

@@ -1,5 +1,5 @@
 /**
- * How a pod is ended: with how much time, and in which order. App and ephemeral containers stop together;
+ * How a pod is ended: with how much time, and in which order. App and ephemeral containers get their signal together;
  * then the sidecars, one after another, last one first, so that each outlives those that were started
  * after it. The grace period is one for the whole pod.
  */

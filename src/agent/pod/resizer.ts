@@ -124,9 +124,9 @@ export class PodResizer {
         const wanted = findContainer(pod.spec, container.name)?.container;
         const swap = swapLimit(wanted && (await this.#context.swapLimitBytes(pod, wanted)));
         await runtime
-          .updateContainer(container.id, { ...linuxLimits(limits), unified: swap })
+          .updateContainer(container.id, { ...linuxLimits(limits, container.cpuPeriodUs), unified: swap })
           .finally(() => cache.doubt(container.id));
-      } else await cgroups.limit(pod, limits);
+      } else await cgroups.limit(pod, limits, view.sandboxes[0]?.cpuPeriodUs);
     }
     if (objection) return objection;
     const isDone = !lagsBehind(pod, await cache.refresh(pod.metadata.uid ?? ""));

@@ -26,8 +26,8 @@ interface Attempts {
   retryAtMs?: number;
 }
 
-/** Tokens in projected volumes are renewed in time when they are looked at this often. */
-const tokenLookMs = 60_000;
+/** Tokens in projected volumes are renewed in time when they are looked at this often. What has failed is tried as often. */
+const volumeLookMs = 60_000;
 const fencingLookMs = 1_000;
 
 export class PodRunner {
@@ -87,24 +87,32 @@ export class PodRunner {
     const hasVolumes = await context.volumes.plugins.want(pod);
     if (this.#signal.aborted) return Infinity;
     if (starts && !hasVolumes) {
-      await prepareVolumes(context, pod);
-      return tokenLookMs;
+      await this.#updateVolumes();
+      return volumeLookMs;
     }
     if (starts) await this.#start(plan, due);
-    else if ((pod.spec.volumes ?? []).length > 0) await prepareVolumes(context, pod);
+    const volumesLeftMs = starts ? 0 : await this.#updateVolumes();
     if (starts || plan.stop.length > 0) {
       await context.cache.refresh(pod.metadata.uid ?? "");
       // What was just done may allow the next: an init container that is done, a container that failed at once.
       return 0;
     }
     await collectGarbage(context, pod);
-    const hasTokens = (pod.spec.volumes ?? []).some((each) => each.projected);
     return Math.min(
       plan.wakeAfterMs ?? Infinity,
       resizeLeftMs,
-      hasTokens ? tokenLookMs : Infinity,
+      volumesLeftMs,
       ...plan.start.map((step) => this.#retryLeftMs(step)),
     );
+  }
+
+  /** Resolves to the milliseconds until they are to be looked at again. */
+  async #updateVolumes(): Promise<number> {
+    const { pod } = this.#reporter;
+    const { volumes = [] } = pod.spec;
+    if (volumes.length === 0) return Infinity;
+    const { failures } = await prepareVolumes(this.#context, pod);
+    return failures.length > 0 || volumes.some((each) => each.projected) ? volumeLookMs : Infinity;
   }
 
   #plan(): SyncPlan {

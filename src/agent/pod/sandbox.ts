@@ -7,19 +7,20 @@ import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hugePagesFor } from "../hardware/huge-pages.ts";
-import { hostsFile, podDns } from "../plan/dns-config.ts";
+import { hostsFile, podDns, withinResolverLimits } from "../plan/dns-config.ts";
 import { runtimeProblem } from "../plan/node-status.ts";
+import { defaultCpuPeriodUs } from "../plan/resources.ts";
 import { userNamespaceObjection } from "../plan/runtime-abilities.ts";
 import type { SyncPlan } from "../plan/sync-plan.ts";
 import { runtimeClasses } from "../types.ts";
 import type { Pod, RuntimeClass } from "../types.ts";
 import { writeHosts } from "../volumes/container-mounts.ts";
-import { VolumeError } from "../volumes/volume-manager.ts";
+import type { PreparedVolumes } from "../volumes/volume-manager.ts";
 import { prepareClaims } from "./claims.ts";
 
 export type PreparedSandbox = Pick<
   StartInput,
-  "sandboxId" | "sandboxConfig" | "handler" | "ids" | "podIps" | "volumes"
+  "sandboxId" | "sandboxConfig" | "handler" | "ids" | "podIps" | "volumes" | "cpuPeriodUs"
 >;
 
 /** The plan's sandbox, or a new one. What goes wrong is told in an event and thrown. */
@@ -28,24 +29,19 @@ export async function prepareSandbox(
   pod: Pod,
   plan: SyncPlan,
 ): Promise<PreparedSandbox> {
-  const { cache, cgroups, clusterDns, hostDns, paths } = context;
+  const { cache, clusterDns, paths } = context;
   const uid = pod.metadata.uid ?? "";
   if (!plan.sandbox) await requireNetwork(context, pod);
   const { handler, ids } = await isolationOf(context, pod, plan).catch((error: unknown) =>
     failSandbox(context, pod, error),
   );
-  let volumes = await prepareVolumes(context, pod);
+  let volumes = await requireVolumes(context, pod);
   await prepareClaims(context, pod, plan.sandbox !== undefined);
-  const config = sandboxConfig({
-    pod,
-    attempt: plan.createSandbox ?? plan.sandbox?.attempt ?? 0,
-    logDirectory: paths.podLogsOf(pod),
-    dns: podDns(pod, clusterDns, await hostDns()),
-    clusterDomain: clusterDns.domain,
-    cgroupParent: cgroups.podPath(pod),
-    ids,
-  });
-  const sandboxId = plan.sandbox?.id ?? (await createSandbox(context, pod, config, handler));
+  const cpuPeriodUs = cpuPeriodOf(context, uid);
+  const config = await describe(context, pod, plan, { ids, cpuPeriodUs }).catch((error: unknown) =>
+    failSandbox(context, pod, error),
+  );
+  const sandboxId = plan.sandbox?.id ?? (await createSandbox(context, pod, config, { handler, cpuPeriodUs }));
   const { containers } = await cache.refresh(uid);
   const podIps = podAddresses(context, pod);
   // Also where an earlier agent got no further than the sandbox.
@@ -54,22 +50,29 @@ export async function prepareSandbox(
     const own = pod.spec.hostNetwork ? await readFile("/etc/hosts", "utf8") : "";
     await writeHosts(paths.hosts(uid), hostsFile(pod, podIps, clusterDns.domain, own));
     // Now that the address is known, files that show it can be right.
-    volumes = await prepareVolumes(context, pod);
+    volumes = await requireVolumes(context, pod);
   }
-  return { sandboxId, sandboxConfig: config, handler, ids, podIps, volumes };
+  return { sandboxId, sandboxConfig: config, handler, ids, podIps, volumes, cpuPeriodUs };
 }
 
-/** Also carries changed ConfigMaps, Secrets and tokens into a running pod. */
-export async function prepareVolumes(context: AgentContext, pod: Pod): Promise<StartInput["volumes"]> {
-  try {
-    await context.references.use(pod);
-    return await context.volumes.prepare(pod, podAddresses(context, pod));
-  } catch (error) {
-    const message =
-      error instanceof VolumeError ? error.message : `MountVolume.SetUp failed : ${errorText(error)}`;
-    recordPodEvent(context, pod, "Warning", "FailedMount", message);
+/** Also carries changed ConfigMaps, Secrets and tokens into a running pod. Each failure is told in an event. */
+export async function prepareVolumes(context: AgentContext, pod: Pod): Promise<PreparedVolumes> {
+  const tell = (message: string) => recordPodEvent(context, pod, "Warning", "FailedMount", message);
+  await context.references.use(pod).catch((error: unknown) => {
+    tell(`MountVolume.SetUp failed : ${errorText(error)}`);
     throw error;
-  }
+  });
+  const prepared = await context.volumes.prepare(pod, podAddresses(context, pod));
+  for (const { message } of prepared.failures) tell(message);
+  return prepared;
+}
+
+/** As upstream, a volume that could not be updated serves with the files that it has. */
+async function requireVolumes(context: AgentContext, pod: Pod): Promise<StartInput["volumes"]> {
+  const { paths, failures } = await prepareVolumes(context, pod);
+  const missing = failures.find(({ volume }) => !paths.has(volume));
+  if (missing) throw missing;
+  return paths;
 }
 
 export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly string[] {
@@ -107,11 +110,41 @@ async function isolationOf(
   return { handler, ids: await claimIds(context, pod.metadata.uid ?? "") };
 }
 
+/** A pod keeps the period of its first sandbox: the quotas of its containers must fit into that of its own cgroup. */
+function cpuPeriodOf({ cache, settings }: AgentContext, uid: string): number {
+  const [earlier] = cache.view(uid).sandboxes;
+  if (earlier) return earlier.cpuPeriodUs ?? defaultCpuPeriodUs;
+  const { cpuCFSQuota, cpuCFSQuotaPeriod } = settings.current;
+  return cpuCFSQuota ? Math.round(cpuCFSQuotaPeriod * 1000) : 0;
+}
+
+async function describe(
+  context: AgentContext,
+  pod: Pod,
+  plan: SyncPlan,
+  given: Pick<PreparedSandbox, "ids" | "cpuPeriodUs">,
+): Promise<SandboxConfig> {
+  const { cgroups, clusterDns, hostDns, paths, volumes } = context;
+  const { dns, warnings } = withinResolverLimits(podDns(pod, clusterDns, await hostDns()));
+  if (!plan.sandbox)
+    for (const message of warnings) recordPodEvent(context, pod, "Warning", "DNSConfigForming", message);
+  return sandboxConfig({
+    ...given,
+    pod,
+    attempt: plan.createSandbox ?? plan.sandbox?.attempt ?? 0,
+    logDirectory: paths.podLogsOf(pod),
+    dns,
+    clusterDomain: clusterDns.domain,
+    cgroupParent: cgroups.podPath(pod),
+    volumeGroups: volumes.groupsOf(pod),
+  });
+}
+
 async function createSandbox(
   context: AgentContext,
   pod: Pod,
   config: SandboxConfig,
-  handler: string,
+  { handler, cpuPeriodUs }: Pick<PreparedSandbox, "handler" | "cpuPeriodUs">,
 ): Promise<string> {
   const { cgroups, hardware, runtime, startLimit } = context;
   const hasOwnCpus = hardware.loaded?.room.allotments
@@ -119,7 +152,7 @@ async function createSandbox(
     .some(({ cpus }) => cpus.length > 0);
   try {
     await context.meter.cgroup("create", () =>
-      cgroups.create(pod, context.settings.current.podPidsLimit, hasOwnCpus),
+      cgroups.create(pod, context.settings.current.podPidsLimit, hasOwnCpus ? 0 : cpuPeriodUs),
     );
     await cgroups.limitHugePages(pod, await hugePagesFor(context, pod));
     return await startLimit.use(() => runtime.runSandbox(config, handler));

@@ -1,4 +1,5 @@
 /** Stops containers and sandboxes of a pod: preStop, SIGTERM, SIGKILL, in the order that the plan gives. */
+import { once } from "node:events";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { runHook } from "../hooks.ts";
@@ -20,14 +21,14 @@ export async function stopPod(
   view: PodView,
   graceSeconds: number,
 ): Promise<void> {
-  const endMs = context.clock.monotonicMs() + graceSeconds * 1000;
   for (const { id } of view.containers) context.probes.windDown(id);
+  const stops: Promise<void>[] = [];
   for (const group of stopOrder(pod, view)) {
-    const leftSeconds = Math.max(1, Math.ceil((endMs - context.clock.monotonicMs()) / 1000));
-    await Promise.all(
-      group.map((each) => stopContainer(context, pod, each, leftSeconds, `Stopping container ${each.name}`)),
-    );
+    const earlier = [...stops];
+    for (const each of group)
+      stops.push(stopContainer(context, pod, each, graceSeconds, `Stopping container ${each.name}`, earlier));
   }
+  await Promise.all(stops);
   // One that has died by itself still holds its address and its host ports, but must not keep the pod from going on.
   for (const { id, ready } of view.sandboxes)
     await context.runtime.stopSandbox(id).catch((error: unknown) => {
@@ -39,18 +40,30 @@ export async function stopPod(
     });
 }
 
-/** Runs the preStop hook within the grace period, then stops the container with what is left of it. */
+/**
+ * Runs the preStop hook at once: by it a sidecar drains while its apps still run. Then waits for the `earlier` stops, and stops the
+ * container with what is left of the grace period.
+ */
 export async function stopContainer(
   context: AgentContext,
   pod: Pod,
   instance: ContainerView,
   graceSeconds: number,
   message: string,
+  earlier: readonly Promise<void>[] = [],
 ): Promise<void> {
   recordContainerEvent(context, pod, instance.name, { type: "Normal", reason: "Killing", message });
   context.probes.windDown(instance.id);
   const begunMs = context.clock.monotonicMs();
-  if (graceSeconds > 0) await preStop(context, pod, instance, graceSeconds);
+  const late = new AbortController();
+  const timer = context.clock.setTimer(Math.min(graceSeconds * 1000, longestTimerMs), () => late.abort());
+  const over = once(late.signal, "abort");
+  try {
+    if (graceSeconds > 0) await preStop(context, pod, instance, late.signal);
+    await Promise.race([Promise.all(earlier), over]);
+  } finally {
+    timer.cancel();
+  }
   const usedSeconds = Math.floor((context.clock.monotonicMs() - begunMs) / 1000);
   const leftSeconds =
     usedSeconds > 0 ? Math.max(graceSeconds - usedSeconds, minimumStopSeconds) : graceSeconds;
@@ -62,26 +75,20 @@ async function preStop(
   context: AgentContext,
   pod: Pod,
   { id, name }: ContainerView,
-  graceSeconds: number,
+  signal: AbortSignal,
 ): Promise<void> {
   const { clock, logger, runtime } = context;
   const container = findContainer(pod.spec, name)?.container;
   const handler = container?.lifecycle?.preStop;
   if (!container || !handler) return;
   const [podIp = ""] = podAddresses(context, pod);
-  const late = new AbortController();
-  const timer = clock.setTimer(Math.min(graceSeconds * 1000, longestTimerMs), () => late.abort());
+  const warn = (reason: string, message: string) =>
+    recordContainerEvent(context, pod, name, { type: "Warning", reason, message });
   try {
-    await runHook({ handler, container, containerId: id, podIp, runtime, clock, signal: late.signal });
+    await runHook({ handler, container, containerId: id, podIp, runtime, clock, warn, signal });
   } catch (error) {
-    if (late.signal.aborted) return;
+    if (signal.aborted) return;
     logger.debug("preStop hook failed", { pod: pod.metadata.name, error: errorText(error) });
-    recordContainerEvent(context, pod, name, {
-      type: "Warning",
-      reason: "FailedPreStopHook",
-      message: "PreStopHook failed",
-    });
-  } finally {
-    timer.cancel();
+    warn("FailedPreStopHook", "PreStopHook failed");
   }
 }

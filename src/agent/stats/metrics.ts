@@ -7,7 +7,7 @@ import { counter, gauge } from "#base/exposition.ts";
 import type { Family, Sample } from "#base/exposition.ts";
 import type { AgentContext } from "../context.ts";
 import { pauseImageName } from "../images/images.ts";
-import { containerLimits, cpuPeriodUs } from "../plan/resources.ts";
+import { containerLimits, defaultCpuPeriodUs } from "../plan/resources.ts";
 import type { CgroupLimits } from "../plan/resources.ts";
 import type { Pod } from "../types.ts";
 import { cgroupCounts, deviceName } from "./cgroup-counts.ts";
@@ -32,7 +32,11 @@ const measures: readonly (readonly [name: string, help: string, measure: Measure
     (each) => each.writtenBytes,
   ],
   ["container_start_time_seconds", "Start of the container.", (each) => Math.floor(each.startedAtMs / 1000)],
-  ["container_spec_cpu_period", "Period of the quota of processor time.", () => cpuPeriodUs],
+  [
+    "container_spec_cpu_period",
+    "Period of the quota of processor time.",
+    (each) => each.cpuPeriodUs || defaultCpuPeriodUs,
+  ],
   ["container_spec_cpu_quota", "Quota of processor time.", (each) => limitsOf(each).cpuQuotaUs],
   ["container_spec_cpu_shares", "Shares of processor time.", (each) => limitsOf(each).cpuShares],
   [
@@ -171,7 +175,7 @@ function podLabelsOf({ metadata }: Pod): { namespace: string; pod: string } {
   return { namespace: metadata.namespace ?? "", pod: metadata.name ?? "" };
 }
 
-function limitsOf({ name, pod: { spec } }: ContainerUsage): CgroupLimits {
+function limitsOf({ name, cpuPeriodUs, pod: { spec } }: ContainerUsage): CgroupLimits {
   const all = [...spec.containers, ...(spec.initContainers ?? [])];
-  return containerLimits(spec, all.find((each) => each.name === name) ?? {});
+  return containerLimits(spec, all.find((each) => each.name === name) ?? {}, cpuPeriodUs);
 }

@@ -30,6 +30,7 @@ export interface ContainerUsage extends Usage {
   name: string;
   image: string;
   pod: Pod;
+  cpuPeriodUs: number | undefined;
   writtenBytes: number;
 }
 
@@ -79,12 +80,13 @@ export class UsageReader {
       const view = cache.view(uid).containers.find(({ id }) => id === attributes.id);
       // The runtime also lists instances that have ended, which would stand beside their successors under the same name.
       if (pod === undefined || view?.phase !== "running") continue;
-      const { id, name, image, startedAtMs } = view;
+      const { id, name, image, startedAtMs, cpuPeriodUs } = view;
       found.push({
         id,
         name,
         image,
         pod,
+        cpuPeriodUs,
         ...this.#cpu(id, startedAtMs, Number(cpu?.usageCoreNanoSeconds?.value ?? 0)),
         workingSetBytes: Number(memory?.workingSetBytes?.value ?? 0),
         usageBytes: Number(memory?.usageBytes?.value ?? 0),

@@ -37,11 +37,12 @@ export async function containerMounts(input: ContainerMountsInput): Promise<Moun
     const volume = pod.spec.volumes?.find(({ name }) => name === wanted.name);
     const isWritten = volume !== undefined && isMadeOfObjects(volume);
     const isImage = volume?.image !== undefined;
+    // A driver need not heed it.
+    const source = volume?.persistentVolumeClaim ?? volume?.csi;
     const mount = {
       containerPath: resolve("/", wanted.mountPath),
       hostPath: await sourceOf(input, wanted, index, isImage),
-      readonly:
-        isWritten || isImage || wanted.readOnly === true || volume?.persistentVolumeClaim?.readOnly === true,
+      readonly: isWritten || isImage || wanted.readOnly === true || source?.readOnly === true,
       propagation: propagations[wanted.mountPropagation ?? "None"] ?? "PROPAGATION_PRIVATE",
       ...(isRecursiveReadOnly(wanted, input.hasRecursiveReadOnly === true) && { recursiveReadOnly: true }),
     };

@@ -4,39 +4,46 @@
  * Secrets and tokens into running pods.
  */
 import { createHash } from "node:crypto";
-import { chmod, chown, mkdir, readdir, stat } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { chmod, mkdir, readdir, stat } from "node:fs/promises";
+import { join } from "node:path";
 import type { PodVolume } from "#volumes/node-volumes.ts";
 import type { PluginVolumes } from "#volumes/on-demand.ts";
-import { needsPlugin } from "#volumes/pod-volumes.ts";
+import { needsPlugin, usedVolumesOf } from "#volumes/pod-volumes.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
-import { pageBytesOf } from "../hardware/huge-pages.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { NodeFacts } from "../plan/field-ref.ts";
-import { quantityBytes } from "../plan/quantity.ts";
-import { volumeFiles } from "../plan/volume-files.ts";
+import { isMadeOfObjects, volumeFiles } from "../plan/volume-files.ts";
 import type { VolumeFiles } from "../plan/volume-files.ts";
 import type { References } from "../references.ts";
 import type { AgentMeter } from "../stats/meter.ts";
 import type { Tokens } from "../tokens.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
+import { ensureEmptyDir } from "./empty-dir.ts";
 import { ensureHostPath } from "#volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
-import { isMountPoint, mount, mountTmpfs, unmountBelow } from "#volumes/mounts.ts";
+import { isMountPoint, mountTmpfs, removeWithMounts, unmountBelow } from "#volumes/mounts.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
 
-/** A volume could not be made. The message is upstream's text for the FailedMount event. */
+/** A volume could not be made or updated. The message is upstream's text for the FailedMount event. */
 export class VolumeError extends Error {
   override name = "VolumeError";
+  readonly volume: string;
 
   constructor(volume: string, cause: unknown) {
     const text = cause instanceof Error ? cause.message : String(cause);
     super(`MountVolume.SetUp failed for volume ${JSON.stringify(volume)} : ${text}`, { cause });
+    this.volume = volume;
   }
+}
+
+export interface PreparedVolumes {
+  /** On the host, by name. One whose update has failed is among them, with the files that it had. */
+  paths: Map<string, string>;
+  failures: VolumeError[];
 }
 
 export interface VolumeManagerOptions {
@@ -91,16 +98,13 @@ export class VolumeManager {
   }
 
   /**
-   * Host paths by volume name. Rejects with the first VolumeError, but only after all volumes had their
-   * turn: a ConfigMap that was deleted must not let the token of a running pod expire.
+   * Gives all volumes their turn, whichever fail: a ConfigMap that was deleted must not let the token of a running pod expire.
    * Of plugins' volumes it has those that are there.
    */
-  async prepare(pod: Pod, podIps: readonly string[]): Promise<Map<string, string>> {
-    const result = new Map<string, string>();
-    if (pod.spec.volumes === undefined) return result;
-    let failure: VolumeError | undefined;
-    for (const { name, path } of this.plugins.list(pod.metadata.uid)) if (path) result.set(name, path);
-    for (const volume of pod.spec.volumes.filter((each) => !needsPlugin(each))) {
+  async prepare(pod: Pod, podIps: readonly string[]): Promise<PreparedVolumes> {
+    const result: PreparedVolumes = { paths: new Map(), failures: [] };
+    for (const { name, path } of this.plugins.list(pod.metadata.uid)) if (path) result.paths.set(name, path);
+    for (const volume of usedVolumesOf(pod).filter((each) => !needsPlugin(each))) {
       const known = this.#known
         .getOrInsert(pod.metadata.uid ?? "", new Map())
         .getOrInsertComputed(volume.name, () => describe(pod, volume));
@@ -108,14 +112,21 @@ export class VolumeManager {
       try {
         const path = await this.#prepareOne(pod, volume, podIps);
         if (known.path === undefined) end(false);
-        result.set(volume.name, (known.path = path));
+        result.paths.set(volume.name, (known.path = path));
       } catch (error) {
         end(true);
-        failure ??= new VolumeError(volume.name, error);
+        result.failures.push(new VolumeError(volume.name, error));
+        const directory = this.#directoryOfFiles(pod, volume);
+        if (isMadeOfObjects(volume) && (await hasFiles(directory)))
+          result.paths.set(volume.name, (known.path = directory));
       }
     }
-    if (failure) throw failure;
     return result;
+  }
+
+  /** Those that the pod's PersistentVolumes bring. */
+  groupsOf(pod: Pod): number[] {
+    return this.plugins.list(pod.metadata.uid).flatMap(({ group }) => group ?? []);
   }
 
   known(): KnownVolume[] {
@@ -128,10 +139,8 @@ export class VolumeManager {
     this.#written.delete(uid);
     this.#known.delete(uid);
     // Secrets, and what takes room, don't wait for a driver.
-    for (const directory of [paths.subPaths(uid), paths.podMemory(uid), paths.volume(uid, "empty-dir", "")]) {
-      await unmountBelow(directory);
-      await removeTree(directory);
-    }
+    for (const directory of [paths.subPaths(uid), paths.podMemory(uid), paths.volume(uid, "empty-dir", "")])
+      await removeWithMounts(directory);
     await this.plugins.release(uid, "all");
     await unmountBelow(paths.pod(uid));
     await this.images.release(uid);
@@ -151,52 +160,25 @@ export class VolumeManager {
   }
 
   async #prepareOne(pod: Pod, volume: Volume, podIps: readonly string[]): Promise<string> {
-    const { paths } = this.#options;
+    const { paths, node } = this.#options;
     const uid = pod.metadata.uid ?? "";
-    const group = pod.spec.securityContext?.fsGroup;
-    if (volume.emptyDir) return this.#emptyDir(pod, volume);
+    if (volume.emptyDir)
+      return ensureEmptyDir(paths.volume(uid, "empty-dir", volume.name), volume.emptyDir, pod, node());
     if (volume.image) return this.images.path(uid, volume.name);
     if (volume.hostPath) return ensureHostPath(volume.hostPath.path, volume.hostPath.type);
-    const directory =
-      volume.configMap || volume.downwardAPI
-        ? paths.volume(uid, volume.configMap ? "configmap" : "downward-api", volume.name)
-        : join(paths.podMemory(uid), volume.name);
-    await this.#writeFiles(pod, volume, podIps, directory, group);
+    const directory = this.#directoryOfFiles(pod, volume);
+    await this.#writeFiles(pod, volume, podIps, directory);
     return directory;
   }
 
-  async #emptyDir(pod: Pod, volume: Volume): Promise<string> {
-    const directory = this.#options.paths.volume(pod.metadata.uid ?? "", "empty-dir", volume.name);
-    // Mode 0 says that it is not finished, also to the next agent.
-    await mkdir(dirname(directory), { recursive: true });
-    await mkdir(directory, 0).catch(ignoring("EEXIST"));
-    // After a reboot the directory is there, but its tmpfs is not.
-    const { medium = "", sizeLimit } = volume.emptyDir ?? {};
-    const needsMount = /^(Memory$|HugePages)/.test(medium) && !(await isMountPoint(directory));
-    if (needsMount && medium === "Memory") await mountTmpfs(directory, quantityBytes(sizeLimit), "0");
-    else if (needsMount)
-      await mount([
-        "-t",
-        "hugetlbfs",
-        "-o",
-        `mode=0,pagesize=${pageBytesOf(pod, medium)}`,
-        "nodev",
-        directory,
-      ]);
-    if (((await stat(directory)).mode & 0o777) !== 0) return directory;
-    const group = pod.spec.securityContext?.fsGroup;
-    if (group !== undefined) await chown(directory, -1, group);
-    await chmod(directory, group === undefined ? 0o777 : 0o2777);
-    return directory;
+  #directoryOfFiles({ metadata: { uid = "" } }: Pod, { name, configMap, downwardAPI }: Volume): string {
+    const { paths } = this.#options;
+    return configMap || downwardAPI
+      ? paths.volume(uid, configMap ? "configmap" : "downward-api", name)
+      : join(paths.podMemory(uid), name);
   }
 
-  async #writeFiles(
-    pod: Pod,
-    volume: Volume,
-    podIps: readonly string[],
-    directory: string,
-    group: number | undefined,
-  ): Promise<void> {
+  async #writeFiles(pod: Pod, volume: Volume, podIps: readonly string[], directory: string): Promise<void> {
     const { references, tokens, node } = this.#options;
     const namespace = pod.metadata.namespace ?? "";
     for (const source of volume.projected?.sources ?? [])
@@ -211,9 +193,9 @@ export class VolumeManager {
     });
     const written = this.#written.getOrInsert(pod.metadata.uid ?? "", new Map());
     const digest = digestOf(files);
-    if (written.get(volume.name) === digest && (await exists(join(directory, "..data")))) return;
+    if (written.get(volume.name) === digest && (await hasFiles(directory))) return;
     written.delete(volume.name);
-    await writeFilesAtomically(directory, files, group);
+    await writeFilesAtomically(directory, files, pod.spec.securityContext?.fsGroup);
     written.set(volume.name, digest);
   }
 }
@@ -243,6 +225,8 @@ function digestOf(files: VolumeFiles): string {
   return hash.digest("base64");
 }
 
-async function exists(path: string): Promise<boolean> {
-  return (await stat(path).catch(ignoring("ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG"))) !== undefined;
+/** The link appears only when all files are there. */
+async function hasFiles(directory: string): Promise<boolean> {
+  const missing = ignoring("ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG");
+  return (await stat(join(directory, "..data")).catch(missing)) !== undefined;
 }

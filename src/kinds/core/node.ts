@@ -178,7 +178,7 @@ function validateNode(object: NodeObject): FieldError[] {
 }
 
 /** Upstream names the taints' field as if it were in the metadata. */
-function validateTaints(spec: NodeSpec, path: string): FieldError[] {
+export function validateTaints(spec: NodeSpec, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const seen = new Set<string>();
   for (const [index, { key = "", value = "", effect = "", timeAdded }] of (spec.taints ?? []).entries()) {

@@ -1,0 +1,117 @@
+/**
+ * The node plugins of real drivers, as far as their manifests ask something of a node: namespaces, privileges and paths of the host.
+ * A shell takes the place of their programs.
+ */
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { PodSpec } from "#agent/types.ts";
+import { isMounted } from "#volumes/mounts.ts";
+import type { Scene } from "./scene.ts";
+
+/** A path of the host with its type. A relative one is below the kubelet's directory. */
+type HostPath = [path: string, type?: string];
+
+interface NodePlugin {
+  spec: Partial<PodSpec>;
+  /** Mounted at the same path, with Bidirectional propagation. */
+  shared: HostPath[];
+  /** By their place in the container. */
+  others: Record<string, HostPath>;
+}
+
+const onHost = {
+  hostNetwork: true,
+  dnsPolicy: "ClusterFirstWithHostNet",
+  priorityClassName: "system-node-critical",
+};
+
+const plugins: Record<string, NodePlugin> = {
+  "csi-driver-host-path": {
+    spec: { hostNetwork: false },
+    shared: [
+      ["pods", "DirectoryOrCreate"],
+      ["plugins", "Directory"],
+    ],
+    others: { "/registration": ["plugins_registry", "Directory"], "/dev": ["/dev", "Directory"] },
+  },
+  "csi-driver-nfs": {
+    spec: { ...onHost, securityContext: { seccompProfile: { type: "RuntimeDefault" } } },
+    shared: [["pods", "Directory"]],
+    others: { "/registration": ["plugins_registry", "Directory"] },
+  },
+  Longhorn: {
+    spec: { hostNetwork: false },
+    shared: [
+      ["pods", "DirectoryOrCreate"],
+      ["plugins/kubernetes.io/csi", "DirectoryOrCreate"],
+    ],
+    others: {
+      "/registration": ["plugins_registry", "DirectoryOrCreate"],
+      "/dev": ["/dev"],
+      "/sys": ["/sys"],
+      "/host/proc": ["/proc"],
+    },
+  },
+  Rook: {
+    spec: { ...onHost, hostPID: true },
+    shared: [
+      ["pods", "Directory"],
+      ["plugins", "Directory"],
+    ],
+    others: { "/registration": ["plugins_registry/", "Directory"], "/dev": ["/dev"], "/sys": ["/sys"] },
+  },
+};
+
+export const realDrivers = Object.fromEntries(
+  Object.entries(plugins).map(([name, plugin]) => [
+    `a pod like that of ${name} starts, and what it mounts reaches the node`,
+    (scene: Scene) => tryPlugin(scene, plugin),
+  ]),
+);
+
+async function tryPlugin(scene: Scene, { spec, shared, others }: NodePlugin): Promise<void> {
+  const onNode = (path: string) => (path.startsWith("/") ? path : join(scene.kubeletDir, path));
+  const socket: HostPath = [`plugins/${scene.name}`, "DirectoryOrCreate"];
+  const all = [
+    ...shared.map((source) => [onNode(source[0]), source] as const),
+    ...Object.entries({ ...others, "/csi": socket }),
+  ];
+  const volumes = all.map(([, [path, type = ""]], index) => ({
+    name: `v${index}`,
+    hostPath: { path: onNode(path), type },
+  }));
+  const volumeMounts = all.map(([mountPath, source], index) => ({
+    name: `v${index}`,
+    mountPath,
+    mountPropagation: shared.includes(source) ? "Bidirectional" : "None",
+  }));
+  const securityContext = {
+    privileged: true,
+    allowPrivilegeEscalation: true,
+    capabilities: { add: ["SYS_ADMIN"] },
+  };
+  // Else the runtime would make this file in the machine's own /dev.
+  const terminationMessagePath = "/tmp/termination-log";
+  await scene.open();
+  await scene.start(
+    "plugin",
+    {},
+    { ...spec, volumes },
+    { volumeMounts, securityContext, terminationMessagePath },
+  );
+  for (const [path] of shared) {
+    const target = join(onNode(path), `${scene.name}-target`);
+    assert.equal(
+      await scene.sh(
+        "plugin",
+        `mkdir ${target} && mount -t tmpfs none ${target} && echo -n seen > ${target}/mark`,
+      ),
+      "",
+    );
+    assert.equal(await readFile(join(target, "mark"), "utf8"), "seen");
+    assert.equal(await scene.sh("plugin", `umount ${target} && rmdir ${target}`), "");
+    assert.equal(await isMounted(target), false);
+  }
+  await scene.remove("plugin");
+}

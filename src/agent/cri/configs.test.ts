@@ -1,0 +1,109 @@
+/** What the runtime is told of a pod and its containers, where that is more than a copy of their fields. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { withinResolverLimits } from "../plan/dns-config.ts";
+import { serviceVariables } from "../plan/environment.ts";
+import { resourceValue } from "../plan/field-ref.ts";
+import { container, podOf } from "../plan/pod-fixture.test-suite.ts";
+import { containerLimits } from "../plan/resources.ts";
+import { containerSecurity } from "../plan/security.ts";
+import type { PodSpec } from "../types.ts";
+import { containerConfig } from "./container-config.ts";
+import { sandboxConfig } from "./sandbox-config.ts";
+
+const dns = { servers: [], searches: [], options: [] };
+const noUser = { uid: undefined, username: "" };
+
+function sandboxOf(spec: Partial<PodSpec>) {
+  const places = { logDirectory: "", clusterDomain: "cluster.local", cgroupParent: "" };
+  return sandboxConfig({ pod: podOf(spec), attempt: 0, dns, ...places });
+}
+
+test("a group goes with whichever user there is", () => {
+  const pod = podOf({ securityContext: { runAsGroup: 5 } });
+  const identities = [{ uid: 7, username: "" }, { uid: undefined, username: "www" }, noUser].map((image) => {
+    const { runAsUser, runAsUsername, runAsGroup } = containerSecurity(pod, container("main"), image);
+    return `${runAsUser?.value ?? runAsUsername}:${runAsGroup?.value}`;
+  });
+  assert.deepEqual(identities, ["7:5", "www:5", "0:5"]);
+});
+
+test("a container's SELinux options take the place of its pod's", () => {
+  const spec = { securityContext: { seLinuxOptions: { level: "s0:c1,c2" } } };
+  const own = container("main", { securityContext: { seLinuxOptions: { type: "spc_t" } } });
+  assert.deepEqual(
+    [
+      sandboxOf(spec).linux.securityContext,
+      ...[container("main"), own].map((each) => containerSecurity(podOf(spec), each, noUser)),
+    ].map(({ selinuxOptions }) => selinuxOptions),
+    [{ level: "s0:c1,c2" }, { level: "s0:c1,c2" }, { type: "spc_t" }],
+  );
+});
+
+test("on cgroup v2 a container dies whole for want of memory, unless the node says otherwise", () => {
+  const [pod, main] = [podOf({}), container("main")];
+  const unified = (singleProcessOOMKill: boolean) =>
+    containerConfig({
+      pod,
+      container: main,
+      restartCount: 0,
+      round: 0,
+      imageRef: "",
+      environment: new Map(),
+      mounts: [],
+      devices: [],
+      security: containerSecurity(pod, main, noUser),
+      limits: containerLimits(pod.spec, main),
+      cpuPeriodUs: 100_000,
+      oomScoreAdj: 0,
+      singleProcessOOMKill,
+      cgroupVersion: 2,
+    }).linux.resources.unified;
+  assert.deepEqual([false, true].map(unified), [{ "memory.oom.group": "1" }, {}]);
+});
+
+test("a full name that is too long for a hostname is refused", () => {
+  const named = (length: number) =>
+    sandboxOf({ hostname: "h".repeat(length), subdomain: "sub", setHostnameAsFQDN: true }).hostname;
+  assert.equal(named(37).length, 64);
+  assert.throws(
+    () => named(38),
+    /FQDN h+.sub.shop.svc.cluster.local is too long \(64 .*, 65 characters requested\)$/,
+  );
+});
+
+test("a resolver gets three servers and 32 domains of 2048 characters, and the pod is told", () => {
+  const names = (count: number, length = 1) =>
+    Array.from({ length: count }, (_, at) => `${at}`.padEnd(length, "x"));
+  const kept = (servers: string[], searches: string[]) => {
+    const limited = withinResolverLimits({ ...dns, servers, searches });
+    return [
+      limited.dns.servers.length,
+      limited.dns.searches.length,
+      ...limited.warnings.map((each) => each.split(" limits")[0]),
+    ];
+  };
+  assert.deepEqual(kept(names(3), names(32)), [3, 32]);
+  assert.deepEqual(kept(names(4), names(33)), [3, 32, "Nameserver", "Search Line"]);
+  assert.deepEqual(kept([], names(11, 200)), [0, 10, "Search Line"]);
+});
+
+test("a limit of 0 is told as none: what the node has", () => {
+  const pod = podOf({ containers: [container("main", { resources: { limits: { cpu: "0" } } })] });
+  const node = { nodeName: "", hostIps: [], allocatable: { cpu: 4, memory: 1, "ephemeral-storage": 1 } };
+  assert.deepEqual(
+    ["limits.cpu", "requests.cpu"].map((resource) => resourceValue({ resource }, pod, "main", node)),
+    ["4", "0"],
+  );
+});
+
+test("a Service named kubernetes in the pod's own namespace is the one that it is told of", () => {
+  const services = Object.entries({ shop: "10.96.0.7", default: "10.96.0.1" }).map(
+    ([namespace, clusterIP]) => ({
+      metadata: { name: "kubernetes", namespace },
+      spec: { clusterIP, ports: [{ port: 443 }] },
+    }),
+  );
+  for (const each of [services, services.toReversed()])
+    assert.equal(serviceVariables(podOf({}), each).get("KUBERNETES_SERVICE_HOST"), "10.96.0.7");
+});

@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { test } from "node:test";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { RuntimeClient } from "./cri/runtime-client.ts";
+import { runHook } from "./hooks.ts";
+
+test("a hook for HTTPS reaches a server without TLS, but its login does not", async (t) => {
+  const seen: unknown[] = [];
+  const server = process.getBuiltinModule("node:http").createServer(({ url, headers }, response) => {
+    seen.push(url, headers.authorization, headers["why"]);
+    response.end();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const { port } = server.address() as AddressInfo;
+  const httpHeaders = ["Authorization", "Why"].map((name) => ({ name, value: "given" }));
+  await runHook({
+    handler: { httpGet: { scheme: "HTTPS", port, path: "/drain", httpHeaders } },
+    container: { name: "main" },
+    containerId: "",
+    podIp: "127.0.0.1",
+    runtime: {} as RuntimeClient,
+    clock,
+    warn: (reason) => seen.push(reason),
+    signal: t.signal,
+  });
+  assert.deepEqual(seen, ["/drain", undefined, "given", "LifecycleHTTPFallback"]);
+});

@@ -1,0 +1,45 @@
+/** Makes a pod's emptyDir: on the node's disk, in memory or in huge pages. */
+import { chmod, chown, mkdir, stat } from "node:fs/promises";
+import { dirname } from "node:path";
+import type { EmptyDirVolumeSource } from "kubernetes-types/core/v1.js";
+import { ignoring } from "#files/pinned.ts";
+import { isMountPoint, mount, mountTmpfs } from "#volumes/mounts.ts";
+import { pageBytesOf } from "../hardware/huge-pages.ts";
+import type { NodeFacts } from "../plan/field-ref.ts";
+import { quantityBytes } from "../plan/quantity.ts";
+import { podLimits } from "../plan/resources.ts";
+import type { Pod } from "../types.ts";
+
+/** Leaves one that is there as it is, and resolves to its directory. */
+export async function ensureEmptyDir(
+  directory: string,
+  source: EmptyDirVolumeSource,
+  pod: Pod,
+  node: NodeFacts,
+): Promise<string> {
+  const { medium = "" } = source;
+  if (!/^(Memory|HugePages(-.+)?)?$/.test(medium))
+    throw new Error(`unknown storage medium ${JSON.stringify(medium)}`);
+  // Mode 0 says that it is not finished, also to the next agent.
+  await mkdir(dirname(directory), { recursive: true });
+  await mkdir(directory, 0).catch(ignoring("EEXIST"));
+  // After a reboot the directory is there, but its mount is not.
+  const needsMount = medium !== "" && !(await isMountPoint(directory));
+  if (needsMount && medium === "Memory") await mountTmpfs(directory, memoryBytes(source, pod, node), "0");
+  else if (needsMount)
+    await mount(["-t", "hugetlbfs", "-o", `mode=0,pagesize=${pageBytesOf(pod, medium)}`, "nodev", directory]);
+  if (((await stat(directory)).mode & 0o777) !== 0) return directory;
+  const group = pod.spec.securityContext?.fsGroup;
+  if (group !== undefined) await chown(directory, -1, group);
+  await chmod(directory, group === undefined ? 0o777 : 0o2777);
+  return directory;
+}
+
+/** No more than the pod could fill. A limit of 0 is none. */
+function memoryBytes({ sizeLimit }: EmptyDirVolumeSource, { spec }: Pod, { allocatable }: NodeFacts): number {
+  return Math.min(
+    allocatable.memory,
+    podLimits(spec).memoryLimitBytes ?? Infinity,
+    quantityBytes(sizeLimit) || Infinity,
+  );
+}
