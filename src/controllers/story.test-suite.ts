@@ -12,6 +12,7 @@
  *   answer ACTION         what actions that ask others than the store are answered
  *   plan KEY              one plan for the key
  *   settle KEY            plans until nothing more is done
+ *   wake                  settles the keys to which the triggers lead from what was put, changed or removed since the last plan
  *   show KIND KEY PATH    a part of an object
  *
  * Objects get their kind's defaults and are prepared by its strategy: views are what the API server would store.
@@ -60,6 +61,11 @@ class Story {
   readonly #world = new World(describeFully);
   readonly #controller: Controller;
   readonly #answers = new Map<string, unknown>();
+  #changes: {
+    resource: KnownKind["resource"];
+    object: KubeObject | undefined;
+    old: KubeObject | undefined;
+  }[] = [];
 
   constructor(controller: Controller) {
     this.#controller = controller;
@@ -79,7 +85,7 @@ class Story {
         this.#change(kindOf(first), second, parse(yaml));
         return [];
       case "remove":
-        this.#world.remove(kindOf(first).resource, second);
+        this.#remove(kindOf(first).resource, second);
         return [];
       case "ready":
         this.#ready(kindOf(first), second);
@@ -94,9 +100,16 @@ class Story {
         this.#answers.set(first, parse(yaml));
         return [];
       case "plan":
+        this.#changes = [];
         return this.#world.runOnce(this.#controller, words.join(" "));
       case "settle":
+        this.#changes = [];
         return this.#world.run(this.#controller, first);
+      case "wake":
+        return [...this.#wokenKeys()].flatMap((key) => [
+          `woken: ${key}`,
+          ...this.#world.run(this.#controller, key),
+        ]);
       case "show":
         return this.#show(kindOf(first), second, third);
       default:
@@ -105,7 +118,30 @@ class Story {
   }
 
   #put(object: KubeObject): void {
-    this.#world.put(kindOf(object.kind ?? "").resource, asStored(object, this.#world.nowMs));
+    this.#store(kindOf(object.kind ?? "").resource, asStored(object, this.#world.nowMs));
+  }
+
+  #store(resource: KnownKind["resource"], object: KubeObject): void {
+    const old = this.#world.get(resource, object.metadata.namespace, object.metadata.name ?? "");
+    this.#changes.push({ resource, object: this.#world.put(resource, object), old });
+  }
+
+  #remove(resource: KnownKind["resource"], key: string): void {
+    const old = this.#world.get(resource, undefined, key);
+    if (old !== undefined) this.#changes.push({ resource, object: undefined, old });
+    this.#world.remove(resource, key);
+  }
+
+  #wokenKeys(): Set<string> {
+    const keys = this.#changes.splice(0).flatMap(({ resource: { group, plural }, object, old }) =>
+      this.#controller.triggers
+        .filter(({ resource }) => resource.group === group && resource.plural === plural)
+        .filter((trigger) => trigger.when?.(object, old) !== false)
+        .flatMap((trigger) =>
+          [object, old].flatMap((each) => (each ? [...trigger.keys(each, this.#world)] : [])),
+        ),
+    );
+    return new Set(keys);
   }
 
   #change({ kind, resource }: KnownKind, key: string, patch: unknown): void {
@@ -117,7 +153,7 @@ class Story {
     if (Object.hasOwn(patch as object, "status")) changed["status"] = applyMergePatch(old, patch)["status"];
     // The world counts a change itself.
     changed.metadata.generation = (changed.metadata.generation ?? 1) - 1;
-    this.#world.put(resource, changed);
+    this.#store(resource, changed);
   }
 
   #ready({ resource }: KnownKind, key: string): void {
