@@ -39,9 +39,16 @@ export class SharedView implements View {
       transform: metadataOnly ? onlyMetadata : slim,
     });
     this.#informers.set(key, { resource, informer });
-    informer.onChange((object, old) => {
+    const tell = (object: KubeObject | undefined, old: KubeObject | undefined): void => {
       for (const handler of this.#handlers.get(key) ?? []) handler(resource, object, old);
       for (const handler of this.#handlersOfAll) handler(resource, object, old);
+    };
+    informer.onChange((object, old) => {
+      if (object === undefined || old === undefined || object.metadata.uid === old.metadata.uid)
+        return tell(object, old);
+      // A new list, or the answer to a write, shows no deletion between two objects of one name.
+      tell(undefined, old);
+      tell(object, undefined);
     });
   }
 
