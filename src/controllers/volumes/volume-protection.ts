@@ -2,8 +2,8 @@
 import { comesOrGoes, keyOf, on, patch, self, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { persistentVolumeClaims, persistentVolumes, pods, volumeAttributesClasses } from "../kubernetes.ts";
-import type { Resource } from "../kubernetes.ts";
-import { claimKeysOfPod } from "./pod-claims.ts";
+import type { Pod, Resource } from "../kubernetes.ts";
+import { claimKeysOfPod, claimsOfPod } from "./pod-claims.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { attributesClassesOf } from "#kinds/core/persistent-volume-claim-spec.ts";
 
@@ -13,17 +13,16 @@ const attributesClassFinalizer = "kubernetes.io/vac-protection";
 
 export const claimProtectionController: Controller = {
   name: "pvc-protection-controller",
-  triggers: [on(persistentVolumeClaims, self), on(pods, claimKeysOfPod, comesOrGoes)],
+  triggers: [
+    on(persistentVolumeClaims, self),
+    on(pods, claimKeysOfPod, (pod, old) => comesOrGoes(pod, old) || hasEnded(pod) !== hasEnded(old)),
+  ],
   writes: [persistentVolumeClaims],
   *plan(view, key) {
     const { namespace, name } = splitKey(key);
     const claim = view.get(persistentVolumeClaims, namespace, name);
     if (claim === undefined) return;
-    // Who has no node yet won't get one with a claim that is being deleted.
-    const inUse = (): boolean =>
-      view
-        .list(pods, namespace)
-        .some((pod) => (pod.spec.nodeName ?? "") !== "" && [...claimKeysOfPod(pod)].includes(keyOf(claim)));
+    const inUse = (): boolean => view.list(pods, namespace).some((pod) => holds(pod, name));
     yield* protect(persistentVolumeClaims as unknown as Resource, claim, claimFinalizer, inUse);
   },
 };
@@ -57,6 +56,19 @@ export const attributesClassProtectionController: Controller = {
     yield* protect(volumeAttributesClasses, attributesClass, attributesClassFinalizer, inUse);
   },
 };
+
+function holds(pod: Pod, claimName: string): boolean {
+  // Who has no node yet won't get one with a claim that is being deleted.
+  if (!pod.spec.nodeName) return false;
+  if (!hasEnded(pod)) return [...claimsOfPod(pod)].includes(claimName);
+  // Deleted in the foreground, a pod stays until its ephemeral claims are gone.
+  return (pod.spec.volumes ?? []).some((each) => each.persistentVolumeClaim?.claimName === claimName);
+}
+
+/** Its node has let go of it, or it was deleted by force: only finalizers keep it. */
+function hasEnded(pod: Pod | undefined): boolean {
+  return pod?.metadata.deletionGracePeriodSeconds === 0;
+}
 
 function leavingClasses(_user: KubeObject, view: View): string[] {
   return view
