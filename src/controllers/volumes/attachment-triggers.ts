@@ -10,7 +10,7 @@ import {
   pods,
   volumeAttachments,
 } from "../kubernetes.ts";
-import type { Node, Pod, VolumeAttachment } from "../kubernetes.ts";
+import type { Node, PersistentVolume, Pod, VolumeAttachment } from "../kubernetes.ts";
 import { isNodeReady } from "../nodes/node-conditions.ts";
 import { isPodFinished } from "../pod.ts";
 import { mayNeedAttachment } from "./attachment-wishes.ts";
@@ -31,14 +31,22 @@ export const attachmentTriggers: readonly Trigger[] = [
   on(
     persistentVolumes,
     ({ spec }, view) => nodesUsing(view, spec.claimRef),
-    (volume, old) => volume?.spec.claimRef?.uid !== old?.spec.claimRef?.uid,
+    (volume, old) =>
+      volume?.spec.claimRef?.uid !== old?.spec.claimRef?.uid ||
+      !equal(volume?.spec.accessModes, old?.spec.accessModes),
   ),
+  on(persistentVolumes, nodesSharingDisk, (volume) => volume === undefined),
   on(
     csiDrivers,
     (_, view) => view.list(nodes).flatMap(self),
     (driver, old) => driver?.spec.attachRequired !== old?.spec.attachRequired,
   ),
   on(volumeAttachments, nodesOfAttachment),
+  on(
+    volumeAttachments,
+    (attachment, view) => nodesSharingDisk(sourceOf(view, attachment), view),
+    (attachment) => attachment === undefined,
+  ),
 ];
 
 export function attachedTo(node: Node | undefined): string[] {
@@ -79,10 +87,24 @@ function nodesWaitingForDisks(node: Node, view: View): string[] {
 }
 
 /** Its node, and the nodes where pods wait for the volume to leave it. */
-function* nodesOfAttachment({ spec }: VolumeAttachment, view: View): Iterable<string> {
-  yield spec.nodeName;
-  const volume = view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? "");
-  yield* nodesUsing(view, volume?.spec.claimRef);
+function* nodesOfAttachment(attachment: VolumeAttachment, view: View): Iterable<string> {
+  yield attachment.spec.nodeName;
+  yield* nodesUsing(view, sourceOf(view, attachment)?.spec.claimRef);
+}
+
+/** Those where pods use the same disk through another PersistentVolume. */
+function* nodesSharingDisk(volume: PersistentVolume | undefined, view: View): Iterable<string> {
+  const { driver, volumeHandle } = volume?.spec.csi ?? {};
+  if (driver === undefined) return;
+  for (const other of view.list(persistentVolumes)) {
+    const { csi, claimRef } = other.spec;
+    if (other !== volume && csi?.driver === driver && csi.volumeHandle === volumeHandle)
+      yield* nodesUsing(view, claimRef);
+  }
+}
+
+function sourceOf(view: View, { spec }: VolumeAttachment): PersistentVolume | undefined {
+  return view.get(persistentVolumes, undefined, spec.source.persistentVolumeName ?? "");
 }
 
 function* nodesUsing(view: View, claim: { namespace?: string; name?: string } | undefined): Iterable<string> {
