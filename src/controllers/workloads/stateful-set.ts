@@ -7,7 +7,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal, omitEmpty } from "../equality.ts";
 import { resolveIntOrPercent } from "./int-or-percent.ts";
 import { controllerRevisions, persistentVolumeClaims, pods, statefulSets } from "../kubernetes.ts";
-import type { ControllerRevision, Pod, StatefulSet } from "../kubernetes.ts";
+import type { ControllerRevision, PersistentVolumeClaim, Pod, StatefulSet } from "../kubernetes.ts";
 import { claim, claimable, controllerKeys, controllerOf } from "../owner.ts";
 import { isPodAvailable, isPodFinished, isPodReady, nextAvailableInMs } from "../pod.ts";
 import { syncHistory, templateOf, truncateHistory } from "./revision-history.ts";
@@ -23,8 +23,8 @@ export const statefulSetController: Controller = {
     on(statefulSets, self),
     on(pods, statefulSetsOfPod),
     on(controllerRevisions, (revision) => controllerKeys(statefulSets, revision)),
+    on(persistentVolumeClaims, statefulSetsOfClaim, (object) => object === undefined),
   ],
-  reads: [persistentVolumeClaims],
   writes: [statefulSets, pods, controllerRevisions, persistentVolumeClaims],
   concurrency: 5,
   plan: planStatefulSet,
@@ -297,5 +297,14 @@ function* statefulSetsOfPod(pod: Pod, view: View): Iterable<string> {
   }
   for (const set of view.list(statefulSets, pod.metadata.namespace)) {
     if (selects(set.spec.selector, pod.metadata.labels)) yield keyOf(set);
+  }
+}
+
+function* statefulSetsOfClaim({ metadata }: PersistentVolumeClaim, view: View): Iterable<string> {
+  for (const set of view.list(statefulSets, metadata.namespace)) {
+    const prefixes = (set.spec.volumeClaimTemplates ?? []).map(
+      (each) => `${each.metadata?.name}-${set.metadata.name}-`,
+    );
+    if (prefixes.some((each) => metadata.name?.startsWith(each))) yield keyOf(set);
   }
 }
