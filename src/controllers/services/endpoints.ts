@@ -18,12 +18,14 @@ import { repack } from "./endpoint-subsets.ts";
 import type { Address, Port, Subset } from "./endpoint-subsets.ts";
 import { TriggerTimes, withTriggerTime } from "./endpoint-trigger-time.ts";
 import { equal } from "../equality.ts";
-import { endpoints, pods, services } from "../kubernetes.ts";
+import { endpoints, namespaces, pods, services } from "../kubernetes.ts";
 import type { Pod, Service } from "../kubernetes.ts";
 import { isPodReady } from "../pod.ts";
 
 const controllerName = "endpoint-controller";
 const managedByLabel = "endpoints.kubernetes.io/managed-by";
+/** Other keys are those of services. */
+const leftoversKey = "leftovers";
 const capacity = 1000;
 const capacityAnnotation = "endpoints.kubernetes.io/over-capacity";
 
@@ -35,12 +37,27 @@ export function endpointsController(): Controller {
       on(services, self),
       on(pods, servicesOfPod),
       on(endpoints, self, (object) => object === undefined),
+      // Once in a leadership, by a namespace that every cluster has.
+      on(
+        namespaces,
+        () => [leftoversKey],
+        (object, old) => old === undefined && object?.metadata.name === "default",
+      ),
     ],
     writes: [endpoints],
     concurrency: 5,
     restMs: endpointsRestMs,
-    plan: (view, key) => planEndpoints(view, key, times),
+    plan: (view, key) => (key === leftoversKey ? removeLeftovers(view) : planEndpoints(view, key, times)),
   };
+}
+
+/** Of services whose deletion no leader has seen. Endpoints that somebody else has made may be waiting for theirs. */
+function* removeLeftovers(view: View): Plan {
+  for (const each of view.list(endpoints)) {
+    const { namespace, name = "", labels } = each.metadata;
+    if (labels?.[managedByLabel] === controllerName && view.get(services, namespace, name) === undefined)
+      yield* ignoring("NotFound", remove(endpoints, each));
+  }
 }
 
 function* planEndpoints(view: View, key: string, times: TriggerTimes): Plan {
@@ -65,10 +82,7 @@ function* planEndpoints(view: View, key: string, times: TriggerTimes): Plan {
   if (overCapacity) annotations[capacityAnnotation] = "truncated";
   if (current === undefined) {
     const metadata = { name, namespace, labels, annotations: withTriggerTime(annotations, triggeredAt) };
-    yield* ignoring(
-      "AlreadyExists",
-      create(endpoints, { apiVersion: "v1", kind: "Endpoints", metadata, subsets }),
-    );
+    yield* create(endpoints, { apiVersion: "v1", kind: "Endpoints", metadata, subsets });
     return;
   }
   const same =
