@@ -25,12 +25,22 @@ export function nodeIpamController(clusterCidr: string): Controller {
   return {
     name: "node-ipam-controller",
     eventSource: "cidrAllocator",
-    triggers: [on(nodes, self, (node, old) => old === undefined || node?.spec.podCIDR === undefined)],
+    triggers: [
+      on(nodes, self, (node, old) => old === undefined || node?.spec.podCIDR === undefined),
+      on(nodes, nodesWithoutBlock, (node) => node === undefined),
+    ],
     reads: [pods],
     writes: [nodes],
     concurrency: 1,
     plan: (view, key) => planBlocks(view, key, ranges),
   };
+}
+
+function nodesWithoutBlock(_removed: object, view: View): string[] {
+  return view
+    .list(nodes)
+    .filter(({ spec }) => !spec.podCIDR)
+    .flatMap(self);
 }
 
 /** Upstream's /24 and /64. An IPv6 range with fewer than 256 of those is cut into 65,536 smaller ones. */
