@@ -37,6 +37,13 @@ export function fencingController(signs?: Pick<NodeSigns, "isAwaited" | "onChang
       on(nodes, self, (node) => node?.spec.taints !== undefined),
       on(leases, ({ metadata }) => (metadata.annotations?.[fencingAnnotation] ? [metadata.name ?? ""] : [])),
       on(pods, nodeOfUniquePod),
+      // A taint may have been held back for this node's sake.
+      on(
+        nodes,
+        lostNodes,
+        (node, old) =>
+          old !== undefined && mayLeadWithoutFencing(old) && !(node && mayLeadWithoutFencing(node)),
+      ),
     ],
     ...(signs === undefined ? {} : { subscribe: (enqueue) => signs.onChange(enqueue) }),
     reads: [configMaps, persistentVolumeClaims, persistentVolumes, ...podOwners],
@@ -84,6 +91,13 @@ function isUnreachable(node: Node): boolean {
     readiness(node) === "Unknown" &&
     (node.spec.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unreachable")
   );
+}
+
+function lostNodes(_changed: Node, view: View): string[] {
+  return view
+    .list(nodes)
+    .filter((node) => readiness(node) !== "True")
+    .flatMap(self);
 }
 
 function podsToMove(view: View, nodeName: string, { spared }: FencingPromise): Pod[] {
