@@ -15,6 +15,7 @@ import { mayEvict, unreachableTaint, writeTaints } from "./node-taints.ts";
 import type { GivenUp } from "./node-taints.ts";
 import { overdueAtMs, verdictOn } from "./node-verdict.ts";
 import type { Contact, Verdict } from "./node-verdict.ts";
+import { zoneOf } from "./node-zones.ts";
 import { toleranceMs } from "./taint-eviction.ts";
 
 const leaseNamespace = "kube-node-lease";
@@ -42,8 +43,12 @@ export function nodeLifecycleController(signs?: NodeSigns): Controller {
     name: "node-controller",
     triggers: [
       on(nodes, self),
-      // Who may be evicted depends on how many others are lost.
-      on(nodes, lostNodes, (node, old) => readiness(node) !== readiness(old)),
+      // Who may be evicted depends on how many others of its zone are lost.
+      on(
+        nodes,
+        lostNodes,
+        (node, old) => readiness(node) !== readiness(old) || (node && zoneOf(node)) !== (old && zoneOf(old)),
+      ),
       // A pod that comes to a lost node may have a shorter toleration than those that were there.
       on(pods, lostNodeOfPod, (pod, old) => pod?.spec.nodeName !== old?.spec.nodeName),
       on(
