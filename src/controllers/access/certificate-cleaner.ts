@@ -1,4 +1,4 @@
-/** Certificate requests that nobody needs any more go: an hour after they were decided, a day after they were made. */
+/** Certificate requests that nobody needs any more go: an hour after they were decided, or after a day of waiting for approval or signer. */
 import { certificateCondition } from "./certificate-request.ts";
 import { on, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
@@ -24,17 +24,17 @@ function* planCleaning(view: View, key: string, nowMs: number): Plan {
   else yield* remove(certificateSigningRequests, request);
 }
 
-/** When the request may go; undefined while it is approved and waits for its signer. */
+/** When the request may go; undefined where it has only conditions of others. */
 function endOf(request: CertificateSigningRequest): number | undefined {
   const isIssued = (request.status.certificate ?? "") !== "";
   const decided =
     certificateCondition(request, "Denied") ??
     certificateCondition(request, "Failed") ??
     (isIssued ? certificateCondition(request, "Approved") : undefined);
-  if (decided !== undefined) {
-    const at =
-      (decided.lastUpdateTime as unknown as string | undefined) ?? request.metadata.creationTimestamp;
-    return Date.parse(at ?? "") + decidedMs;
+  const last = decided ?? certificateCondition(request, "Approved");
+  if (last !== undefined) {
+    const at = (last.lastUpdateTime as unknown as string | undefined) ?? request.metadata.creationTimestamp;
+    return Date.parse(at ?? "") + (decided === undefined ? pendingMs : decidedMs);
   }
   const isPending = (request.status.conditions ?? []).length === 0;
   return isPending ? Date.parse(request.metadata.creationTimestamp ?? "") + pendingMs : undefined;
