@@ -51,7 +51,7 @@ export const provisionerController: Controller = {
     on(configMaps, keysOfUnboundClaims, switchesAddons),
     on(storageClasses, keysOfUnboundClaims),
     on(nodes, keysOfUnboundClaims, nodeChanged),
-    on(pods, claimKeysOfPod, (pod, old) => old === undefined && Boolean(pod?.spec.nodeName)),
+    on(pods, claimKeysOfPod, (pod, old) => !old?.spec.nodeName && Boolean(pod?.spec.nodeName)),
   ],
   reads: [persistentVolumes],
   writes: [persistentVolumeClaims, persistentVolumes],

@@ -1,0 +1,18 @@
+/** What `storage.test.ts` does not show. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { pods } from "#controllers/kubernetes.ts";
+import { World } from "#controllers/transcript.test-suite.ts";
+import { provisionerController } from "./provisioner.ts";
+
+test("a claim is looked at when another scheduler binds its pod, and not at the pod's later changes", () => {
+  const world = new World();
+  const metadata = { namespace: "shop", name: "db" };
+  const spec = { containers: [], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] };
+  const waiting = world.put(pods, { metadata, spec });
+  const bound = world.put(pods, { metadata, spec: { ...spec, nodeName: "a" } });
+  const trigger = provisionerController.triggers.find(({ resource }) => resource.plural === pods.plural)!;
+  assert.deepEqual([...trigger.keys(bound, world)], ["shop/data"]);
+  assert.equal(trigger.when!(bound, waiting), true);
+  assert.equal(trigger.when!(bound, bound), false);
+});
