@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
 import { World } from "#controllers/transcript.test-suite.ts";
-import { snapshots } from "./snapshot-api.ts";
+import { finalizers, snapshotContents, snapshots } from "./snapshot-api.ts";
 import { snapshotController } from "./snapshotter.ts";
 
 test("a snapshot of another driver's volume is left alone, and is told when nobody takes it", () => {
@@ -29,4 +29,18 @@ test("a snapshot of another driver's volume is left alone, and is told when nobo
   assert.match(deeds().join("\n"), /^[^\n]*NoSnapshotController.*driver disks.example.com[^\n]*$/);
   world.put(snapshots, { ...snapshot, status: { readyToUse: false } });
   assert.deepEqual(deeds(), []);
+});
+
+test("a snapshot that has named its content is looked at when that content goes", () => {
+  const world = new World();
+  world.put(snapshots, {
+    metadata: { namespace: "shop", name: "data", finalizers: [finalizers.boundSnapshot] },
+    spec: { source: { volumeSnapshotContentName: "imported" } },
+  });
+  const content = { apiVersion: "v1", kind: snapshotContents.kind, metadata: { name: "imported" } };
+  const keys = (now?: typeof content) => [
+    ...snapshotController.everything!.keys(snapshotContents, now, content, world),
+  ];
+  assert.deepEqual(keys(content), ["imported"]);
+  assert.deepEqual(keys(), ["imported", "shop/data"]);
 });

@@ -75,7 +75,9 @@ function keysOf(
   const all = isServed ? view.list(snapshots, object.metadata.namespace) : [];
   if (resource.plural !== snapshotContents.plural) return all.filter(isWaiting).map(keyOf);
   const made = all.filter(({ metadata }) => object.metadata.name === `snapcontent-${metadata.uid}`);
-  return [object, ...(made.length > 0 ? made : all.filter(isWaiting))].map(keyOf);
+  // Metadata does not tell which snapshot has named a content: its end may concern any.
+  const others = now === undefined ? all : all.filter(isWaiting);
+  return [object, ...(made.length > 0 ? made : others)].map(keyOf);
 }
 
 /** As far as metadata tells: for a claim to be bound, a class to be there, or a restore to end. */
