@@ -5,6 +5,7 @@
  * plan, and a plan that ends in an error is tried again later. Plans see the results of their own
  * actions in the view at once. They do no IO, read no clock and draw no random numbers.
  */
+import { hasReason } from "#base/errors.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Resource } from "./kubernetes.ts";
 
@@ -197,6 +198,20 @@ export function* get<T extends KubeObject>(
   name: string,
 ): Plan<T> {
   return (yield { type: "get", resource, namespace, name }) as T;
+}
+
+/** From the API, for what the view lacks or must not be late with. */
+export function* find<T extends KubeObject>(
+  resource: Resource<T>,
+  namespace: string | undefined,
+  name: string,
+): Plan<T | undefined> {
+  try {
+    return yield* get(resource, namespace, name);
+  } catch (error) {
+    if (hasReason(error, "NotFound")) return undefined;
+    throw error;
+  }
 }
 
 export function* list<T extends KubeObject>(

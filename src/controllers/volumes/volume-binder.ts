@@ -4,7 +4,17 @@
  * Volumes are made by external provisioners only.
  */
 import { defaultStorageClass, namesStorageClass, storageClassOf } from "#kinds/default-class.ts";
-import { keyOf, on, record, self, splitKey, update, updateStatus } from "../controller.ts";
+import {
+  find,
+  keyOf,
+  on,
+  record,
+  requeueAfter,
+  self,
+  splitKey,
+  update,
+  updateStatus,
+} from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { persistentVolumeClaims, persistentVolumes, pods, storageClasses } from "../kubernetes.ts";
@@ -20,6 +30,7 @@ const selectedNode = "volume.kubernetes.io/selected-node";
 const storageProvisioner = "volume.kubernetes.io/storage-provisioner";
 const betaStorageProvisioner = "volume.beta.kubernetes.io/storage-provisioner";
 const noProvisioner = "kubernetes.io/no-provisioner";
+const lagMs = 1000;
 
 export const volumeBinderController: Controller = {
   name: "persistentvolume-controller",
@@ -221,7 +232,8 @@ function* planVolume(view: View, volume: PersistentVolume, nowMs: number): Plan 
   }
   const claim = view.get(persistentVolumeClaims, claimRef.namespace, claimRef.name ?? "");
   if (claim === undefined || claim.metadata.uid !== claimRef.uid) {
-    yield* reclaim(volume, nowMs);
+    if (yield* isClaimGone(volume)) yield* reclaim(volume, nowMs);
+    else yield* requeueAfter(lagMs);
     return;
   }
   if ((claim.spec.volumeName ?? "") === "") return; // The claim's own plan completes the binding.
@@ -236,6 +248,13 @@ function* planVolume(view: View, volume: PersistentVolume, nowMs: number): Plan 
     return;
   }
   yield* setVolumePhase(yield* unbind(volume), "Available", nowMs);
+}
+
+/** Data may be deleted for the answer, and the view of claims may lag behind that of volumes. */
+function* isClaimGone({ spec, status }: PersistentVolume): Plan<boolean> {
+  if (status.phase === "Released" || status.phase === "Failed") return true;
+  const { namespace, name = "", uid } = spec.claimRef ?? {};
+  return (yield* find(persistentVolumeClaims, namespace, name))?.metadata.uid !== uid;
 }
 
 /** The claim went elsewhere. What its user wrote about it stays. */
@@ -282,7 +301,7 @@ function stopsWaiting(
   old: PersistentVolumeClaim | undefined,
 ): boolean {
   if (old === undefined || old.spec.volumeName) return false;
-  return claim?.metadata.uid !== old.metadata.uid || Boolean(claim?.spec.volumeName);
+  return claim === undefined || Boolean(claim.spec.volumeName);
 }
 
 function* waitingClaims(_object: object, view: View): Iterable<string> {

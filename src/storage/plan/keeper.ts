@@ -1,6 +1,6 @@
 /** The life of a local volume once it is made: it grows with its claim, is reclaimed, or loses its node. Disabling the add-on ends none of this. */
 import { findCondition } from "#controllers/conditions.ts";
-import { keyOf, on, record, remove, requeueAfter, self } from "#controllers/controller.ts";
+import { find, keyOf, on, record, remove, requeueAfter, self } from "#controllers/controller.ts";
 import type { Controller, Plan, View } from "#controllers/controller.ts";
 import { nodes, persistentVolumeClaims, persistentVolumes, pods } from "#controllers/kubernetes.ts";
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from "#controllers/kubernetes.ts";
@@ -10,7 +10,7 @@ import { driverName } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { expand } from "./expansion.ts";
 import { ask, backoff, nodeChanged, tryLater } from "./nodes.ts";
-import { find, handleOf, isDeleted, mark } from "./objects.ts";
+import { handleOf, isDeleted, mark } from "./objects.ts";
 import { nodeUidAnnotation, provisionedByAnnotation, reclaimFinalizer } from "./objects.ts";
 
 /** Longer than a reboot. */

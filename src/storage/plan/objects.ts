@@ -1,6 +1,5 @@
 /** What the plans of local volumes read from claims, volumes and classes, and how they hold on to objects. */
-import { hasReason } from "#base/errors.ts";
-import { get, keyOf, patch } from "#controllers/controller.ts";
+import { keyOf, patch } from "#controllers/controller.ts";
 import type { Plan, View } from "#controllers/controller.ts";
 import { persistentVolumeClaims, storageClasses } from "#controllers/kubernetes.ts";
 import type {
@@ -48,20 +47,6 @@ export function requestedBytes({ spec }: PersistentVolumeClaim): number {
 
 export function isDeleted({ metadata }: KubeObject): boolean {
   return metadata.deletionTimestamp !== undefined;
-}
-
-/** From the API, for what the view lacks or must not be late with. */
-export function* find<T extends KubeObject>(
-  resource: Resource<T>,
-  namespace: string | undefined,
-  name: string,
-): Plan<T | undefined> {
-  try {
-    return yield* get(resource, namespace, name);
-  } catch (error) {
-    if (hasReason(error, "NotFound")) return undefined;
-    throw error;
-  }
 }
 
 export interface Marks {

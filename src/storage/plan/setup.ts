@@ -3,7 +3,7 @@
  * then on, to change, replace or delete.
  */
 import { isAddonEnabled, switchesAddons } from "#controllers/addons.ts";
-import { comesOrGoes, create, list, on, patch, remove } from "#controllers/controller.ts";
+import { comesOrGoes, create, find, list, on, patch, remove } from "#controllers/controller.ts";
 import type { Controller, Plan, View } from "#controllers/controller.ts";
 import { configMaps, csiDrivers, persistentVolumes, storageClasses } from "#controllers/kubernetes.ts";
 import type { CsiDriver, Resource, StorageClass } from "#controllers/kubernetes.ts";
@@ -12,7 +12,7 @@ import { isDefaultStorageClass } from "#kinds/default-class.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { driverName } from "./calls.ts";
 import { backoff } from "./nodes.ts";
-import { find, handleOf, mark } from "./objects.ts";
+import { handleOf, mark } from "./objects.ts";
 import { defaultSnapshotClassAnnotation, snapshotClasses, snapshotResources } from "./snapshot-api.ts";
 import { definitionOf, definitions } from "./snapshot-definitions.ts";
 

@@ -1,12 +1,12 @@
 /** VolumeSnapshotContents of the local driver: has the node take, find and remove the snapshots that they stand for. */
-import { patch, record } from "#controllers/controller.ts";
+import { find, patch, record } from "#controllers/controller.ts";
 import type { Plan, View } from "#controllers/controller.ts";
 import { nodes } from "#controllers/kubernetes.ts";
 import { timestamp } from "#controllers/pod.ts";
 import { driverName, handleText, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { ask, tryLater } from "./nodes.ts";
-import { find, isDeleted, mark } from "./objects.ts";
+import { isDeleted, mark } from "./objects.ts";
 import { finalizers, snapshotContents } from "./snapshot-api.ts";
 import type { SnapshotContent } from "./snapshot-api.ts";
 

@@ -5,7 +5,7 @@
  */
 import { hasReason } from "#base/errors.ts";
 import { create, keyOf, list, lookAgain, patch, record, remove } from "#controllers/controller.ts";
-import { requeueAfter, splitKey } from "#controllers/controller.ts";
+import { find, requeueAfter, splitKey } from "#controllers/controller.ts";
 import type { Controller, Plan, View } from "#controllers/controller.ts";
 import { equal } from "#controllers/equality.ts";
 import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
@@ -14,7 +14,7 @@ import { timestamp } from "#controllers/pod.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { driverName, handleText } from "./calls.ts";
 import { backoff } from "./nodes.ts";
-import { find, handleOf, isDeleted, localClassOf, mark, unboundClaims } from "./objects.ts";
+import { handleOf, isDeleted, localClassOf, mark, unboundClaims } from "./objects.ts";
 import { sizeText } from "./placement.ts";
 import { belongsTo, contentNameOf, defaultSnapshotClassAnnotation, finalizers } from "./snapshot-api.ts";
 import { snapshotClasses, snapshotContents, snapshotGroup, snapshots } from "./snapshot-api.ts";

@@ -1,10 +1,11 @@
 /** What a new volume is filled from: another claim's volume or a snapshot. The copy is made on the node that has them. */
+import { find } from "#controllers/controller.ts";
 import type { Plan, View } from "#controllers/controller.ts";
 import { persistentVolumeClaims, persistentVolumes } from "#controllers/kubernetes.ts";
 import type { PersistentVolumeClaim } from "#controllers/kubernetes.ts";
 import { driverName, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
-import { find, handleOf, isDeleted } from "./objects.ts";
+import { handleOf, isDeleted } from "./objects.ts";
 import { belongsTo, contentNameOf, snapshotContents, snapshotGroup, snapshots } from "./snapshot-api.ts";
 
 export interface DataSource {
