@@ -1,5 +1,6 @@
 /** How a cluster is, reduced to what an upgrade must not make worse. Pure. */
 import type { Node, Pod } from "kubernetes-types/core/v1.d.ts";
+import { isReady } from "#kinds/readiness.ts";
 
 export interface Health {
   leader: string;
@@ -32,7 +33,7 @@ const shakyMs = 600_000;
 
 export function nodeHealth({ metadata, status }: Node): NodeHealth {
   const version = status?.nodeInfo?.kubeletVersion.split("+trivet.")[1];
-  return { name: metadata?.name ?? "", isReady: isReady(status), version };
+  return { name: metadata?.name ?? "", isReady: isReady({ status }), version };
 }
 
 /** Undefined for a pod that is meant to end. */
@@ -43,7 +44,7 @@ export function podHealth({ metadata, spec, status }: Pod, nowMs: number): PodHe
     uid: metadata?.uid ?? "",
     name: `${metadata?.namespace}/${metadata?.name}`,
     node: spec.nodeName ?? "",
-    isReady: isReady(status),
+    isReady: isReady({ status }),
     restarts: containers.reduce((sum, each) => sum + each.restartCount, 0),
     isShaky: containers.some(
       ({ lastState }) => nowMs - Date.parse(lastState?.terminated?.finishedAt ?? "") < shakyMs,
@@ -81,8 +82,4 @@ export function quorumRisk({ members }: Pick<Health, "members">, node: string): 
   if (others.length - missing.length > voters.length / 2) return "";
   const why = missing.map(({ name, online }) => `${name} is ${online ? "catching up" : "offline"}`);
   return `the datastore would lose its quorum without ${node}, since ${why.join(" and ")}`;
-}
-
-function isReady(status: { conditions?: { type: string; status: string }[] } | undefined): boolean {
-  return status?.conditions?.some((each) => each.type === "Ready" && each.status === "True") ?? false;
 }

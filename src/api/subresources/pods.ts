@@ -19,6 +19,7 @@ import { decodeObject } from "#wire/body.ts";
 import { admitPosted } from "./admit.ts";
 import type { MethodHandlers } from "./special.ts";
 import { timestamp } from "#resources/generated.ts";
+import { isReady } from "#kinds/readiness.ts";
 
 interface PodObject extends KubeObject {
   spec: { nodeName?: string; schedulingGates?: unknown[] };
@@ -243,10 +244,7 @@ async function takeFromBudget(
 }
 
 function isUnhealthyAndMayGo(budget: BudgetObject, pod: PodObject): boolean {
-  const isReady = (pod.status?.conditions ?? []).some(
-    (each) => each.type === "Ready" && each.status === "True",
-  );
-  if (isReady) return false;
+  if (isReady(pod)) return false;
   if (budget.spec.unhealthyPodEvictionPolicy === "AlwaysAllow") return true;
   const status = budget.status;
   return status !== undefined && status.currentHealthy >= status.desiredHealthy && status.desiredHealthy > 0;

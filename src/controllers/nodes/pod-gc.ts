@@ -4,6 +4,7 @@
  */
 import { StatusError } from "#base/errors.ts";
 import { isFencingTaint } from "#kinds/coordination/fencing.ts";
+import { isReady } from "#kinds/readiness.ts";
 import { comesOrGoes, get, keyOf, on, patch, remove, requeueAfter, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
@@ -117,7 +118,7 @@ function* removeOldest(finished: Pod[], count: number): Plan {
 function isOutOfService(node: Node | undefined): boolean {
   if (node?.spec.taints?.some((each) => each.key === outOfService && !isFencingTaint(each)) !== true)
     return false;
-  return !(node.status.conditions ?? []).some(({ type, status }) => type === "Ready" && status === "True");
+  return !isReady(node);
 }
 
 function* force(pod: Pod): Plan {

@@ -5,6 +5,7 @@
 import type { Service } from "kubernetes-types/core/v1.d.ts";
 import { apiAddressKey } from "#base/api-address.ts";
 import { isObject } from "#base/json.ts";
+import { isReady } from "../readiness.ts";
 import { familyOf } from "../ip-families.ts";
 import { subnetContains } from "../ip-ranges.ts";
 import { formatIp, parseIp } from "../ip.ts";
@@ -116,11 +117,11 @@ export interface Bearer {
 }
 
 export function bearerOf(node: BalancingNode): Bearer {
-  const { conditions = [], addresses = [] } = node.status ?? {};
+  const { addresses = [] } = node.status ?? {};
   return {
     name: node.metadata.name ?? "",
     addresses: addresses.filter(({ type }) => type === "InternalIP").map(({ address }) => address),
-    isReady: conditions.some(({ type, status }) => type === "Ready" && status === "True"),
+    isReady: isReady(node),
     isExcluded: node.metadata.labels?.[excludingLabel] !== undefined,
     offer: offerOf(node),
   };

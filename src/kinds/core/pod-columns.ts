@@ -4,6 +4,7 @@ import { ageColumn, fieldOf, nameColumn, orNone, text, wide } from "../columns.t
 import type { Column, RowCondition } from "../kind.ts";
 import type { KubeObject } from "../object.ts";
 import { formatAge, parseTimeMs } from "../time.ts";
+import { isReady } from "../readiness.ts";
 
 export interface PodObject extends KubeObject {
   spec: PodSpec;
@@ -112,7 +113,7 @@ function summary(pod: PodObject, nowMs: number): Summary {
         ready += 1;
       }
     }
-    if (reason === "Completed" && hasRunning) reason = isReady(status) ? "Running" : "NotReady";
+    if (reason === "Completed" && hasRunning) reason = isReady({ status }) ? "Running" : "NotReady";
   }
 
   if (pod.metadata.deletionTimestamp !== undefined) {
@@ -126,10 +127,6 @@ function summary(pod: PodObject, nowMs: number): Summary {
     reason,
     restarts: ago === undefined ? String(restarts) : `${restarts} (${formatAge(ago, nowMs)} ago)`,
   };
-}
-
-function isReady(status: PodStatus): boolean {
-  return status.conditions?.some((each) => each.type === "Ready" && each.status === "True") ?? false;
 }
 
 function exitText(terminated: NonNullable<NonNullable<ContainerStatus["state"]>["terminated"]>): string {
