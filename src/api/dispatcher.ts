@@ -41,7 +41,7 @@ import {
   notFoundError,
 } from "#base/status.ts";
 import type { SpecialHandler, SpecialHandlers } from "./subresources/special.ts";
-import { encodeAnswer, finish } from "#wire/encode.ts";
+import { encodeAnswer, finish, wantsFewBytes } from "#wire/encode.ts";
 import { LongList } from "#wire/list-body.ts";
 import { negotiateForError } from "#wire/negotiate.ts";
 import { warningHeaders } from "#wire/warnings.ts";
@@ -63,7 +63,6 @@ export interface DispatcherOptions {
 
 const applyType = "application/apply-patch";
 const gzipThresholdBytes = 128 * 1024;
-/** For the dashboard, whose first view is several lists. */
 const leanThresholdBytes = 8 * 1024;
 
 export class Dispatcher {
@@ -109,7 +108,7 @@ export class Dispatcher {
     this.#measure(http, query, info, response, startedMs);
     if (peer?.certificateEndMs !== undefined)
       this.#core.meter.certified((peer.certificateEndMs - this.#core.clock.nowMs()) / 1000);
-    response = await compress(http, response);
+    response = await compress(http, response, wantsFewBytes(query) ? leanThresholdBytes : gzipThresholdBytes);
     return asked.audit === undefined ? response : auditResponse(asked.audit, asked, response);
   }
 
@@ -335,12 +334,9 @@ function knownPart(info: RequestInfo, resource: Resource | undefined): RequestIn
   return known ? info : { ...info, subresource: "" };
 }
 
-async function compress(http: HttpRequest, response: HttpResponse): Promise<HttpResponse> {
+async function compress(http: HttpRequest, response: HttpResponse, fromBytes: number): Promise<HttpResponse> {
   const { body } = response;
-  const isLarge =
-    body instanceof LongList ||
-    (body instanceof Uint8Array &&
-      body.length >= (http.query.includes("managedFields=false") ? leanThresholdBytes : gzipThresholdBytes));
+  const isLarge = body instanceof LongList || (body instanceof Uint8Array && body.length >= fromBytes);
   if (!isLarge || http.method !== "GET" || !/\bgzip\b/.test(http.headers["accept-encoding"] ?? ""))
     return response;
   return {

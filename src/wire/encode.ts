@@ -77,6 +77,11 @@ function encodeList(
   return finish(200, shape.whole(objects), representation);
 }
 
+/** Trivet's own parameter, which the dashboard sends: tables come without managed fields, and small answers packed. */
+export function wantsFewBytes(query: URLSearchParams): boolean {
+  return query.get("managedFields") === "false";
+}
+
 const jsonType = "application/json";
 
 function isPlain({ format, pretty }: Representation): boolean {
@@ -154,8 +159,7 @@ function shapeOf(
   const apiVersion = `meta.k8s.io/${as?.version ?? ""}`;
   if (as?.kind === "Table") {
     const include = includeObject(context.query);
-    // Trivet's own parameter, for the dashboard.
-    const managedFields = context.query.get("managedFields") !== "false";
+    const managedFields = !wantsFewBytes(context.query);
     const options = { apiVersion, include, nowMs: context.nowMs, metadata, managedFields };
     return {
       head: tableHead(kind, options),
