@@ -1,6 +1,6 @@
 /**
  * The dashboard in Chromium, with 1,000 pods: the first view, a change's way to the screen, scrolling through 10,000
- * objects, and what open and closed dashboards cost a node. `--quick` leaves the costs out, which take three minutes.
+ * objects, and what open and closed dashboards cost a node. `--quick` leaves the costs out, which take six minutes.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -17,8 +17,8 @@ import { median, printTable } from "./table.ts";
 
 const { values } = parseArgs({ options: { quick: { type: "boolean" } }, strict: false });
 const [rounds, listed, dashboards, realPods] = [7, 10_000, 10, 20];
-/** An idle node collects its garbage every 30 s, if those were quiet. */
-const [settleMs, windowMs] = [32_000, 30_000];
+/** An idle node collects its garbage every 30 s, if those were quiet: after a busy time, within a minute. */
+const [settleMs, windowMs] = [62_000, 30_000];
 
 await using cluster = await startPaperCluster();
 await using browser = await launchBrowser();
@@ -37,6 +37,7 @@ async function measureCosts(): Promise<string[][]> {
   await delay(settleMs);
   const whileOpen = await cost();
   for (const each of visitors) await each.close();
+  await delay(unwatchedMs + settleMs - windowMs);
   const afterwards = await cost();
   // A collection of garbage may fall into one of the two.
   const idlePercent = Math.min(before.percent, afterwards.percent);

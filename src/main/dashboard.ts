@@ -30,7 +30,7 @@ export async function startNodeDashboard(node: DashboardNode, context: AddonCont
     api,
     directory: join(dataDir, "dashboard"),
     members: () => members,
-    onOpened: collectWhenNextIdle,
+    onGarbage: collectWhenNextIdle,
     pods: storedOf(api.registry.builtIn("", "pods")).cache,
     issuers: () => issuersOf(node),
     errands: new Errands(new URL("./dashboard-process.ts", import.meta.url), [dataDir], api.handler),

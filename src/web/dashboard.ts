@@ -16,7 +16,8 @@ import { Sampler } from "./server/sampler.ts";
 import { shellRoute } from "./server/shell-route.ts";
 import { Shells } from "./server/shells.ts";
 
-export interface DashboardOptions extends Omit<SamplerOptions, "requestTotals">, Pick<Services, "issuers"> {
+export interface DashboardOptions
+  extends Omit<SamplerOptions, "requestTotals" | "onLeft">, Pick<Services, "issuers"> {
   api: Services["api"] &
     Pick<SamplerOptions, "requestTotals"> & {
       addRoute(route: HttpRoute): () => void;
@@ -28,8 +29,8 @@ export interface DashboardOptions extends Omit<SamplerOptions, "requestTotals">,
   members(): readonly { name: string; apiAddress: string }[];
   errands: Errands;
   pods: PodCache;
-  /** A first view leaves some megabytes of garbage. */
-  onOpened(): void;
+  /** A first view leaves some megabytes of it, and so do pages that are closed. */
+  onGarbage: () => void;
 }
 
 export function startDashboard(options: DashboardOptions): { close(): void } {
@@ -37,7 +38,7 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
   const files = new Files(options.directory);
   const links = new Links(clock);
   const shells = new Shells(clock);
-  const sampler = new Sampler({ ...options, requestTotals: api.requestTotals });
+  const sampler = new Sampler({ ...options, requestTotals: api.requestTotals, onLeft: options.onGarbage });
   const feed = new PodFeed(options.pods, api.handler, clock);
   const routes = routesOf({ ...options, feed, sampler, links, shells });
   const servers = () => options.members().filter(({ apiAddress }) => /^[\w.:[\]-]+$/.test(apiAddress));
@@ -66,7 +67,7 @@ export function startDashboard(options: DashboardOptions): { close(): void } {
     const page = await files.page(servers().map(({ apiAddress }) => `https://${apiAddress}`));
     // While the browser reads the page.
     setImmediate(() => void feed.prepare().catch(unprepared));
-    options.onOpened();
+    options.onGarbage();
     return page;
   };
 

@@ -10,6 +10,8 @@ export interface SamplerOptions {
   clock: Clock;
   logger: Logger;
   requestTotals: Readonly<{ requests: number; failures: number; seconds: number }>;
+  /** Pages have looked, and none has for a minute. */
+  onLeft(): void;
 }
 
 /** Between two readings: enough to show the hour before a page was opened. */
@@ -29,6 +31,7 @@ export class Sampler {
   /** Undefined during a turn, and for good once it is closed. */
   #timer: Timer | undefined;
   #turnMs = 0;
+  #wasLookedAt = false;
   #closed = false;
 
   constructor(options: SamplerOptions) {
@@ -39,6 +42,7 @@ export class Sampler {
 
   /** By "api", "node/NAME" and "pod/NAMESPACE/NAME". Who looks at it has it filled more often. */
   look(): CurveRing {
+    this.#wasLookedAt = true;
     if (this.#timer !== undefined && this.#options.clock.monotonicMs() - this.#turnMs >= watchedMs)
       void this.#turn();
     return this.#ring;
@@ -64,7 +68,13 @@ export class Sampler {
     );
     if (this.#closed) return;
     this.#ring.add(clock.nowMs(), readings);
-    this.#timer = clock.setTimer(this.#intervalsMs.shift() ?? unwatchedMs, () => void this.#turn());
+    this.#timer = clock.setTimer(this.#intervalsMs.shift() ?? unwatchedMs, () => this.#unasked());
+  }
+
+  #unasked(): void {
+    if (this.#wasLookedAt) this.#options.onLeft();
+    this.#wasLookedAt = false;
+    void this.#turn();
   }
 
   #requests(): Reading {
