@@ -49,3 +49,34 @@ test(
     await alice.close();
   },
 );
+
+test(
+  "a witness is shown as one, and a page learns that a node has joined",
+  { skip: skipUnlessLong || skipUnlessBrowser },
+  async (t) => {
+    t.after(() => TestLab.down());
+    const lab = await TestLab.up(2, 0, 1);
+    assert.equal((await lab.exec("n1", "enable", "dashboard")).code, 0);
+    const browser = await launchBrowser();
+    t.after(() => browser.close());
+    const viewer = await Visitor.of(browser, `https://${lab.node("n1").address}:16443`);
+    // The page as it was served before n2 joined.
+    await viewer.page.route(
+      "**/trivet/dashboard/",
+      async (route) => {
+        const response = await route.fetch();
+        const body = (await response.text()).replace(`https://${lab.node("n2").address}:16443`, "");
+        return route.fulfill({ response, body });
+      },
+      { times: 1 },
+    );
+    await viewer.go();
+    await viewer.signIn(await tokenOf(lab.kubectl, "trivet-dashboard", "kube-system"));
+    await viewer.page.getByRole("img", { name: /n3: witness, voter/ }).waitFor();
+    await viewer.sees("A node has joined since this page was loaded.");
+    await Promise.all([viewer.page.waitForEvent("load"), viewer.press("Reload")]);
+    await viewer.sees("1 node may fail");
+    assert.equal(await viewer.page.getByText("A node has joined").count(), 0);
+    await viewer.close();
+  },
+);

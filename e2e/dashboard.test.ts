@@ -82,6 +82,8 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
     await alice.sees(scene.webPod);
     await alice.inspect("node");
     await alice.press("Drain");
+    await alice.sees("The node is cordoned");
+    await alice.inspect();
     await alice.press("Drain");
     await alice.sees("would violate the pod's disruption budget");
     await scene.shop("delete poddisruptionbudget web");

@@ -86,9 +86,9 @@ export class Visitor {
       .click();
   }
 
-  /** Keeps and compares a picture, and has axe-core look for barriers by WCAG 2.2 AA and its own best practices. */
-  async inspect(name: string): Promise<void> {
-    const changed = await keepPicture(this.page, name);
+  /** Has axe-core look for barriers by WCAG 2.2 AA and its own best practices. With a name, keeps and compares a picture. */
+  async inspect(name?: string): Promise<void> {
+    const changed = name && (await keepPicture(this.page, name));
     if (await this.page.evaluate("typeof axe === 'undefined'")) await this.page.evaluate(axe.source);
     const { violations } = await this.page.evaluate<axe.AxeResults>(
       "axe.run({ preload: false, resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } })",
@@ -105,7 +105,7 @@ export class Visitor {
       ...this.#complaints.splice(0),
       ...(tooWide > 0 ? [`${tooWide} px too wide`] : []),
     ];
-    assert.deepEqual(found, [], name);
+    assert.deepEqual(found, [], name ?? this.page.url());
   }
 
   async close(): Promise<void> {

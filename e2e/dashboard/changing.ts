@@ -45,6 +45,7 @@ export function changingCases(scene: Scene): void {
     await alice.go("object/deployments.apps/shop/idle");
     await alice.press("Scale");
     await alice.page.getByLabel("Replicas").fill("2");
+    await alice.inspect();
     await alice.page.keyboard.press("Enter");
     await alice.sees("idle is scaled to 2.");
     await alice.press("Restart");
@@ -54,8 +55,16 @@ export function changingCases(scene: Scene): void {
     await becomes(revision, "2,2");
     await alice.press("Roll back");
     await alice.sees("Revision 1");
+    await alice.inspect();
     await alice.press("Roll back");
     await becomes(`${revision},{.spec.template.metadata.annotations}`, "2,3,");
+    await scene.shop("rollout pause deployment idle");
+    await alice.press("Resume the rollout");
+    await alice.sees("idle is no longer paused.");
+    await alice.page.getByRole("link", { name: "History" }).click();
+    await alice.page.getByRole("slider").waitFor();
+    await alice.sees("shop/idle", ".changed");
+    await alice.inspect();
     await alice.press("Delete");
     await alice.press("Delete");
     await becomes("get deployment idle --ignore-not-found", "");
@@ -64,6 +73,32 @@ export function changingCases(scene: Scene): void {
     await alice.sees("Resume", "button");
     await alice.press("Run now");
     await alice.page.getByRole("heading", { name: /^report-manual-/, level: 1 }).waitFor();
+  });
+
+  test("a StatefulSet is rolled back, a node is cordoned, and the server's warnings are shown", async () => {
+    const { alice, kubectl } = scene;
+    const { spec } = deployment("db", 0, podSpec("true")) as { spec: object };
+    await kubectl.apply(object("apps/v1", "StatefulSet", "db", { spec }));
+    await becomes("get statefulset db -o jsonpath={.status.observedGeneration}", "1");
+    await scene.shop("set env statefulset/db A=b");
+    await becomes("get statefulset db -o jsonpath={.status.observedGeneration}", "2");
+    await kubectl.ok(["label", "namespace", "shop", "pod-security.kubernetes.io/warn=restricted"]);
+    await alice.go("object/statefulsets.apps/shop/db");
+    await alice.press("Roll back");
+    await alice.sees("Revision 1");
+    await alice.press("Roll back");
+    await becomes("get statefulset db -o jsonpath={.spec.template.spec.containers[0].env}", "");
+    await alice.sees('Warning: would violate PodSecurity "restricted:latest"');
+    await alice.page.getByRole("status").getByRole("button", { name: "Close" }).click();
+    await kubectl.ok(["label", "namespace", "shop", "pod-security.kubernetes.io/warn-"]);
+    await scene.shop("delete statefulset db");
+
+    await alice.go("list/nodes");
+    await alice.page.locator("tbody a").click();
+    await alice.press("Cordon");
+    await becomes("get nodes -o jsonpath={.items[0].spec.unschedulable}", "true");
+    await alice.press("Uncordon");
+    await becomes("get nodes -o jsonpath={.items[0].spec.unschedulable}", "");
   });
 
   test("the editor helps, shows the difference, and keeps what others have changed", async () => {
@@ -114,6 +149,8 @@ export function changingCases(scene: Scene): void {
     await retype(alice, "note:", "note: second");
     await scene.shop("delete configmap notes");
     await alice.sees("It was deleted while you edited it");
+    await alice.page.reload();
+    await alice.sees("There is no such object.");
     await alice.press("Create it again");
     await becomes("get configmap notes --ignore-not-found -o jsonpath={.data.note}", "second");
   });
@@ -143,5 +180,14 @@ export function changingCases(scene: Scene): void {
     await alice.sees("1 object brought back");
     assert.equal(atob(await scene.shop("get secret database -o jsonpath={.data.password}")), password);
     assert.equal(await scene.shop("get configmap settings -o jsonpath={.data.size}"), "11");
+
+    await scene.shop("create configmap brief --from-literal=a=b");
+    await scene.shop("annotate configmap brief --field-manager=somebody a=b");
+    await scene.shop("delete configmap brief");
+    await alice.page.reload();
+    await alice.page.getByLabel("Filter").fill("somebody");
+    await alice.sees("3 changes to 1 object");
+    await alice.press("Bring back");
+    await becomes("get configmap brief --ignore-not-found -o jsonpath={.metadata.annotations.a}", "b");
   });
 }

@@ -91,8 +91,11 @@ export function containerCases(scene: Scene): void {
     await alice.go(`object/pods/shop/${scene.webPod}/shell`);
     await alice.press("Add a debug container");
     await alice.page.getByLabel("Image").fill(demoImage);
+    await alice.inspect();
     await alice.press("Debug");
-    await run("cat /proc/1/cmdline", "httpd -p 8080");
+    await run("kept=$((6 * 7)); cat /proc/1/cmdline", "httpd -p 8080");
+    await alice.page.reload();
+    await run("echo still $kept", "still 42");
     await alice.page.keyboard.type("exit\n");
     await alice.sees("The shell has ended.");
   });

@@ -85,6 +85,34 @@ export function lookingCases(scene: Scene): void {
     for (const key of ["ArrowDown", "l"]) await page.keyboard.press(key);
     await alice.sees("<b>ok</b>");
     await alice.sees("Teas", "nav a");
+
+    const uid = await scene.shop("get tea sencha -o jsonpath={.metadata.uid}");
+    const ownerReferences = [{ apiVersion: "example.com/v1", kind: "Tea", name: "sencha", uid }];
+    await kubectl.apply({
+      apiVersion: "v1",
+      kind: "Secret",
+      metadata: { name: "recipe", namespace: "shop", ownerReferences },
+    });
+    await alice.go("object/teas.example.com/shop/sencha");
+    await page.getByRole("link", { name: /^Secret recipe/ }).waitFor();
+  });
+
+  test("a long list draws only what is in view, wherever it is scrolled to", async () => {
+    const { page } = scene.alice;
+    const columnDefinitions = [{ name: "Name", type: "string", description: "", priority: 0 }];
+    const rows = Array.from({ length: 10_000 }, (_, at) => ({
+      cells: [`n-${at}`],
+      object: { metadata: { name: `n-${at}` } },
+    }));
+    await page.route(/limitranges\?limit/, (route) =>
+      route.fulfill({ json: { kind: "Table", metadata: {}, columnDefinitions, rows } }),
+    );
+    await scene.alice.go("list/limitranges");
+    await scene.alice.sees("n-0", "tbody a");
+    await page.locator(".table").evaluate((table) => table.scrollTo(0, table.scrollHeight));
+    await scene.alice.sees("n-9999", "tbody a");
+    assert.ok((await page.locator("tbody tr").count()) < 100);
+    await page.unrouteAll();
   });
 
   test("a node that is slow to answer is said to be, and the page recovers without a complaint", async () => {
@@ -150,6 +178,7 @@ export function lookingCases(scene: Scene): void {
 
     await alice.go("object/deployments.apps/shop/web/curves");
     await alice.seesChart(/^Memory\.( [\w-]+: [\d.]+ [KM]iB now, [^:]+ at most\.){2}$/);
+    await alice.inspect();
 
     // Prometheus is played at the browser's door.
     await alice.page.route(/prometheus:9090\/proxy\/api\/v1\/query/, (route) => {
@@ -200,5 +229,6 @@ export function lookingCases(scene: Scene): void {
     await alice.page.locator("tbody a", { hasText: "deployment/web" }).first().click();
     await alice.sees("Available: True");
     await alice.page.setViewportSize(desk);
+    await alice.press("Switch between dark and light");
   });
 }

@@ -1,9 +1,9 @@
 /**
  * Keeps a picture of a page, and compares it with the one in `pictures/`. Those are small, so that they tell of layout
- * and colours and not of names and times, and are clear where a page shows whatever has happened. A new page gets its
- * first one; `UPDATE_GOLDEN=1` writes all anew.
+ * and colours and not of names and times, and are clear where a page shows whatever has happened. `UPDATE_GOLDEN=1`
+ * writes them.
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pixelmatch from "pixelmatch";
@@ -26,8 +26,7 @@ export async function keepPicture(page: Page, name: string): Promise<string | un
   );
   const now = shrunk(PNG.sync.read(whole), boxes);
   const goldenPath = join(import.meta.dirname, "pictures", `${name}.png`);
-  if (process.env["UPDATE_GOLDEN"] === "1" || !existsSync(goldenPath))
-    writeFileSync(goldenPath, PNG.sync.write(now));
+  if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(goldenPath, PNG.sync.write(now));
   const { share, marked } = difference(now, PNG.sync.read(readFileSync(goldenPath)));
   const markedPath = join(kept, `${name}.changes.png`);
   writeFileSync(markedPath, PNG.sync.write(marked));

@@ -23,6 +23,7 @@ export function rightsCases(scene: Scene): void {
     assert.doesNotMatch(await alice.page.content(), new RegExp(`${password}|${btoa(password)}`));
     await alice.press("Show password");
     await alice.sees(password);
+    await alice.inspect();
     await alice.page.getByRole("link", { name: "YAML" }).click();
     await alice.sees("The YAML of a Secret has its values in it.");
   });
@@ -60,6 +61,7 @@ export function rightsCases(scene: Scene): void {
     await retype(alice, "size", "size: large");
     await scene.shop("delete serviceaccount alice");
     await alice.sees("Your session has ended");
+    await alice.inspect();
     await scene.shop("create serviceaccount alice");
     await alice.signIn(await tokenOf(scene.kubectl, "alice"));
     await alice.press("Review changes");

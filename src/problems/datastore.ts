@@ -6,6 +6,8 @@ export interface Member {
   role: string;
   online: boolean;
   lagEntries: number;
+  /** host:port; empty for a witness. */
+  apiAddress?: string;
   witness: boolean;
 }
 

@@ -78,6 +78,7 @@ test("rows are filtered by words and labels, and numbers in names sort as number
   );
   assert.deepEqual(verdicts, [true, true, false, true, false]);
   assert.deepEqual(sortedBy(["web-10", "web-9"], String, String, false), ["web-9", "web-10"]);
+  assert.deepEqual(sortedBy(["10Gi", "1G", "500Mi"], String, String, false), ["500Mi", "1G", "10Gi"]);
   assert.deepEqual(
     sortedBy(inOrderOf(["c", "x", "b"], ["a", "b", "c"]), () => 1, String, true),
     ["a", "b", "c"],
@@ -99,6 +100,9 @@ test("relations leave out other users of the same claim, and end where owners fo
     [["Job/j"], ["Pod/a"], ["PersistentVolumeClaim/data"]],
   );
   assert.equal(relationsOf(owned("X", "a", "X/b"), [owned("X", "b", "X/a")]).edges.length, 2);
+  const claimRef = { namespace: "shop", name: "data" };
+  const volume = { apiVersion: "v1", kind: "PersistentVolume", metadata: { name: "v" }, spec: { claimRef } };
+  assert.partialDeepStrictEqual(relationsOf(volume, []).columns, [[claimRef], [{ name: "v" }]]);
 });
 
 test("a death is survived by a majority alone, and a witness leads last", () => {

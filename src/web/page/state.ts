@@ -126,6 +126,13 @@ export function useNow(everyMs: number): number {
   return Date.now();
 }
 
+/** Whether the view has been there for so long. */
+export function useAfter(delayMs: number): boolean {
+  const [isOver, setOver] = useState(false);
+  useWork((signal) => pause(delayMs, signal).then(() => signal.aborted || setOver(true)), []);
+  return isOver;
+}
+
 function useRedraw(): () => void {
   return useReducer<number, void>((count) => count + 1, 0)[1];
 }

@@ -39,6 +39,10 @@ export const texts = {
     unconfirmed: "The node has not answered. It may have done this all the same: look before you try again.",
     lost: "No node answers, so this is the last that was heard. The page keeps trying. To go on with another node, the browser must trust the cluster's CA, and this page's address must be a node's.",
     moved: (from: string, to: string) => `${from} has stopped serving. The dashboard goes on with ${to}.`,
+    joined:
+      "A node has joined since this page was loaded. Reload it, so that it can go on with that one too.",
+    reload: "Reload",
+    warned: (warnings: readonly string[]) => warnings.map((each) => `Warning: ${each}`).join("\n"),
     partMissing: "A part of the dashboard can't be loaded. If the node has been upgraded, reload the page.",
   },
 
@@ -74,7 +78,7 @@ export const texts = {
 
   problems: {
     looking: "Looking for problems…",
-    none: "All is well",
+    none: (namespace: string) => (namespace === "" ? "All is well" : `All is well in ${namespace}`),
     noneSeen: "All is well with what you may see",
     count: (count: number) => counted(count, "problem"),
     alike: (count: number) => ` and ${count} more like it`,
@@ -223,6 +227,8 @@ export const texts = {
     revision: (number: number) => `Revision ${number}`,
     noRevision: "It has no earlier revision.",
     rolledBack: (name: string, revision: number) => `${name} goes back to revision ${revision}.`,
+    resumeRollout: "Resume the rollout",
+    rolloutResumed: (name: string) => `${name} is no longer paused.`,
     runNow: "Run now",
     suspend: "Suspend",
     resume: "Resume",

@@ -1,6 +1,7 @@
 /** One reading of each Ready node and of its pods, from their /stats/summary. */
 import type { Node } from "kubernetes-types/core/v1.d.ts";
 import type { ApiClient } from "#client/types.ts";
+import { isReady } from "#kinds/readiness.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { forEachAtOnce } from "#undo/objects.ts";
 import type { Reading } from "./curve-ring.ts";
@@ -41,11 +42,7 @@ export async function readNodes(
 async function readyNodes(client: ApiClient): Promise<string[]> {
   const nodes = { group: "", version: "v1", plural: "nodes" };
   const { items } = await client.list<KubeObject & Pick<Node, "status">>(nodes, { resourceVersion: "0" });
-  return items
-    .filter(({ status }) =>
-      status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
-    )
-    .map(({ metadata }) => metadata.name ?? "");
+  return items.filter(isReady).map(({ metadata }) => metadata.name ?? "");
 }
 
 function readingOf({ cpu, memory, network }: Stats): Reading {

@@ -24,7 +24,10 @@ export const server = new Store(home);
 export const token = new Store<string | undefined>(undefined);
 /** The server has refused the credentials that it took before. */
 export const hasExpired = new Store(false);
+/** What the server has said of writes that it took, as kubectl prints it: until it is dismissed. */
+export const warnings = new Store<readonly string[]>([]);
 
+const warningsMax = 10;
 const words = texts.connection;
 const retryPausesMs = [0, 100, 400];
 const proxied = /^api\/v1\/namespaces\/[^/]+\/(pods|services)\/[^/]+\/proxy\//;
@@ -77,6 +80,7 @@ async function exchange<T>(path: string, call: Call, read: (response: Response) 
       // A pod behind a proxy could send the request, with its token, to any other path.
       redirect: "error",
     });
+    if (method !== "GET") noteWarnings(response.headers.get("warning") ?? "");
     if (response.ok) return read(response);
     // What a pod answers says nothing about the session.
     const isOfSession = call.bearer === undefined && bearer === token.value && !proxied.test(path);
@@ -156,6 +160,14 @@ function overSocket(path: string, signal: AbortSignal, onText: (text: string) =>
     onText(typeof data === "string" ? data : decoder.decode(data, { stream: true }));
   signal.addEventListener("abort", () => socket.close());
   return new Promise((resolve) => (socket.onclose = () => resolve(wasOpen)));
+}
+
+function noteWarnings(header: string): void {
+  const text = new TextDecoder().decode(Uint8Array.from(header, (byte) => byte.charCodeAt(0)));
+  const said = [...text.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, quoted]) =>
+    quoted!.replaceAll(/\\(.)/g, "$1"),
+  );
+  if (said.length > 0) warnings.set([...new Set([...warnings.value, ...said])].slice(-warningsMax));
 }
 
 function noAnswer(): never {

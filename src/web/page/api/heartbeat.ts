@@ -2,9 +2,9 @@
  * Asks the node for the cluster's status, and so learns of the node's own end: a machine that loses power closes no
  * connection. The page then goes on with the first other API server that is ready.
  */
-import type { ClusterStatus } from "#problems/datastore.ts";
+import type { ClusterStatus, Member } from "#problems/datastore.ts";
 import { isVisible, pause, Store } from "../state.ts";
-import { hasCode, hasExpired, json, request, server } from "./connection.ts";
+import { hasCode, hasExpired, home, json, request, server } from "./connection.ts";
 
 /** What an open page costs its node is mostly this. */
 const beatMs = 5_000;
@@ -24,6 +24,14 @@ const canMove =
   origins.includes(location.origin) ||
   (location.protocol === "https:" && !/^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname));
 const others = canMove ? origins.map((origin) => `${origin}/`) : [];
+
+/** The page's policy lets it call only the nodes that there were when it was loaded. */
+export function hasNewcomers(status: ClusterStatus | undefined): boolean {
+  const isNew = ({ apiAddress = "" }: Member) =>
+    apiAddress !== "" && !origins.includes(`https://${apiAddress}`);
+  // After a move, a reload would ask the node that is gone.
+  return canMove && server.value === home && status?.highAvailability.members.some(isNew) === true;
+}
 
 export async function keepBeating(signal: AbortSignal): Promise<void> {
   let maySee = true;

@@ -60,6 +60,10 @@ export function kindOf({
   return kinds.value?.find((each) => each.kind === kind && each.group === group);
 }
 
+export function isCustom({ group }: Kind): boolean {
+  return !/^(|apps|autoscaling|batch|policy|(?!gateway\.).+\.k8s\.io)$/.test(group);
+}
+
 /** "PersistentVolumeClaims": the plural with the kind's capitals. */
 export function titleOf({ kind, plural }: Kind): string {
   return plural.replaceAll(/./g, (letter, at: number) =>

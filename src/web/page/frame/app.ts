@@ -1,8 +1,8 @@
-/** The frame around every page: who is signed in, which page the address names, and what is said about the connection. */
+/** The frame around every page: who is signed in, and which page the address names. */
 import { Fragment, h } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import { hasExpired, importing, server } from "../api/connection.ts";
-import { isLost, keepBeating, lastMove } from "../api/heartbeat.ts";
+import { keepBeating } from "../api/heartbeat.ts";
 import { discover, kinds } from "../api/kinds.ts";
 import { resumeSession, user } from "../api/session.ts";
 import type { View } from "../html.ts";
@@ -12,8 +12,9 @@ import { Overview } from "../overview/overview.ts";
 import { route } from "../route.ts";
 import { useLoaded, useStore, useWork } from "../state.ts";
 import { texts } from "../texts.ts";
-import { action, Announcement, Dialog, empty, failure, Heading, notice } from "../widgets.ts";
+import { Announcement, Dialog, empty, failure, Heading } from "../widgets.ts";
 import { Navigation, shortcutHrefs, TopBar } from "./navigation.ts";
+import { Notices } from "./notices.ts";
 import { SignIn } from "./sign-in.ts";
 
 const { div, h1, main, p } = tags;
@@ -81,7 +82,7 @@ function Frame(): View {
       onSkip: () => content.current?.focus(),
     }),
     h(Navigation, {}),
-    main({ ref: content, tabIndex: 0 }, h(ConnectionNotice, {}), h(Contained, { key: place }, page)),
+    main({ ref: content, tabIndex: 0 }, h(Notices, {}), h(Contained, { key: place }, page)),
     h(Announcement, {}),
     isSearching && later.value && h(later.value.Search, { onClose: () => setSearching(false) }),
     isExpired && h(Dialog, { title: texts.signIn.expired }, p({}, texts.signIn.expiredLead), h(SignIn, {})),
@@ -110,18 +111,6 @@ function Contained({ children }: { children?: View }): View {
     Fragment,
     {},
     error === undefined ? children : failure(new Error(texts.frame.broken(error.message))),
-  );
-}
-
-function ConnectionNotice(): View | undefined {
-  const move = useStore(lastMove);
-  if (useStore(isLost)) return failure(new Error(texts.connection.lost));
-  return (
-    move &&
-    notice(
-      texts.connection.moved(move.from, move.to),
-      action(texts.close, () => lastMove.set(undefined)),
-    )
   );
 }
 

@@ -3,7 +3,7 @@ import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { server, token } from "../api/connection.ts";
 import { clusterStatus, isLost } from "../api/heartbeat.ts";
-import { kindById, kinds, titleOf } from "../api/kinds.ts";
+import { isCustom, kindById, kinds, titleOf } from "../api/kinds.ts";
 import { useRows } from "../api/live.ts";
 import { mayIfKnown, useMay } from "../api/rights.ts";
 import { chooseOwnNamespace, signOut, user } from "../api/session.ts";
@@ -29,7 +29,6 @@ export const usualKinds = {
   cluster: ["nodes", "namespaces", "events"],
 };
 
-const builtInGroups = /^(|apps|autoscaling|batch|policy|(?!gateway\.).+\.k8s\.io)$/;
 const inGroupMax = 12;
 
 export const shortcutHrefs: Readonly<Record<string, string>> = {
@@ -112,9 +111,7 @@ export function Navigation(): View {
   const [page = "", shownKind] = useStore(route);
   const scope = useStore(namespace);
   const may = useMay();
-  const custom = (useStore(kinds) ?? [])
-    .filter(({ group }) => !builtInGroups.test(group))
-    .map(({ id }) => id);
+  const custom = (useStore(kinds) ?? []).filter(isCustom).map(({ id }) => id);
   const link = (name: string, symbol: IconName, text: string) =>
     a({ href: href(name), "aria-current": page === name ? "page" : undefined }, icon(symbol), text);
   const groups = Object.entries({ ...usualKinds, custom }).map(([group, ids]) => {

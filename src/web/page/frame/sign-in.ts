@@ -44,7 +44,11 @@ export function SignIn(): View {
     ),
     failure(error),
     button({ type: "submit", class: issuers.length === 0 ? "primary" : "" }, texts.signIn.submit),
-    p(".hint", texts.signIn.tokenHint, code({}, "kubectl create token trivet-dashboard -n kube-system")),
+    p(
+      ".hint",
+      texts.signIn.tokenHint,
+      code({}, "kubectl create token trivet-dashboard -n kube-system --duration=12h"),
+    ),
     p(".hint", texts.signIn.certificateHint),
   );
 }

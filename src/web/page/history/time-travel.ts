@@ -61,16 +61,14 @@ function Travel({ scope }: { scope: Partial<PastObject> }): View {
 
   const idOf = (change: PastChange) => `${change.type}/${change.namespace}/${change.name}`;
   // An object counts with all its changes or with none: the first since then says what it was.
-  const touched = new Set(
-    past.changes
-      .filter(({ manager, action: what }) => showsOwn || what === "deleted" || !ownManagers.test(manager))
-      .map(idOf),
+  const idsOf = (matters: (change: PastChange) => boolean) => new Set(past.changes.filter(matters).map(idOf));
+  const wanted = typed.toLowerCase();
+  const touched = idsOf(
+    ({ manager, action: what }) => showsOwn || what === "deleted" || !ownManagers.test(manager),
+  ).intersection(
+    idsOf((each) => `${idOf(each)} ${each.user ?? ""} ${each.manager}`.toLowerCase().includes(wanted)),
   );
-  const changes = past.changes.filter(
-    (each) =>
-      touched.has(idOf(each)) &&
-      `${idOf(each)} ${each.user ?? ""} ${each.manager}`.toLowerCase().includes(typed.toLowerCase()),
-  );
+  const changes = past.changes.filter((each) => touched.has(idOf(each)));
   const step =
     fromRevision === undefined
       ? Math.max(0, changes.length - stepsAtFirst)
@@ -135,14 +133,16 @@ function ChangedObject({ changes, onWritten }: { changes: PastChange[]; onWritte
   const task = useTask();
   const isGone = last.action === "deleted";
   const outcome = isGone ? "deleted" : first.action === "created" ? "created" : "changed";
-  const differs = first.action !== "created" && (isGone || first.linesUntilNow.length > 0);
+  const differs = isGone || (first.action !== "created" && first.linesUntilNow.length > 0);
+  // One that was not there yet comes back as it last was.
+  const { revision } = first.action === "created" ? last : first;
   // A kind that went with its definition comes back with it.
   const mayWrite = kind
     ? may(isGone ? "create" : "update", kind.id, itsNamespace, isGone ? "" : name)
     : may("create", "customresourcedefinitions.apiextensions.k8s.io");
   const bringBack = () =>
     task.run(async () => {
-      const body = { type, namespace: itsNamespace, name, revision: first.revision - 1 };
+      const body = { type, namespace: itsNamespace, name, revision: revision - 1 };
       announce((await own<string[]>("past", { body, timeoutMs: errandMs }).finally(onWritten)).join("\n"));
     });
   const title = itsNamespace === "" ? name : `${itsNamespace}/${name}`;

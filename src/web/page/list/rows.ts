@@ -1,5 +1,6 @@
 /** How the rows of a table are filtered and sorted. Pure. */
 import type { ObjectMeta } from "#kinds/object.ts";
+import { quantityValue } from "#kinds/quantity.ts";
 
 interface Filtered {
   metadata: ObjectMeta;
@@ -49,7 +50,7 @@ export function durationMs(text: string): number | undefined {
   );
 }
 
-/** Numbers within texts count as numbers. Rows that are equal stand by their keys. */
+/** Numbers within texts count as numbers, and so do sizes. Rows that are equal stand by their keys. */
 export function sortedBy<T>(
   rows: readonly T[],
   valueOf: (row: T) => string | number,
@@ -63,11 +64,17 @@ export function sortedBy<T>(
         ? a - b
         : collator.compare(String(a), String(b));
   return rows
-    .map((row) => ({ row, value: valueOf(row) }))
+    .map((row) => ({ row, value: sizeOf(valueOf(row)) }))
     .sort(
       (a, b) => (isDescending ? -1 : 1) * compare(a.value, b.value) || compare(keyOf(a.row), keyOf(b.row)),
     )
     .map(({ row }) => row);
+}
+
+function sizeOf(value: string | number): string | number {
+  return typeof value === "string" && /^\d+(\.\d+)?([KMGTP]i|[kMGTP])$/.test(value)
+    ? quantityValue(value)
+    : value;
 }
 
 /** Those that were there before as they stood, and then the new ones: what is nearly sorted is sorted in one pass. */

@@ -23,11 +23,12 @@ const words = texts.logs;
 
 export function Logs({ subject }: { subject: Subject }): View {
   const [typed, setTyped] = useState("");
-  const [only, setOnly] = useState("");
+  const [picked, setOnly] = useState("");
   const [previous, setPrevious] = useState(false);
   const [isFollowing, setFollowing] = useState(true);
   const pods = usePodsOf(subject);
   const all = (pods.items ?? []).flatMap((pod) => sourcesOf(pod, previous));
+  const only = all.some(({ name }) => name === picked) ? picked : "";
   const chosen = all.filter(({ name }) => only === "" || name === only);
   const live = useLogLines(chosen.slice(0, sourcesMax), previous);
   // What is being read stands still, however fast the rest is dropped.

@@ -12,7 +12,7 @@ import { action, announce, empty, failure } from "../widgets.ts";
 import type { DialogProps } from "./confirmation.ts";
 import { Confirmation } from "./confirmation.ts";
 import { Drain } from "./drain.ts";
-import { cordon, remove, restart, revisionsOf, runJob, scale, suspend } from "./operations.ts";
+import { cordon, remove, restart, resumeRollout, revisionsOf, runJob, scale, suspend } from "./operations.ts";
 import type { Subject } from "./subject.ts";
 
 const { div, input, label, p, span, strong } = tags;
@@ -26,7 +26,7 @@ export function Actions({ subject }: { subject: Subject }): View {
   const may = useMay();
   const mayPatch = may("patch", kind.id, namespace, name);
   const rollsOut = mayPatch && /^(deployments|statefulsets|daemonsets)\.apps$/.test(kind.id);
-  const spec = object["spec"] as { unschedulable?: boolean; suspend?: boolean } | undefined;
+  const spec = object["spec"] as { unschedulable?: boolean; suspend?: boolean; paused?: boolean } | undefined;
   const [isCordoned, isSuspended] = [spec?.unschedulable === true, spec?.suspend === true];
   const ask = (dialog: keyof typeof dialogs, look?: string) =>
     action(words[dialog], () => setAsked(dialog), look);
@@ -34,13 +34,15 @@ export function Actions({ subject }: { subject: Subject }): View {
     task.run(() => cordon(subject, !isCordoned).then(() => announce(words.cordoned(name, !isCordoned))));
   const switchSuspension = () =>
     task.run(() => suspend(subject, !isSuspended).then(() => announce(words.suspended(name, !isSuspended))));
+  const resume = () =>
+    task.run(() => resumeRollout(subject).then(() => announce(words.rolloutResumed(name))));
   const run = () =>
     task.run(async () => (location.hash = objectHref("jobs.batch", (await runJob(subject)).metadata)));
   return div(
     ".tools",
     kind.subresources.includes("scale") && may("patch", `${kind.id}/scale`, namespace, name) && ask("scale"),
-    rollsOut && ask("restart"),
-    rollsOut && ask("rollBack"),
+    rollsOut &&
+      (spec?.paused === true ? action(words.resumeRollout, resume) : [ask("restart"), ask("rollBack")]),
     kind.id === "cronjobs.batch" && may("create", "jobs.batch", namespace) && action(words.runNow, run),
     kind.id === "cronjobs.batch" &&
       mayPatch &&

@@ -31,7 +31,7 @@ interface Review {
   conflicts: string[];
 }
 
-export function EditTab({ subject }: { subject: Subject }): View {
+export function EditTab({ subject }: { subject: Subject }): View | undefined {
   const { kind, namespace, name, object, isGone } = subject;
   const { value: part, error } = usePart("editor");
   const [draft, setDraft] = useDraft<{ base: string; text: string }>(`${kind.id}/${namespace}/${name}`);
@@ -40,6 +40,7 @@ export function EditTab({ subject }: { subject: Subject }): View {
   const task = useTask();
   const may = useMay();
   const present = useMemo(() => part?.toYaml(object) ?? "", [part, object]);
+  if (object.metadata.name === undefined && draft === undefined) return undefined;
   if (isCovered)
     return notice(
       texts.secret.covered,

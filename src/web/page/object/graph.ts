@@ -1,9 +1,7 @@
 /** The small graph around an object. Its boxes are links, in the order in which they are read. */
 import { useMemo } from "preact/hooks";
 import type { KubeObject } from "#kinds/object.ts";
-import { kindById, kindOf, pathOf } from "../api/kinds.ts";
-import { useObjects } from "../api/live.ts";
-import { useMay } from "../api/rights.ts";
+import { kindOf } from "../api/kinds.ts";
 import type { Tone } from "../format.ts";
 import { toneOf } from "../format.ts";
 import type { View } from "../html.ts";
@@ -11,25 +9,12 @@ import { tags } from "../html.ts";
 import { objectHref } from "../route.ts";
 import { texts } from "../texts.ts";
 import { card } from "../widgets.ts";
+import { useNeighbours } from "./neighbours.ts";
 import type { Vertex } from "./relations.ts";
 import { relationsOf } from "./relations.ts";
 import type { Subject } from "./subject.ts";
-import { podsPathOf } from "./subject.ts";
 
 const { a, div, path, span, strong, svg } = tags;
-const neighbours = [
-  "pods",
-  "services",
-  "persistentvolumeclaims",
-  "deployments.apps",
-  "replicasets.apps",
-  "statefulsets.apps",
-  "daemonsets.apps",
-  "jobs.batch",
-  "endpointslices.discovery.k8s.io",
-  "ingresses.networking.k8s.io",
-  "horizontalpodautoscalers.autoscaling",
-];
 const inColumnMax = 5;
 /** In rem. */
 const box = { width: 11, height: 3, stepX: 13.25, stepY: 3.6 };
@@ -43,23 +28,8 @@ interface State {
 
 export function Graph({ subject }: { subject: Subject }): View | undefined {
   const { kind, namespace, name, object } = subject;
-  const may = useMay();
-  const lists = neighbours.map((id) => {
-    const neighbour = kindById(id);
-    const isRead =
-      neighbour && kind.namespaced && !kind.id.startsWith("events") && may("list", id, namespace);
-    return useObjects(
-      isRead ? (id === "pods" && podsPathOf(subject)) || pathOf(neighbour, namespace) : undefined,
-    ).items;
-  });
-  const { columns, edges } = useMemo(
-    () =>
-      relationsOf(
-        object,
-        lists.flatMap((items) => items ?? []),
-      ),
-    [object, ...lists],
-  );
+  const others = useNeighbours(subject);
+  const { columns, edges } = useMemo(() => relationsOf(object, others), [object, others]);
   if (edges.length === 0) return undefined;
 
   const rootId = `${kind.kind}/${name}`;
@@ -118,7 +88,11 @@ function vertexBox(vertex: Vertex, namespace: string, isRoot: boolean, style: Re
   const kind = kindOf(vertex);
   const [tone, state] = stateOf(vertex.object) ?? [];
   const href =
-    kind && objectHref(kind.id, { namespace: kind.namespaced ? namespace : "", name: vertex.name });
+    kind &&
+    objectHref(kind.id, {
+      namespace: kind.namespaced ? (vertex.namespace ?? namespace) : "",
+      name: vertex.name,
+    });
   return a(
     {
       key: vertex.id,

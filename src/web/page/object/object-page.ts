@@ -29,9 +29,10 @@ import { Summary } from "./summary.ts";
 const { a, div, nav, p } = tags;
 /** For who may get an object but not watch it. */
 const pollMs = 5_000;
+const unknown: KubeObject = { metadata: {} };
 
 interface Tab {
-  view: (props: { subject: Subject }) => View;
+  view: (props: { subject: Subject }) => View | undefined;
   isOffered(subject: Subject, may: May): boolean;
 }
 
@@ -77,9 +78,10 @@ function KnownObject({ kind, namespace, name, tab }: Address & { kind: Kind }): 
   const subject = object && { kind, namespace, name, object, isGone };
   const offered = subject ? Object.entries(tabs).filter(([, each]) => each.isOffered(subject, may)) : [];
   const [shownName, shown] = offered.find(([each]) => each === (tab || "summary")) ?? [];
+  const isMissing = isGone && object === undefined;
   const words = texts.object;
   return div(
-    /^(yaml|logs|shell)$/.test(tab) ? ".page.filling" : ".page",
+    isMissing || /^(yaml|logs|shell)$/.test(tab) ? ".page.filling" : ".page",
     p(".crumbs", a({ href: href("list", kind.id) }, titleOf(kind)), namespace && ` / ${namespace}`),
     h(Heading, { title: name }, subject && !isGone && h(Actions, { subject })),
     failure(error),
@@ -102,6 +104,8 @@ function KnownObject({ kind, namespace, name, tab }: Address & { kind: Kind }): 
           ),
         ),
       ),
+    // What was typed for it may still be there.
+    isMissing && h(EditTab, { subject: { kind, namespace, name, object: unknown, isGone } }),
     subject && shown
       ? h(shown.view, { subject, key: shownName })
       : !isGone && !error && empty(subject ? words.noSuchTab : texts.loading),

@@ -25,6 +25,10 @@ export function restart(subject: Subject): Promise<unknown> {
   return patch(subject, "merge", { spec: { template: { metadata: { annotations } } } });
 }
 
+export function resumeRollout(subject: Subject): Promise<unknown> {
+  return patch(subject, "merge", { spec: { paused: null } });
+}
+
 export function cordon(subject: Subject, isCordoned: boolean): Promise<unknown> {
   return patch(subject, "merge", { spec: { unschedulable: isCordoned || null } });
 }

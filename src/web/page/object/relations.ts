@@ -1,6 +1,6 @@
 /** What an object belongs to and what belongs to it, in columns from left to right. Pure. */
 import type { HorizontalPodAutoscaler } from "kubernetes-types/autoscaling/v2.d.ts";
-import type { PersistentVolumeClaim, Pod } from "kubernetes-types/core/v1.d.ts";
+import type { PersistentVolume, PersistentVolumeClaim, Pod } from "kubernetes-types/core/v1.d.ts";
 import type { EndpointSlice } from "kubernetes-types/discovery/v1.d.ts";
 import type { Ingress } from "kubernetes-types/networking/v1.d.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -11,6 +11,8 @@ export interface Vertex {
   apiVersion: string;
   kind: string;
   name: string;
+  /** Of a volume's claim. */
+  namespace?: string | undefined;
   /** Undefined where only a reference to it is known. */
   object?: KubeObject;
 }
@@ -27,11 +29,8 @@ export function relationsOf(root: KubeObject, others: readonly KubeObject[]): Re
   for (const object of [...others.filter((each) => !isRetired(each)), root]) {
     const own = { ...vertex(object.apiVersion, object.kind, object.metadata.name), object };
     vertices.set(own.id, own);
-    const owners = (object.metadata.ownerReferences ?? []).map((each) =>
-      vertex(each.apiVersion, each.kind, each.name),
-    );
     const pairs = [
-      ...owners.map((owner) => [owner, own]),
+      ...ownersOf(object).map((owner) => [owner, own]),
       ...referencesOf(object).map((used) => [own, used]),
     ];
     for (const pair of pairs as [Vertex, Vertex][]) {
@@ -60,6 +59,15 @@ export function relationsOf(root: KubeObject, others: readonly KubeObject[]): Re
 
 function vertex(apiVersion = "", kind = "", name = ""): Vertex {
   return { id: `${kind}/${name}`, apiVersion, kind, name };
+}
+
+function ownersOf(object: KubeObject): Vertex[] {
+  const owners = (object.metadata.ownerReferences ?? []).map((each) =>
+    vertex(each.apiVersion, each.kind, each.name),
+  );
+  const claim = object.kind === "PersistentVolume" ? (object as PersistentVolume).spec?.claimRef : undefined;
+  if (claim === undefined) return owners;
+  return [...owners, { ...vertex("v1", "PersistentVolumeClaim", claim.name), namespace: claim.namespace }];
 }
 
 function isRetired({ kind, spec, status }: KubeObject): boolean {

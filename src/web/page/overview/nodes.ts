@@ -1,5 +1,6 @@
 /** Each node with its role, health and load, and a square for each of its pods. */
 import type { Node } from "kubernetes-types/core/v1.d.ts";
+import { isReady } from "#kinds/readiness.ts";
 import { quantityMilliValue } from "#kinds/quantity.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
 import type { Curves, PodsOfNode } from "#web/protocol.ts";
@@ -17,14 +18,19 @@ const nodesMax = 12;
 const squaresMax = 144;
 const loadMs = 15_000;
 
+/** By "node/NAME". */
+export function useLoad(): Record<string, Curves> | undefined {
+  return useLoaded((signal) => own<Record<string, Curves>>("load", { signal }), [], loadMs).value;
+}
+
 export function Nodes(props: {
   nodes: readonly Node[];
   pods: readonly PodsOfNode[];
   status: ClusterStatus | undefined;
+  load: Record<string, Curves> | undefined;
 }): View {
-  const { nodes, pods, status } = props;
+  const { nodes, pods, status, load } = props;
   const { members = [], leader = "" } = status?.highAvailability ?? {};
-  const load = useLoaded((signal) => own<Record<string, Curves>>("load", { signal }), [], loadMs).value;
   const rank = (node: Node) =>
     (isReady(node) ? 2 : 0) - Number(members.some(({ name }) => name === node.metadata?.name));
   const shown =
@@ -64,10 +70,6 @@ export function Nodes(props: {
     nodes.length > nodesMax && a({ href: href("list", "nodes") }, words.all(nodes.length)),
     ul(".nodes", rows),
   );
-}
-
-export function isReady(node: Node): boolean {
-  return node.status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
 }
 
 /** The last quarter of an hour, against the whole of the node. */

@@ -4,6 +4,7 @@ import type { Node, PersistentVolumeClaim } from "kubernetes-types/core/v1.d.ts"
 import type { StorageClass } from "kubernetes-types/storage/v1.d.ts";
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
+import { isReady } from "#kinds/readiness.ts";
 import { formatAge } from "#kinds/time.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
 import { statusProblems } from "#problems/datastore.ts";
@@ -16,16 +17,18 @@ import { useObjects } from "../api/live.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
 import { href, namespace } from "../route.ts";
-import { useNow, useStore } from "../state.ts";
+import { useAfter, useNow, useStore } from "../state.ts";
 import { texts } from "../texts.ts";
 import { card, empty, failure, Heading } from "../widgets.ts";
 import { Members } from "./members.ts";
-import { isReady, Nodes } from "./nodes.ts";
+import { Nodes, useLoad } from "./nodes.ts";
 import { usePods } from "./pods.ts";
 import { ProblemList, Risks } from "./problem-list.ts";
 
 const { a, div, li, ol, span, strong, time } = tags;
 const changesMax = 6;
+/** Answers that come within this time are drawn together: that is quicker, and nothing jumps. */
+const patienceMs = 400;
 
 export function Overview({ onShown }: { onShown: () => void }): View {
   const scope = useStore(namespace);
@@ -39,6 +42,14 @@ export function Overview({ onShown }: { onShown: () => void }): View {
   const classes = useObjects<StorageClass>(
     isAnyPending ? "apis/storage.k8s.io/v1/storageclasses" : undefined,
   );
+  const load = useLoad();
+  const sources = [{ items: pods.value, error: pods.error }, nodes, deployments, claims];
+  const isKnown = sources.every(({ items, error }) => (items ?? error) !== undefined);
+  const isLate = useAfter(patienceMs);
+  useEffect(() => void (isKnown && onShown()), [isKnown]);
+  const { overview } = texts;
+  if (!isKnown && !isLate) return div(".page", h(Heading, { title: overview.title }));
+
   const objects = {
     nodes: nodes.items ?? [],
     pods: [],
@@ -51,12 +62,8 @@ export function Overview({ onShown }: { onShown: () => void }): View {
     ...objectProblems(objects, nowMs),
     ...(pods.value?.problems ?? []),
   ]);
-  const sources = [{ items: pods.value, error: pods.error }, nodes, deployments, claims];
-  const isKnown = sources.every(({ items, error }) => (items ?? error) !== undefined);
-  useEffect(() => void (isKnown && onShown()), [isKnown]);
   const sum = (field: "count" | "ready") =>
     (pods.value?.nodes ?? []).reduce((all, each) => all + each[field], 0);
-  const { overview } = texts;
   return div(
     ".page",
     h(
@@ -90,7 +97,7 @@ export function Overview({ onShown }: { onShown: () => void }): View {
       nodes.items &&
         div(
           ".stack",
-          h(Nodes, { nodes: nodes.items, pods: pods.value?.nodes ?? [], status }),
+          h(Nodes, { nodes: nodes.items, pods: pods.value?.nodes ?? [], status, load }),
           latestChanges(status, nodes.items, nowMs),
         ),
     ),

@@ -6,7 +6,7 @@ import { own } from "../api/connection.ts";
 import { kindOf, kinds } from "../api/kinds.ts";
 import type { View } from "../html.ts";
 import { icon, tags } from "../html.ts";
-import { objectHref } from "../route.ts";
+import { namespace as chosenNamespace, objectHref } from "../route.ts";
 import { useStore, useTask } from "../state.ts";
 import { texts } from "../texts.ts";
 import { action, card, empty, failure } from "../widgets.ts";
@@ -19,6 +19,7 @@ const risksMax = 20;
 export function ProblemList(props: { problems: Problem[]; isPartial: boolean; unread: number }): View {
   const { problems, isPartial, unread } = props;
   const [showsAll, setShowsAll] = useState(false);
+  const scope = useStore(chosenNamespace);
   useStore(kinds);
   const hidden = showsAll ? 0 : Math.max(0, problems.length - shownAtFirst);
   const words = texts.problems;
@@ -27,7 +28,7 @@ export function ProblemList(props: { problems: Problem[]; isPartial: boolean; un
     h2(
       { "aria-live": "polite" },
       problems.length === 0 && icon("good"),
-      problems.length > 0 ? words.count(problems.length) : isPartial ? words.noneSeen : words.none,
+      problems.length > 0 ? words.count(problems.length) : isPartial ? words.noneSeen : words.none(scope),
     ),
     problems.length > 0 && problemItems(problems.slice(0, problems.length - hidden)),
     hidden > 0 && action(texts.showMore(hidden), () => setShowsAll(true)),

@@ -32,8 +32,12 @@ const words = texts.shell;
 export function ShellTab({ subject }: { subject: Subject }): View {
   const { namespace, name: pod, object } = subject;
   const { uid = "" } = object.metadata;
-  const { containerStatuses = [], ephemeralContainerStatuses = [] } = (object as Pod).status ?? {};
-  const running = [...containerStatuses, ...ephemeralContainerStatuses]
+  const {
+    containerStatuses = [],
+    initContainerStatuses = [],
+    ephemeralContainerStatuses = [],
+  } = (object as Pod).status ?? {};
+  const running = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses]
     .filter(({ state }) => state?.running)
     .map(({ name }) => name);
   const [resumed] = useState(() => recallShell(uid));
@@ -124,33 +128,37 @@ export function ShellTab({ subject }: { subject: Subject }): View {
       notice(words.awaiting(awaited, (waiting ?? terminated)?.message ?? (waiting ?? terminated)?.reason)),
     end !== undefined && notice(words.ended(end)),
     div(".terminal", div({ ref: parent })),
-    isAsking && h(DebugQuestion, { subject, onAdded: setAwaited, onClose: () => setAsking(false) }),
+    isAsking &&
+      h(DebugQuestion, { subject, chosen: container, onAdded: setAwaited, onClose: () => setAsking(false) }),
   );
 }
 
 function DebugQuestion({
   subject,
+  chosen,
   onAdded,
   onClose,
 }: {
   subject: Subject;
+  /** The running container whose processes it is to see. */
+  chosen: string | undefined;
   onAdded: (name: string) => void;
   onClose: () => void;
 }): View {
   const [image, setImage] = useState("busybox");
   async function work(): Promise<void> {
     const name = `debugger-${Math.random().toString(36).slice(2, 7)}`;
-    const { spec, status } = subject.object as Pod;
-    const target = status?.containerStatuses?.find(({ state }) => state?.running)?.name;
+    const { containers = [], initContainers = [] } = (subject.object as Pod).spec ?? {};
+    const target = [...containers, ...initContainers].find((each) => each.name === chosen);
     // Under a restricting Pod Security level, it must be as modest as its neighbours.
-    const securityContext = spec?.containers[0]?.securityContext;
+    const securityContext = (target ?? containers[0])?.securityContext;
     const added = {
       name,
       image: image.trim(),
       command: ["sh"],
       stdin: true,
       tty: true,
-      targetContainerName: target,
+      targetContainerName: target?.name,
       securityContext,
       imagePullPolicy: "IfNotPresent",
     };
