@@ -9,7 +9,7 @@ import { AddonHost } from "#addons/host.ts";
 import type { HttpHandler, HttpUser } from "#base/http.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import { trivetNodesGroup } from "#base/node-users.ts";
-import type { Clock, Logger } from "#base/ports.ts";
+import type { Logger } from "#base/ports.ts";
 import { until } from "#base/until.test-suite.ts";
 import { createClient } from "#client/client.ts";
 import { createInformer } from "#client/informer.ts";
@@ -34,12 +34,6 @@ export const addresses = {
   pod: "198.51.100.2",
   client: "198.51.100.3",
   pod6: "2001:db8:1::2",
-};
-
-/** What a keeper finds only by looking again each minute takes longer than a test waits. */
-const withoutReviews: Clock = {
-  ...clock,
-  setTimer: (delayMs, callback) => clock.setTimer(delayMs >= 60_000 ? 10 * delayMs : delayMs, callback),
 };
 
 export type Stage = Awaited<ReturnType<typeof startStage>>;
@@ -95,7 +89,9 @@ export async function startStage() {
     new Keeper({
       nodeName: "one",
       dir,
-      clock: withoutReviews,
+      clock,
+      // What it finds only by looking again is to take longer than a test waits.
+      resyncMs: 600_000,
       logger,
       transport: worker,
       client: createClient({

@@ -29,6 +29,8 @@ export interface KeeperOptions {
   machines: AvoidedAddresses;
   clock: Clock;
   logger: Logger;
+  /** It looks again after this long without a change. Default: a minute. */
+  resyncMs?: number;
 }
 
 interface Active {
@@ -56,7 +58,7 @@ export class Keeper {
   constructor(options: KeeperOptions) {
     this.#options = options;
     this.#events = createEventRecorder({ ...options, component: fieldManager, host: options.nodeName });
-    const timing = { ...options, gatherMs: 0, resyncMs: 60_000 };
+    const timing = { resyncMs: 60_000, ...options, gatherMs: 0 };
     this.#serving = new Reconciler({ ...timing, name: "running the ingress proxy" }, () => this.#serve());
     this.#asking = new Reconciler({ ...timing, name: "reporting on the ingress proxy" }, () => this.#ask());
     this.#unsubscribe = options.machines.onAvoidance(() => this.#serving.trigger());
