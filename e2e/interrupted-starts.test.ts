@@ -5,9 +5,11 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import type { TestContext } from "node:test";
 import { Cgroups } from "#agent/cgroups.ts";
 import type { Containerd } from "#agent/containerd.ts";
 import { bundlesIn, findShims, isAlive, killShims } from "#agent/containerd-processes.ts";
+import { CutStarts } from "#agent/cri/cut-starts.ts";
 import { undoInterruptedStarts } from "#agent/cri/interrupted-starts.ts";
 import type { ContainerConfig } from "#agent/cri/messages.ts";
 import { networkNamespacesOf } from "#agent/containerd-config.ts";
@@ -141,23 +143,41 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     assert.deepEqual(readdirSync(networks), ["blue", "cni-young"]);
   });
 
-  test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {
-    const sandbox = await runSandbox("half");
+  /** What is left of a container whose task CRI doesn't know, after its start was left unanswered. */
+  async function afterCutStart(t: TestContext, name: string, startTask: (id: string) => Promise<void>) {
+    const sandbox = await runSandbox(name);
     const config = {
       metadata: { name: "main", attempt: 0 },
       image: { image: demoImageName },
       labels: sandbox.config.labels,
-      command: ["true"],
+      command: ["sleep", "1000"],
     };
     const id = await runtime.createContainer(sandbox.id, config as ContainerConfig, sandbox.config);
-    // ctr writes the pid file between making the task and starting it.
-    await run("ctr", ctr("tasks", "start", "--detach", "--null-io", "--pid-file", join(dir, "no/pid"), id));
-    assert.match(await must("ctr", ctr("tasks", "list")), /CREATED/);
-    const cache = new RuntimeCache(runtime, new AgentPaths(dir, dir), systemClock, quiet);
+    await startTask(id);
+    const cutStarts = new CutStarts(bundlesIn(join(dir, "containerd"), "state"), systemClock);
+    await cutStarts.note(id);
+    const cache = new RuntimeCache(runtime, new AgentPaths(dir, dir), systemClock, quiet, { cutStarts });
     t.after(() => cache.close());
     await cache.start();
     await undoInterruptedStarts({ cache, runtime, clock: systemClock, logger: quiet });
-    assert.deepEqual(cache.view("half").containers, []);
+    return cache.view(name).containers;
+  }
+
+  test("a container that was never started is removed, with a task that CRI doesn't know", async (t) => {
+    const left = await afterCutStart(t, "half", async (id) => {
+      // ctr writes the pid file between making the task and starting it.
+      await run("ctr", ctr("tasks", "start", "--detach", "--null-io", "--pid-file", join(dir, "no/pid"), id));
+      assert.match(await must("ctr", ctr("tasks", "list")), /CREATED/);
+    });
+    assert.deepEqual(left, []);
     assert.doesNotMatch(await must("ctr", ctr("tasks", "list")), /CREATED/);
+  });
+
+  test("one whose program has begun has failed, although CRI says that it was only made", async (t) => {
+    const left = await afterCutStart(t, "begun", async (id) => {
+      await must("ctr", ctr("tasks", "start", "--detach", "--null-io", id));
+      t.after(() => must("ctr", ctr("tasks", "delete", "--force", id)));
+    });
+    assert.partialDeepStrictEqual(left, [{ phase: "exited", reason: "StartError", exitCode: 128 }]);
   });
 });

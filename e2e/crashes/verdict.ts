@@ -52,7 +52,10 @@ export class Verdict {
 }
 
 function isCutStart({ reason, message = "", exitCode, startedAt = "" }: ContainerStateTerminated): boolean {
-  if (reason === "StartError") return /^failed to start containerd task .*: context canceled/.test(message);
-  // The next containerd has killed a task that was only made, and died before it had removed that.
-  return exitCode === 137 && Date.parse(startedAt) === 0;
+  if (reason === "StartError")
+    return /^failed to start containerd task .*: context canceled|^the container runtime has ended/.test(
+      message,
+    );
+  // containerd has died before it had seen it start: the task was killed, or runc gave up.
+  return exitCode !== 0 && Date.parse(startedAt) === 0;
 }

@@ -2,6 +2,7 @@
 import { LiveSettings } from "#agentconfig/settings.ts";
 import { Metrics } from "#base/metrics.ts";
 import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
@@ -10,6 +11,8 @@ import { VolumeLayout } from "#volumes/layout.ts";
 import { PluginVolumes } from "#volumes/on-demand.ts";
 import { Cgroups } from "./cgroups.ts";
 import type { AgentContext } from "./context.ts";
+import { bundlesIn } from "./containerd-processes.ts";
+import { CutStarts } from "./cri/cut-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { NodeHardware } from "./hardware/node-hardware.ts";
@@ -62,6 +65,7 @@ export function composeContext(
     meter,
     () => settings.current.runtimeRequestTimeout,
   );
+  const cutStarts = new CutStarts(bundlesIn(dirname(options.containerdSocket), "state"), clock);
   const references = new References(client, clock, logger);
   const tokens = new Tokens(client, clock);
   const node = () => nodeFactsOf(options, machine, settings.current);
@@ -112,7 +116,12 @@ export function composeContext(
     meter,
     runtime,
     lookForRuntimes: options.lookForRuntimes,
-    cache: new RuntimeCache(runtime, paths, clock, logger, meter, familyOf(options.nodeIPs[0] ?? "")),
+    cache: new RuntimeCache(runtime, paths, clock, logger, {
+      meter,
+      primaryFamily: familyOf(options.nodeIPs[0] ?? ""),
+      cutStarts,
+    }),
+    cutStarts,
     hardware,
     hugePages: machine.hugePages,
     admission: new Admission({

@@ -5,7 +5,7 @@
 import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
 import type { ContainerConfig, IdMapping, SandboxConfig } from "./cri/messages.ts";
-import { errorDetails } from "./cri/runtime-client.ts";
+import { errorDetails, isUnavailable } from "./cri/runtime-client.ts";
 import { hugePagesFor } from "./hardware/huge-pages.ts";
 import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
@@ -91,6 +91,7 @@ export async function startContainer(context: AgentContext, input: StartInput): 
     try {
       await context.runtime.startContainer(created);
     } catch (error) {
+      if (isUnavailable(error)) await context.cutStarts.note(created);
       event("Warning", "Failed", `Error: ${errorDetails(error)}`);
       throw new StartError("RunContainerError", errorDetails(error), 0);
     }

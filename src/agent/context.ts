@@ -5,6 +5,7 @@ import type { Client } from "#client/types.ts";
 import type { EventRecorder } from "#client/event-recorder.ts";
 import type { HugePages } from "#hardware/huge-pages.ts";
 import type { Cgroups } from "./cgroups.ts";
+import type { CutStarts } from "./cri/cut-starts.ts";
 import type { RuntimeCache } from "./cri/runtime-cache.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
@@ -33,6 +34,7 @@ export interface AgentContext {
   /** A pod needs a runtime that containerd lacks: it may have been installed since containerd started. */
   lookForRuntimes?: (() => Promise<void>) | undefined;
   cache: RuntimeCache;
+  cutStarts: CutStarts;
   admission: Admission;
   fencing?: NodeFencing | undefined;
   hardware: NodeHardware;

@@ -11,6 +11,7 @@ import type { ContainerPhase, ContainerView, PodView, SandboxView } from "../pla
 import { emptyView } from "../plan/runtime-view.ts";
 import { fileSource, sourceAnnotation } from "../plan/static-pod.ts";
 import type { AgentMeter } from "../stats/meter.ts";
+import type { CutStarts } from "./cut-starts.ts";
 import {
   containerNameLabel,
   cpuPeriodAnnotation,
@@ -34,6 +35,12 @@ export interface RuntimePod extends PodView {
   isStatic?: boolean;
 }
 
+interface CacheOptions {
+  meter?: AgentMeter;
+  primaryFamily?: IpFamily;
+  cutStarts?: CutStarts;
+}
+
 /** containerd's CRI learns of an exit after its event stream does: one look is not enough. */
 const looksAfterEndMs = [20, 80, 300, 1_000];
 /** Who has started something looks at its pod itself, unless a hook or the next image holds it up. */
@@ -48,6 +55,7 @@ export class RuntimeCache {
   #logger: Logger;
   #meter: AgentMeter | undefined;
   #primaryFamily: IpFamily;
+  #cutStarts: CutStarts | undefined;
   #pods = new Map<string, RuntimePod>();
   #refreshedAt = new Map<string, number>();
   #sequence = 0;
@@ -68,9 +76,9 @@ export class RuntimeCache {
     paths: AgentPaths,
     clock: Clock,
     logger: Logger,
-    meter?: AgentMeter,
-    primaryFamily: IpFamily = "IPv4",
+    { meter, primaryFamily = "IPv4", cutStarts }: CacheOptions = {},
   ) {
+    this.#cutStarts = cutStarts;
     this.#primaryFamily = primaryFamily;
     this.#meter = meter;
     this.#runtime = runtime;
@@ -223,7 +231,7 @@ export class RuntimeCache {
     for (const container of containers) {
       if (container.labels[podUidLabel] === undefined) continue;
       const view = await this.#containerView(container);
-      if (view) podOf(container.labels).containers.push(view);
+      if (view) podOf(container.labels).containers.push(this.#cutStarts?.corrected(view) ?? view);
     }
     for (const pod of pods.values()) {
       pod.sandboxes.sort((a, b) => b.createdAtMs - a.createdAtMs || b.attempt - a.attempt);
@@ -270,6 +278,7 @@ export class RuntimeCache {
     const ids = new Set([...sandboxes.map((each) => each.id), ...containers.map((each) => each.id)]);
     for (const id of this.#sandboxes.keys()) if (!ids.has(id)) this.#sandboxes.delete(id);
     for (const id of this.#containers.keys()) if (!ids.has(id)) this.#containers.delete(id);
+    this.#cutStarts?.keepOnly(ids);
   }
 }
 
