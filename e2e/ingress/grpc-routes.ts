@@ -3,26 +3,27 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
+import { issue } from "#cluster/certificates.ts";
 import { eventually, expectAnswers } from "./clients.ts";
 import { at } from "./own-addresses.ts";
-import { backend, gateway, https, route, rule } from "./scenarios.ts";
+import { backend, gateway, https, policy, route, rule } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
-import { addresses, service } from "./stage.ts";
+import { addresses, named, service } from "./stage.ts";
 
 const same = (bytes: Buffer): Buffer => bytes;
 
 /** Answers each message of a call with its name and that message. */
-async function startGrpcPod(name: string): Promise<{ port: number } & Disposable> {
+async function startGrpcPod(
+  name: string,
+  credentials = grpc.ServerCredentials.createInsecure(),
+): Promise<{ port: number } & Disposable> {
   const server = new grpc.Server();
   for (const path of ["/echo.Echo/One", "/echo.Echo/Two", "/echo.Other/One"]) {
     const echo: grpc.handleBidiStreamingCall<Buffer, Buffer> = (call) =>
       void call.on("data", (data) => call.write(Buffer.from(`${name}:${data}`))).on("end", () => call.end());
     server.register(path, echo, same, same, "bidi");
   }
-  const port = await promisify(server.bindAsync.bind(server))(
-    `${addresses.pod}:0`,
-    grpc.ServerCredentials.createInsecure(),
-  );
+  const port = await promisify(server.bindAsync.bind(server))(`${addresses.pod}:0`, credentials);
   return { port, [Symbol.dispose]: () => server.forceShutdown() };
 }
 
@@ -56,19 +57,33 @@ async function answersTo(authority: string, path: string, { port = 80, count = 1
 }
 
 export const grpcRouteScenarios: Scenarios = {
-  async "GRPCExactMethodMatching, GRPCRouteHeaderMatching: with TLS, and without it beside HTTP/1.1"(stage) {
+  async "GRPCExactMethodMatching, GRPCRouteHeaderMatching, BackendTLSPolicyGRPCRoute: with TLS, and without it beside HTTP/1.1"(
+    stage,
+  ) {
     using one = await startGrpcPod("g1");
-    using two = await startGrpcPod("g2");
+    const pair = await issue(stage.authority, {
+      commonName: "g2",
+      hosts: ["g2.test"],
+      usages: ["server"],
+      validDays: 1,
+    });
+    const keys = [{ cert_chain: Buffer.from(pair.certificate), private_key: Buffer.from(pair.key) }];
+    using two = await startGrpcPod("g2", grpc.ServerCredentials.createSsl(null, keys));
     const calls = (to: string, match: object) => ({ matches: [match], backendRefs: [backend(to)] });
     const rules = [
       calls("g1", { method: { service: "echo.Echo" } }),
       calls("g2", { method: { service: "echo.Echo", method: "Two" } }),
       calls("g2", { method: { method: "One" }, headers: [{ name: "version", value: "two" }] }),
       calls("missing", { method: { service: "echo.Lost" } }),
+      calls("misnamed", { method: { service: "echo.Misnamed" } }),
     ];
     await stage.apply(
       ...service("g1", [one.port]),
       ...service("g2", [two.port]),
+      ...service("misnamed", [two.port]),
+      named("ConfigMap", "ca", { data: { "ca.crt": stage.authority.certificate } }),
+      policy("g2", "g2", "g2.test", "ca"),
+      policy("misnamed", "misnamed", "other.test", "ca"),
       await stage.tlsSecret("tls", "grpc.test"),
       gateway("gw", { http: {}, https: https(undefined, "tls") }),
       route("calls", rules, { kind: "GRPCRoute", hostnames: ["grpc.test"] }),
@@ -85,13 +100,17 @@ export const grpcRouteScenarios: Scenarios = {
       [443, secure] as const,
     ]) {
       const client = new grpc.Client(`${addresses.node}:${port}`, credentials, options);
-      await eventually(["g1:a,g1:b", "g2:a,g2:b", "g2:a,g2:b", "UNIMPLEMENTED", "UNAVAILABLE"], async () => [
-        await converse(client, "/echo.Echo/One"),
-        await converse(client, "/echo.Echo/Two"),
-        await converse(client, "/echo.Other/One", { version: "two" }),
-        await converse(client, "/echo.Other/One"),
-        await converse(client, "/echo.Lost/One"),
-      ]).finally(() => client.close());
+      await eventually(
+        ["g1:a,g1:b", "g2:a,g2:b", "g2:a,g2:b", "UNIMPLEMENTED", "UNAVAILABLE", "UNAVAILABLE"],
+        async () => [
+          await converse(client, "/echo.Echo/One"),
+          await converse(client, "/echo.Echo/Two"),
+          await converse(client, "/echo.Other/One", { version: "two" }),
+          await converse(client, "/echo.Other/One"),
+          await converse(client, "/echo.Lost/One"),
+          await converse(client, "/echo.Misnamed/One"),
+        ],
+      ).finally(() => client.close());
     }
     await expectAnswers(["web.test/", { pod: "v1", headers: { "x-forwarded-for": addresses.client } }]);
   },

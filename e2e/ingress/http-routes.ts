@@ -51,6 +51,7 @@ export const httpRouteScenarios: Scenarios = {
       ["/match/", "v1"],
       ["/match", "v2", { method: "PUT" }],
       ["/matches", 404],
+      ["/Match", 404],
       ["/match/exact", "v2"],
       ["/match/exact/more", "v3"],
       ["/match/prefix", "v2"],
@@ -88,7 +89,7 @@ export const httpRouteScenarios: Scenarios = {
     ]);
   },
 
-  async "HTTPRouteRedirectHostAndStatus, HTTPRouteRedirectPath, HTTPRouteRedirectPort, HTTPRouteRedirectScheme, HTTPRouteRedirectPortAndScheme, HTTPRoute303Redirect, HTTPRoute307Redirect, HTTPRoute308Redirect, HTTPRouteRewriteHost, HTTPRouteRewritePath"(
+  async "HTTPRouteRedirectHostAndStatus, HTTPRouteRedirectPath, HTTPRouteRedirectPort, HTTPRouteRedirectScheme, HTTPRouteRedirectPortAndScheme, HTTPRoute303Redirect, HTTPRoute307Redirect, HTTPRoute308Redirect, HTTPRouteRewriteHost, HTTPRouteRewritePath, HTTPRouteBackendURLRewrite"(
     stage,
   ) {
     const redirect = (path: string, to: object) =>
@@ -114,6 +115,13 @@ export const httpRouteScenarios: Scenarios = {
         rewrite("/strip/", newPrefix("/")),
         rewrite("/prefix", { hostname: "one.test", ...newPrefix("/new") }),
         rewrite("/whole", full),
+        rule("/own", undefined, {
+          backendRefs: [
+            backend("v2", {
+              filters: [filter("URLRewrite", { hostname: "two.test", ...newPrefix("/its") })],
+            }),
+          ],
+        }),
       ]),
     );
     const leads = (url: string, status: number, location: string): Case => [
@@ -134,6 +142,7 @@ export const httpRouteScenarios: Scenarios = {
       ["/strip/three%0d%0a", { url: "/three%0D%0A" }],
       ["/prefix/two?q", { url: "/new/two?q", headers: { host: "one.test" } }],
       ["/whole/one", { url: "/full" }],
+      ["/own/way", { pod: "v2", url: "/its/way", headers: { host: "two.test" } }],
     );
   },
 

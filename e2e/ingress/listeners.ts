@@ -6,7 +6,9 @@ import type { Scenarios } from "./scenarios.ts";
 import { named } from "./stage.ts";
 
 export const listenerScenarios: Scenarios = {
-  async "HTTPRouteHostnameIntersection, HTTPRouteListenerHostnameMatching"(stage) {
+  async "HTTPRouteHostnameIntersection, HTTPRouteListenerHostnameMatching, HTTPRouteMultipleRoutesAttachmentSameHostnameIntersection"(
+    stage,
+  ) {
     await stage.apply(
       gateway("gw", { a: { hostname: "very.specific.com" }, b: { hostname: "*.wildcard.io" } }),
       route("s1", [rule("/s1", "v1")], { hostnames: ["non.matching.com", "very.specific.com"] }),
@@ -14,9 +16,11 @@ export const listenerScenarios: Scenarios = {
       route("s3", [rule("/s3", "v3")], { hostnames: ["*.specific.com"] }),
       route("s4", [rule("/s4", "v1")], { parent: { sectionName: "b" } }),
       route("s5", [rule("/s5", "v1")], { hostnames: ["wildcard.io"] }),
+      route("s6", [rule("/s1/deeper", "v2")], { hostnames: ["*.specific.com"] }),
     );
     await expectAnswers(
       ["very.specific.com:80/s1", "v1"],
+      ["very.specific.com:1234/s1/deeper", "v1", { port: 80 }],
       ["non.matching.com/s1", 404],
       ["foo.bar.wildcard.io/s2", "v2"],
       ["wildcard.io/s2", 404],
@@ -26,7 +30,7 @@ export const listenerScenarios: Scenarios = {
       ["very.specific.com/s4", 404],
     );
     await expectConditions(stage, "HTTPRoute", "default/s5", "Accepted=False/NoMatchingListenerHostname");
-    await expectConditions(stage, "Gateway", "default/gw", "a routes=2", "b routes=2");
+    await expectConditions(stage, "Gateway", "default/gw", "a routes=3", "b routes=2");
   },
 
   async "HTTPRouteListenerPortMatching, GatewayWithAttachedRoutesWithPort8080"(stage) {
@@ -73,10 +77,18 @@ export const listenerScenarios: Scenarios = {
         Object.fromEntries(Object.entries(hostnames).map(([name, hostname]) => [name, { hostname }])),
       ),
       ...names.map((name) => route(name, [rule(`/${name}`, "v1")], { parent: { sectionName: name } })),
+      ...names.map((name) =>
+        route(`${name}-naming`, [rule(`/${name}-naming`, "v1")], {
+          parent: { sectionName: name },
+          hostnames: ["bar.com", hostnames.wide, hostnames.narrow, hostnames.exact],
+        }),
+      ),
     );
     await expectAnswers(
       ...Object.entries(hosts).flatMap(([own, host]) =>
-        names.map((name): Case => [`${host}/${name}`, name === own ? 200 : 404]),
+        names.flatMap((name) =>
+          [name, `${name}-naming`].map((path): Case => [`${host}/${path}`, name === own ? 200 : 404]),
+        ),
       ),
     );
   },

@@ -145,15 +145,20 @@ export const ownAddressScenarios: Scenarios = {
       ...service("two", [await startTlsPod(stage, "two", "a.test")]),
       gateway("gw", { tls: tlsPassing("abc.example.com") }),
       gateway("late", { tls: tlsPassing() }),
+      gateway("named", { tls: tlsPassing("*.example.com") }),
+      tlsRoute("named", "abc.example.com", "two", { parent: { name: "named" } }),
       tlsRoute("wide", "*.example.com", "one"),
       tlsRoute("wider", "*.com", "two", late),
     );
-    const own = await at(stage, "late", 443);
+    const [own, narrow] = [await at(stage, "late", 443), await at(stage, "named", 443)];
     await expectAnswers(
       ["https://abc.example.com/", "one"],
       ["https://abc.example.com/", "two", own],
       ["https://other.com/", "two", own],
       ["https://non.matching.org/", 0, own],
+      ["https://abc.example.com/", "two", narrow],
+      ["https://other.example.com/", 0, narrow],
+      ["https://other.com/", 0, narrow],
     );
   },
 };

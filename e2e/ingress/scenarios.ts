@@ -66,6 +66,20 @@ export function grant(from: string, to: object): KubeObject {
   return named("ReferenceGrant", "other/grant", { spec });
 }
 
+export function policy(
+  name: string,
+  target: string,
+  hostname: string,
+  authority: string,
+  kind = "ConfigMap",
+): KubeObject {
+  const spec = {
+    targetRefs: [{ group: "", kind: "Service", name: target }],
+    validation: { hostname, caCertificateRefs: [{ group: "", kind, name: authority }] },
+  };
+  return named("BackendTLSPolicy", name, { spec });
+}
+
 export function backend(name: string, more: object = {}): object {
   return { name, port: 80, ...more };
 }

@@ -3,8 +3,19 @@ import { text } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { createAuthority } from "#cluster/certificates.ts";
 import { eventually, expectAnswers, startTlsPod } from "./clients.ts";
+import type { Case } from "./clients.ts";
 import { ingress } from "./ingresses.ts";
-import { backend, expectConditions, gateway, https, route, rule, tlsPassing, tlsRoute } from "./scenarios.ts";
+import {
+  backend,
+  expectConditions,
+  gateway,
+  https,
+  policy,
+  route,
+  rule,
+  tlsPassing,
+  tlsRoute,
+} from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
 import { addresses, named, service } from "./stage.ts";
 
@@ -87,17 +98,10 @@ export const tlsRouteScenarios: Scenarios = {
     await expectAnswers(["https://kind.pass.test/", 0], ["https://far.pass.test/", 0]);
   },
 
-  async "BackendTLSPolicy, BackendTLSPolicyConflictResolution, BackendTLSPolicyInvalidCACertificateRef, BackendTLSPolicyInvalidKind, BackendTLSPolicyObservedGenerationBump, GatewayBackendClientCertificateFeature"(
+  async "BackendTLSPolicy, BackendTLSPolicyConflictResolution, BackendTLSPolicyInvalidCACertificateRef, BackendTLSPolicyInvalidKind, BackendTLSPolicyObservedGenerationBump, BackendTLSPolicyTLSRouteTerminate, GatewayTLSBackendClientCertificate"(
     stage,
   ) {
     const port = await startTlsPod(stage, "secure", "abc.test");
-    const policy = (name: string, target: string, hostname: string, authority: string, kind = "ConfigMap") =>
-      named("BackendTLSPolicy", name, {
-        spec: {
-          targetRefs: [{ group: "", kind: "Service", name: target }],
-          validation: { hostname, caCertificateRefs: [{ group: "", kind, name: authority }] },
-        },
-      });
     const names = ["good", "name", "stranger", "missing", "kind"];
     await stage.apply(
       ...names.flatMap((name) => service(name, [port])),
@@ -112,7 +116,12 @@ export const tlsRouteScenarios: Scenarios = {
       policy("stranger", "stranger", "abc.test", "stranger"),
       policy("missing", "missing", "abc.test", "missing"),
       policy("kind", "kind", "abc.test", "ca", "Thing"),
-      gateway("gw", { http: {} }, { tls: { backend: { clientCertificateRef: { name: "client" } } } }),
+      gateway(
+        "gw",
+        { http: {}, ending: { ...https("*.end.test", "client"), protocol: "TLS" } },
+        { tls: { backend: { clientCertificateRef: { name: "client" } } } },
+      ),
+      ...names.map((name) => tlsRoute(name, `${name}.end.test`, name)),
       route(
         "r",
         names.map((name) => rule(`/${name}`, name)),
@@ -124,6 +133,11 @@ export const tlsRouteScenarios: Scenarios = {
       ["/stranger", 502],
       ["/missing", 500],
       ["/kind", 500],
+      [
+        "https://good.end.test/",
+        { certificate: "gateway.test", serverName: "abc.test", clientName: "gateway.test" },
+      ],
+      ...names.slice(1).map((name): Case => [`https://${name}.end.test/`, 0]),
     );
     const refused = "Accepted=False/NoValidCACertificate";
     for (const [name, ...conditions] of [
@@ -137,6 +151,7 @@ export const tlsRouteScenarios: Scenarios = {
     Object.assign((narrow["spec"] as { targetRefs: object[] }).targetRefs[0]!, { sectionName: "web" });
     await stage.apply(narrow);
     await expectConditions(stage, "BackendTLSPolicy", "default/later", "Accepted=True/Accepted");
-    await expectAnswers(["/name", { serverName: "abc.test" }]);
+    await stage.apply(named("ConfigMap", "missing", { data: { "ca.crt": stage.authority.certificate } }));
+    await expectAnswers(["/name", { serverName: "abc.test" }], ["/missing", "secure"]);
   },
 };

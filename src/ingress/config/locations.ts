@@ -140,7 +140,8 @@ function moduleOf({ isHttp2 }: Transport): string {
   return isHttp2 ? "grpc" : "proxy";
 }
 
-function tlsOf(transport: Transport): Lines {
+/** Streams have the same directives as HTTP/1.1. */
+export function tlsOf(transport: Transport): Lines {
   const { verify, certificate } = transport.tls ?? {};
   return [
     ...(verify ? ["verify on", "verify_depth 10", "server_name on", `name ${verify.hostname}`] : []),

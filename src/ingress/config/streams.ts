@@ -5,6 +5,7 @@
 import type { Port, Stream } from "../plan/model.ts";
 import { block, isHostname, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
+import { tlsOf } from "./locations.ts";
 
 export function isSorted({ streams, takesH2c }: Port): boolean {
   return takesH2c || streams.length > 0;
@@ -56,7 +57,7 @@ function byServerName({ port, streams, httpsHostnames }: Port, listen: Lines): L
   ];
 }
 
-function streamServer({ endpoints, certificate }: Stream, name: string, socket: string): Lines {
+function streamServer({ endpoints, certificate, tls }: Stream, name: string, socket: string): Lines {
   if (endpoints.length === 0) return [block("server", `listen ${socket} proxy_protocol`, 'return ""')];
   const servers = endpoints.map(
     ({ ip, port, weight }) => `server ${ip.includes(":") ? `[${ip}]` : ip}:${port} weight=${weight}`,
@@ -67,6 +68,7 @@ function streamServer({ endpoints, certificate }: Stream, name: string, socket: 
       "server",
       `listen ${socket} proxy_protocol${certificate ? " ssl" : ""}`,
       certificate && [`ssl_certificate files/${certificate}`, `ssl_certificate_key files/${certificate}`],
+      tls && ["proxy_ssl on", "proxy_ssl_protocols TLSv1.2 TLSv1.3", tlsOf({ isHttp2: false, tls })],
       `proxy_pass ${name}`,
     ),
   ];

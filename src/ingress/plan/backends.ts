@@ -46,23 +46,21 @@ export class Backends {
   }
 
   /** Puts its endpoints into the table. */
-  resolve({ serviceKey, port, transport: wished, gateway }: BackendWish): Backend | Problem {
+  resolve(wish: BackendWish): Backend | Problem {
     const { view } = this.#draft;
-    const found = portOf(view, serviceKey, port);
+    const found = portOf(view, wish.serviceKey, wish.port);
     if (isProblem(found)) return found;
-    const protocol = found.appProtocol ?? "";
-    const named = Object.hasOwn(appProtocols, protocol) ? appProtocols[protocol] : undefined;
-    let transport = wished ?? named ?? { isHttp2: false };
-    const verify = this.#policies.demandOn(serviceKey, found.name ?? "", gateway?.object);
-    if (isProblem(verify)) return verify;
-    if (verify !== undefined) transport = { ...transport, tls: { verify } };
-    if (transport.tls !== undefined && gateway?.certificate !== undefined) {
-      if (isProblem(gateway.certificate)) return new Problem("InvalidTLS", gateway.certificate.message);
-      transport = { ...transport, tls: { ...transport.tls, certificate: gateway.certificate } };
-    }
-    const key = `backend ${serviceKey}:${found.port}`;
-    this.#draft.put(key, () => endpointsOf(view, serviceKey, found));
+    const transport = this.#transportTo(found, wish);
+    if (isProblem(transport)) return transport;
+    const key = `backend ${wish.serviceKey}:${found.port}`;
+    this.#draft.put(key, () => endpointsOf(view, wish.serviceKey, found));
     return { key, transport };
+  }
+
+  /** What is demanded of a stream that the proxy has decrypted. Its protocol is not the proxy's concern. */
+  tlsForStream(wish: BackendWish): Pick<Transport, "tls"> | Problem {
+    const found = portOf(this.#draft.view, wish.serviceKey, wish.port);
+    return isProblem(found) ? found : this.#transportTo(found, { ...wish, transport: { isHttp2: false } });
   }
 
   /** ingress-nginx also takes a port's `targetPort` for it, and there are charts that name that. */
@@ -81,6 +79,23 @@ export class Backends {
     if (isProblem(found)) return found;
     const ip = view.get("Service", serviceKey)?.spec?.clusterIP ?? "";
     return parseIp(ip) === undefined ? endpointsOf(view, serviceKey, found) : [{ ip, port: found.port }];
+  }
+
+  #transportTo(
+    found: ServicePort,
+    { serviceKey, transport: wished, gateway }: BackendWish,
+  ): Transport | Problem {
+    const protocol = found.appProtocol ?? "";
+    const named = Object.hasOwn(appProtocols, protocol) ? appProtocols[protocol] : undefined;
+    let transport = wished ?? named ?? { isHttp2: false };
+    const verify = this.#policies.demandOn(serviceKey, found.name ?? "", gateway?.object);
+    if (isProblem(verify)) return verify;
+    if (verify !== undefined) transport = { ...transport, tls: { verify } };
+    if (transport.tls !== undefined && gateway?.certificate !== undefined) {
+      if (isProblem(gateway.certificate)) return new Problem("InvalidTLS", gateway.certificate.message);
+      transport = { ...transport, tls: { ...transport.tls, certificate: gateway.certificate } };
+    }
+    return transport;
   }
 }
 

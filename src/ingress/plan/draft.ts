@@ -4,7 +4,7 @@ import { httpPort, httpsPort } from "../names.ts";
 import type { Candidate, Endpoint, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
 import type { Stream, Table, Target, Transport } from "./model.ts";
 import { Owners } from "./owners.ts";
-import { widenings } from "./patterns.ts";
+import { anyHostname, widenings } from "./patterns.ts";
 import type { Report } from "./status.ts";
 import { oldestFirst, Problem } from "./view.ts";
 import type { KeyPair, View } from "./view.ts";
@@ -26,6 +26,12 @@ export interface Backend {
   transport: Transport;
 }
 
+interface Ranked {
+  candidate: Candidate;
+  /** How many widenings lie between its site's hostname and its route's own. The nearer goes first, whatever its path. */
+  distance: number;
+}
+
 /** Always there, so that the first route of a common sort takes no new configuration. */
 const commonTransports: Transport[] = [false, true].flatMap((isHttp2) => [{ isHttp2 }, { isHttp2, tls: {} }]);
 
@@ -42,9 +48,15 @@ export class Draft {
   readonly warnings: Warning[] = [];
   readonly wishes: CertificateWish[] = [];
   readonly #entries = new Map<string, unknown>();
-  readonly #sites = new Map<string, Candidate[]>();
+  readonly #sites = new Map<string, Ranked[]>();
   readonly #ports = new Map<number, Port>();
-  readonly #streams: { owner: KubeObject; port: number; stream: Stream; isFallback: boolean }[] = [];
+  readonly #streams: {
+    owner: KubeObject;
+    port: number;
+    stream: Stream;
+    isFallback: boolean;
+    distance: number;
+  }[] = [];
   readonly #profiles = new Map<string, Profile>();
 
   constructor(view: View) {
@@ -74,8 +86,8 @@ export class Draft {
   }
 
   /** Of candidates that are equally specific, the one that was added first wins. */
-  addCandidate(port: number, hostname: string, candidate: Candidate): void {
-    this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push(candidate);
+  addCandidate(port: number, hostname: string, candidate: Candidate, distance = 0): void {
+    this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push({ candidate, distance });
   }
 
   /** Whether it may decide about the hostname's TLS, as a Gateway does on its own ports. If not, it is told. */
@@ -86,9 +98,14 @@ export class Draft {
     return objection === undefined;
   }
 
-  /** `owner` is an Ingress or a Gateway. Of several for a hostname, the oldest's stays, and a fallback only alone. */
-  addStream(owner: KubeObject, port: number, stream: Stream, isFallback = false): void {
-    this.#streams.push({ owner, port, stream, isFallback });
+  /** `owner` is an Ingress or a Gateway. Of several for a hostname, the oldest's nearest stays, and a fallback only alone. */
+  addStream(
+    owner: KubeObject,
+    port: number,
+    stream: Stream,
+    { isFallback = false, distance = 0 } = {},
+  ): void {
+    this.#streams.push({ owner, port, stream, isFallback, distance });
   }
 
   /** The first for a hostname stays. Returns the Secret that is served for it. */
@@ -157,7 +174,8 @@ export class Draft {
     };
     const table = new Map([["frame", JSON.stringify(frame)]]);
     for (const [key, value] of this.#entries) table.set(key, textOf(value));
-    for (const [key, candidates] of this.#sites) table.set(key, siteText(candidates.sort(byPrecedence)));
+    for (const [key, ranked] of this.#sites)
+      table.set(key, siteText(ranked.sort(byPrecedence).map(({ candidate }) => candidate)));
     return table;
   }
 
@@ -165,7 +183,10 @@ export class Draft {
   #settleStreams(): Map<string, KubeObject> {
     const served = new Map<string, KubeObject>();
     this.#streams.sort(
-      (a, b) => Number(a.isFallback) - Number(b.isFallback) || oldestFirst(a.owner, b.owner),
+      (a, b) =>
+        Number(a.isFallback) - Number(b.isFallback) ||
+        oldestFirst(a.owner, b.owner) ||
+        a.distance - b.distance,
     );
     for (const { owner, port, stream } of this.#streams) {
       const key = `${port} ${stream.hostname}`;
@@ -191,7 +212,11 @@ export class Draft {
       return taker !== undefined && (secured.has(hostname) || !!this.owners.objectionTo(taker, hostname));
     };
     const claimed = port.shownAs === undefined ? this.owners.hostnames : [];
-    return { ...port, httpsHostnames: [...new Set([...secured, ...claimed])].filter(isKept) };
+    const httpsHostnames = [...new Set([...secured, ...claimed])].filter(isKept);
+    // Where nobody serves HTTPS, a name that no stream has gets no handshake.
+    const isOpen = port.port === httpsPort || secured.size > 0 || passed.has(`${port.port} ${anyHostname}`);
+    const rest = { hostname: anyHostname, endpoints: [], id: this.view.digest(anyHostname) };
+    return { ...port, httpsHostnames, streams: isOpen ? port.streams : [...port.streams, rest] };
   }
 
   #profile(profile: Profile): string | undefined {
@@ -233,9 +258,11 @@ function textOf(value: unknown): string {
 }
 
 /** The Gateway API's order, which an Ingress's fits into. An expression counts by its length, as in ingress-nginx. */
-function byPrecedence(a: Candidate, b: Candidate): number {
+function byPrecedence(first: Ranked, second: Ranked): number {
+  const [a, b] = [first.candidate, second.candidate];
   return (
     Number(a.isFallback === true) - Number(b.isFallback === true) ||
+    first.distance - second.distance ||
     Number(b.path.type === "exact") - Number(a.path.type === "exact") ||
     lengthOf(b) - lengthOf(a) ||
     Number(b.method !== undefined) - Number(a.method !== undefined) ||

@@ -1,4 +1,5 @@
 /** GatewayClasses and Gateways: which are ours, whether they can be served, and their statuses. */
+import type { Condition } from "#kinds/conditions.ts";
 import { formatIp, parseIp } from "#kinds/ip.ts";
 import { controllerName } from "../names.ts";
 import type { Addresses } from "./addresses.ts";
@@ -10,6 +11,7 @@ import { addKeyPairFile, certificateAt, Listeners } from "./listeners.ts";
 import type { JudgedListener } from "./listeners.ts";
 import { OwnAddresses, serviceOf } from "./own-address.ts";
 import type { OwnAddress } from "./own-address.ts";
+import { intersection } from "./patterns.ts";
 import { holdsFor, holdsUnless } from "./status.ts";
 import { isProblem, keyOf, Problem } from "./view.ts";
 
@@ -128,6 +130,7 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
         listener.conflict
           ? holdsFor("Conflicted", listener.conflict)
           : holdsUnless("Conflicted", new Problem("NoConflicts", "")),
+        ...overlapOf(listener, listeners),
       ],
     })),
   };
@@ -135,6 +138,20 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
   const lacking = addresses.nodes.find(({ h2cTrouble }) => h2cTrouble);
   if (lacking && ports.some((port) => draft.ports.get(port)?.takesH2c))
     draft.warn(object, new Problem("UnsupportedProtocol", `node ${lacking.name}: ${lacking.h2cTrouble}`));
+}
+
+/** A browser may use one connection for both, and is then told that it is misdirected. */
+function overlapOf(listener: JudgedListener, all: JudgedListener[]): Condition[] {
+  const other = all.find(
+    (each) =>
+      each !== listener &&
+      each.spec.port === listener.spec.port &&
+      [each, listener].every(({ spec }) => spec.protocol === "HTTPS") &&
+      intersection(each.hostname, listener.hostname) !== undefined,
+  );
+  if (other === undefined) return [];
+  const message = `its hostnames overlap with those of listener ${other.spec.name}`;
+  return [holdsFor("OverlappingTLSConfig", new Problem("OverlappingHostnames", message))];
 }
 
 function parametersProblem(reference: Reference | undefined): Problem | undefined {

@@ -62,7 +62,7 @@ export class Listeners {
     const wrongKind = named.find(
       ({ group, kind }) => group !== gatewayGroup || !kinds.includes(kind as RouteKind),
     );
-    const terminates = protocol === "HTTPS" || (protocol === "TLS" && spec.tls?.mode === "Terminate");
+    const terminates = endsTls(spec);
     const found = terminates ? this.#certificatesOf(gateway, spec) : [];
     const conflict = this.#conflictOf(gateway, spec, nodePort);
     const refusal =
@@ -170,6 +170,10 @@ export class Listeners {
 
 export function isImplemented({ protocol }: Listener): boolean {
   return kindsByProtocol.has(protocol);
+}
+
+export function endsTls({ protocol, tls }: Listener): boolean {
+  return protocol === "HTTPS" || (protocol === "TLS" && tls?.mode === "Terminate");
 }
 
 /** Of a listener's, which has at least one. */

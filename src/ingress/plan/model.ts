@@ -39,6 +39,8 @@ export interface Stream {
   endpoints: (Endpoint & { weight: number })[];
   /** A file with chain and key. With it TLS ends at the proxy. */
   certificate?: string;
+  /** And with this it begins anew. */
+  tls?: Transport["tls"];
 }
 
 /** What nginx must know beforehand about the way of a request. Routes that agree in it share one. */

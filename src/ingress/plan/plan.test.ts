@@ -1,48 +1,19 @@
 /** What `e2e/ingress.test.ts` can't show with one node and living pods. */
 import assert from "node:assert/strict";
-import { hash } from "node:crypto";
 import { test } from "node:test";
 import { addonsName, enabledValue } from "#base/node-addons.ts";
 import { settingsName } from "#base/pod-failover.ts";
 import { balancerAddonName, balancerCondition, poolKey } from "#kinds/core/load-balancing.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { configurationOf } from "../config/nginx.ts";
-import { controllerName, ownObject, portsAnnotation } from "../names.ts";
+import { ownObject, portsAnnotation } from "../names.ts";
 import { changesBetween, withChanges } from "../table-changes.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { Frame } from "./model.ts";
-import { plan } from "./plan.ts";
+import { frameOf, gateway, gatewayClass, planOf, route, web } from "./plan.test-suite.ts";
 import type { Plan } from "./plan.ts";
 import { holdsUnless, nextStatus } from "./status.ts";
-import { keyOf, Problem } from "./view.ts";
-import type { View } from "./view.ts";
-
-function planOf(...objects: KubeObject[]): Plan {
-  const all = [
-    { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
-    web,
-    ...objects,
-  ];
-  const list = (kind: string) => all.filter((each) => each.kind === kind) as never[];
-  const view: View = {
-    list,
-    get: (kind, key) => list(kind).find((each) => keyOf(each) === key),
-    slicesOf: () => list("EndpointSlice"),
-    keyPairOf: () => "is not read here",
-    certificatesIn: () => undefined,
-    publicAuthorities: () => "",
-    digest: (text) => hash("sha256", text).slice(0, 8),
-    isReserved: () => false,
-    acmeThumbprint: () => undefined,
-  };
-  return plan(view);
-}
-
-const web = {
-  kind: "Service",
-  metadata: { namespace: "a", name: "web" },
-  spec: { ipFamilies: ["IPv6", "IPv4"], ports: [{ port: 80 }] },
-};
+import { Problem } from "./view.ts";
 
 function ingress(host: string, annotations: Record<string, string> = {}, path = "/"): KubeObject {
   const paths = [{ path, pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];
@@ -131,31 +102,6 @@ test("a new host changes its own entries alone, and those bring a node up to dat
   );
   assert.deepEqual(withChanges(old, JSON.stringify(changes)), table);
 });
-
-const gatewayClass = { kind: "GatewayClass", metadata: { name: "c" }, spec: { controllerName } };
-
-function gateway(namespace: string, ...listeners: object[]): KubeObject {
-  const usual = { port: 80, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
-  const spec = {
-    gatewayClassName: "c",
-    listeners: listeners.map((each, index) => ({ name: `l${index}`, ...usual, ...each })),
-  };
-  return { kind: "Gateway", metadata: { namespace, name: "gw" }, spec };
-}
-
-function route(kind: string, namespace: string, hostnames: string[]): KubeObject {
-  const parentRefs = [{ group: gatewayGroup, kind: "Gateway", namespace: "a", name: "gw" }];
-  const backendRefs = [{ group: "", kind: "Service", namespace: "a", name: "web", port: 80, weight: 1 }];
-  return {
-    kind,
-    metadata: { namespace, name: "r" },
-    spec: { parentRefs, hostnames, rules: [{ backendRefs }] },
-  };
-}
-
-function frameOf({ table }: Plan): Frame {
-  return JSON.parse(table.get("frame") ?? "") as Frame;
-}
 
 test("a node that can't take HTTP/2 without TLS serves its ports, and the Gateway that needs it is told", () => {
   const world = [gatewayClass, gateway("a", {}), node(1, '{"80":"","h2c":"too old"}')];

@@ -8,6 +8,8 @@ import { followReference } from "./references.ts";
 
 export type AskForRoute = Ask<ReturnType<typeof routeQuestions>>;
 
+type WishAtGateway = Omit<BackendWish, "gateway"> & { gatewayKey: string };
+
 export function routeQuestions(
   draft: Draft,
   backends: Backends,
@@ -26,9 +28,11 @@ export function routeQuestions(
     labels: (namespace: string) => view.get("Namespace", namespace)?.metadata.labels,
     service: ({ kind, namespace, to }: { kind: RouteKind; namespace: string; to: Reference }) =>
       followReference(view, { kind, metadata: { namespace } }, to, "Service", "InvalidKind"),
-    backend: ({ gatewayKey, ...wish }: Omit<BackendWish, "gateway"> & { gatewayKey: string }) =>
+    backend: ({ gatewayKey, ...wish }: WishAtGateway) =>
       backends.resolve({ ...wish, gateway: gateways.get(gatewayKey)! }),
     stream: ({ serviceKey, port }: BackendWish) => backends.forStream(serviceKey, port),
+    streamTls: ({ gatewayKey, ...wish }: WishAtGateway) =>
+      backends.tlsForStream({ ...wish, gateway: gateways.get(gatewayKey)! }),
     target: (parts: Parameters<Draft["target"]>) => draft.target(...parts),
   };
 }

@@ -9,10 +9,9 @@ import type { JudgedGateway } from "./gateways.ts";
 import { Guests } from "./guests.ts";
 import { Inquiry } from "./inquiry.ts";
 import type { Memory } from "./inquiry.ts";
-import { addKeyPairFile } from "./listeners.ts";
+import { addKeyPairFile, certificateFor, endsTls } from "./listeners.ts";
 import type { JudgedListener } from "./listeners.ts";
-import type { Stream } from "./model.ts";
-import { anyHostname, covers, intersection } from "./patterns.ts";
+import { anyHostname, covers, intersection, widenings } from "./patterns.ts";
 import { routeQuestions } from "./route-questions.ts";
 import type { AskForRoute } from "./route-questions.ts";
 import { compileRoute } from "./rules.ts";
@@ -26,7 +25,9 @@ import type { View } from "./view.ts";
 interface Attachment {
   gatewayKey: string;
   listenerIndex: number;
+  /** Those that are the listener's too, and the route's own. */
   hostnames: string[];
+  wished: ReadonlySet<string>;
   compiled: CompiledRoute;
 }
 
@@ -72,7 +73,7 @@ export function attachRoutes(
         spec.protocol === "TLS" &&
         (hostname !== anyHostname || nodePort !== spec.port)
       )
-        draft.addStream(object, nodePort, { hostname, endpoints: [] }, true);
+        draft.addStream(object, nodePort, { hostname, endpoints: [] }, { isFallback: true });
 }
 
 function translate(
@@ -84,10 +85,12 @@ function translate(
   const parents = (route.spec.parentRefs ?? []).flatMap((parentRef): ParentStatus[] => {
     const { group, kind, name, namespace = namespaceOf(route) } = parentRef;
     const gatewayKey = `${namespace}/${name}`;
-    if (group !== gatewayGroup || kind !== "Gateway" || !ask("listeners", gatewayKey)) return [];
-    const compiled = compileRoute(ask, (text) => view.digest(text), route, gatewayKey);
-    const { unresolved, dropped, isEmpty } = compiled;
+    const listeners = group === gatewayGroup && kind === "Gateway" && ask("listeners", gatewayKey);
+    if (!listeners) return [];
     const found = placesOf(ask, route, gatewayKey, parentRef);
+    const isEnded = !isProblem(found) && found.some((each) => endsTls(listeners[each.listenerIndex]!.spec));
+    const compiled = compileRoute(ask, (text) => view.digest(text), route, gatewayKey, isEnded);
+    const { unresolved, dropped, isEmpty } = compiled;
     const refusal = isProblem(found) ? found : isEmpty ? dropped : undefined;
     if (!isProblem(found) && !refusal)
       attachments.push(...found.map((each) => ({ ...each, gatewayKey, compiled })));
@@ -106,7 +109,7 @@ function placesOf(
   route: Route,
   gatewayKey: string,
   { sectionName, port, namespace = namespaceOf(route) }: Reference,
-): Pick<Attachment, "listenerIndex" | "hostnames">[] | Problem {
+): Pick<Attachment, "listenerIndex" | "hostnames" | "wished">[] | Problem {
   const named = (ask("listeners", gatewayKey) ?? []).filter(
     ({ spec }) => spec.name === (sectionName ?? spec.name) && spec.port === (port ?? spec.port),
   );
@@ -127,6 +130,7 @@ function placesOf(
     .map(({ index, hostname }) => ({
       listenerIndex: index,
       hostnames: [...new Set(wished.flatMap((each) => intersection(hostname, each) ?? []))],
+      wished: new Set(wished),
     }))
     .filter(({ hostnames }) => hostnames.length > 0);
   if (places.length > 0) return places;
@@ -138,16 +142,17 @@ function serve(
   { object, boundTo }: JudgedGateway,
   { spec, except, certificates }: JudgedListener,
   port: number,
-  { compiled, hostnames }: Attachment,
+  { compiled, hostnames, wished }: Attachment,
 ): void {
   if (compiled.speaksHttp2 && spec.protocol === "HTTP") draft.open(port, false).takesH2c = true;
   for (const hostname of hostnames) {
     if (except.some((other) => covers(other, hostname))) continue;
     draft.owners.claim(hostname, object);
+    const distance = wished.has(hostname) ? 0 : widenings(hostname).findIndex((each) => wished.has(each));
     if (spec.protocol === "TLS") {
-      const stream: Stream = { hostname, endpoints: compiled.endpoints };
-      if (certificates[0]) stream.certificate = addKeyPairFile(draft, certificates[0].pair);
-      draft.addStream(object, port, stream);
+      const certificate = endsTls(spec) && addKeyPairFile(draft, certificateFor(certificates, hostname).pair);
+      const way = certificate ? { ...compiled.ended, certificate } : compiled.passed;
+      draft.addStream(object, port, { hostname, ...way }, { distance });
     }
     const others = except.filter((other) => covers(hostname, other));
     const limits = {
@@ -156,6 +161,6 @@ function serve(
     };
     const isLimited = others.length + boundTo.length > 0;
     for (const candidate of compiled.candidates)
-      draft.addCandidate(port, hostname, isLimited ? { ...candidate, ...limits } : candidate);
+      draft.addCandidate(port, hostname, isLimited ? { ...candidate, ...limits } : candidate, distance);
   }
 }

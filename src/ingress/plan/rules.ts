@@ -1,4 +1,5 @@
 /** The rules of a route, as one Gateway serves them. What can't be resolved answers with an error, and takes its share. */
+import { equalJson } from "#base/json.ts";
 import { parseDuration } from "#kinds/time.ts";
 import { answering } from "./draft.ts";
 import type { Backend } from "./draft.ts";
@@ -7,13 +8,14 @@ import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } fro
 import { matchesOf } from "./matches.ts";
 import type { Candidate, Filter, Rule, Session, Stream, Target } from "./model.ts";
 import type { AskForRoute } from "./route-questions.ts";
-import { isProblem, keyOf, namespaceOf } from "./view.ts";
-import type { Problem, View } from "./view.ts";
+import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
+import type { View } from "./view.ts";
 
 export interface CompiledRoute {
   candidates: Candidate[];
-  /** Of a TLSRoute. */
-  endpoints: Stream["endpoints"];
+  /** Of a TLSRoute: where TLS is passed on, and where it has ended at the proxy. */
+  passed: StreamWay;
+  ended: StreamWay;
   unresolved?: Problem;
   /** Why a rule is left out, and whether all are. */
   dropped?: Problem;
@@ -22,17 +24,29 @@ export interface CompiledRoute {
   speaksHttp2: boolean;
 }
 
+type StreamWay = Pick<Stream, "endpoints" | "tls">;
+
+const closed: StreamWay = { endpoints: [] };
+
 /** nginx lets a request change its location ten times. */
 const attemptsMax = 8;
 
+/** `endsTls`: one of its listeners does. Only then do BackendTLSPolicies concern a TLSRoute. */
 export function compileRoute(
   ask: AskForRoute,
   digest: View["digest"],
   route: Route,
   gatewayKey: string,
+  endsTls: boolean,
 ): CompiledRoute {
   const isGrpc = route.kind === "GRPCRoute";
-  const compiled: CompiledRoute = { candidates: [], endpoints: [], isEmpty: false, speaksHttp2: isGrpc };
+  const compiled: CompiledRoute = {
+    candidates: [],
+    passed: closed,
+    ended: closed,
+    isEmpty: false,
+    speaksHttp2: isGrpc,
+  };
   /** gRPC's clients take 503 for UNAVAILABLE, which the specification asks for. */
   const failure = isGrpc ? 503 : 500;
 
@@ -71,20 +85,34 @@ export function compileRoute(
     const weighted = targets.filter(({ weight }) => weight > 0);
     return weighted.length > 0 ? weighted : [answering(1, failure, common)];
   }
-  function endpointsOf({ backendRefs = [] }: RouteRule): Stream["endpoints"] {
-    return backendRefs.flatMap((reference) => {
-      const serviceKey = serviceAt(reference);
-      const endpoints = (serviceKey && noted(ask("stream", { serviceKey, port: reference.port ?? 0 }))) || [];
-      const weight = Math.ceil((100 * reference.weight) / endpoints.length);
-      return weight > 0 ? endpoints.map((each) => ({ ...each, weight })) : [];
-    });
+  function streamWayOf(rules: RouteRule[], isEnded: boolean): StreamWay {
+    const ways = rules
+      .flatMap(({ backendRefs = [] }) => backendRefs)
+      .flatMap((reference) => {
+        const serviceKey = serviceAt(reference);
+        if (serviceKey === undefined) return [];
+        const wish = { serviceKey, port: reference.port ?? 0 };
+        const endpoints = noted(ask("stream", wish));
+        const demand = isEnded ? noted(ask("streamTls", { ...wish, gatewayKey })) : {};
+        if (!endpoints || !demand || reference.weight === 0) return [];
+        const weight = Math.ceil((100 * reference.weight) / endpoints.length);
+        return { tls: demand.tls, endpoints: endpoints.map((each) => ({ ...each, weight })) };
+      });
+    // nginx has one way of speaking TLS for all endpoints of a stream.
+    const tls = ways[0]?.tls;
+    if (ways.every((each) => equalJson(each.tls, tls)))
+      return { endpoints: ways.flatMap(({ endpoints }) => endpoints), ...(tls && { tls }) };
+    noted(new Problem("UnsupportedValue", "backends whose BackendTLSPolicies differ are not implemented"));
+    return closed;
   }
 
-  for (const [index, spec] of (route.spec.rules ?? []).entries()) {
-    if (route.kind === "TLSRoute") {
-      compiled.endpoints.push(...endpointsOf(spec));
-      continue;
-    }
+  const { rules = [] } = route.spec;
+  if (route.kind === "TLSRoute") {
+    compiled.passed = streamWayOf(rules, false);
+    if (endsTls) compiled.ended = streamWayOf(rules, true);
+    return compiled;
+  }
+  for (const [index, spec] of rules.entries()) {
     const matches = matchesOf(spec, isGrpc);
     if (isProblem(matches)) compiled.dropped ??= matches;
     else {

@@ -28,13 +28,16 @@ export interface Status {
   [field: string]: unknown;
 }
 
-/** The rest of an object's conditions are other controllers'. */
-const ownTypes = ["Accepted", "Programmed", "ResolvedRefs", "SupportedVersion"];
+const positiveTypes = ["Accepted", "Programmed", "ResolvedRefs", "SupportedVersion"];
 /** These are true when something is wrong. */
 const negativeTypes = ["Conflicted", "PartiallyInvalid"];
+/** All other conditions are other controllers'. */
+const ownTypes = [...positiveTypes, ...negativeTypes, "OverlappingTLSConfig"];
 
 /** Nearly all conditions are one of these, and are then compared by identity. */
-const holding = new Map(ownTypes.map((type) => [type, { type, status: "True", reason: type, message: "" }]));
+const holding = new Map(
+  positiveTypes.map((type) => [type, { type, status: "True", reason: type, message: "" }]),
+);
 
 export function holdsUnless(type: string, problem: Problem | undefined): Condition {
   return problem ? { ...holdsFor(type, problem), status: "False" } : holding.get(type)!;
@@ -63,18 +66,18 @@ export function problemsIn({
 export function nextStatus({ object, status }: Report, live: KubeObject, now: string): Status | undefined {
   const old = (live["status"] ?? {}) as Status;
   const stamped = (conditions: Condition[], before: Condition[] = []): Condition[] =>
-    conditions.map((each) => ({
-      ...each,
-      observedGeneration: object.metadata.generation ?? 0,
-      lastTransitionTime:
-        before.find(({ type, status }) => type === each.type && status === each.status)?.lastTransitionTime ??
-        now,
-    }));
+    joined(
+      before,
+      conditions.map((each) => ({
+        ...each,
+        observedGeneration: object.metadata.generation ?? 0,
+        lastTransitionTime:
+          before.find(({ type, status }) => type === each.type && status === each.status)
+            ?.lastTransitionTime ?? now,
+      })),
+    );
   const next = { ...old, ...status };
-  if (status.conditions) {
-    const foreign = (old.conditions ?? []).filter(({ type }) => !ownTypes.includes(type));
-    next.conditions = [...stamped(status.conditions, old.conditions), ...foreign];
-  }
+  if (status.conditions) next.conditions = stamped(status.conditions, old.conditions);
   if (status.listeners)
     next.listeners = status.listeners.map((each) => ({
       ...each,
@@ -92,17 +95,15 @@ export function nextStatus({ object, status }: Report, live: KubeObject, now: st
     if (equalJson(entries, own)) return undefined;
     next[field] = [...before.filter((each) => !own.includes(each)), ...entries];
   }
-  const isSame = equalJson(withoutOrder(next), withoutOrder(old));
-  return isSame ? undefined : next;
+  return equalJson(next, old) ? undefined : next;
+}
+
+/** Each condition keeps its place, and those of other controllers stay as they are. */
+function joined(before: Condition[], own: Condition[]): Condition[] {
+  const byType = new Map([...before, ...own].map((each) => [each.type, each]));
+  return [...byType.values()].filter((each) => own.includes(each) || !ownTypes.includes(each.type));
 }
 
 function isSameParent(a: ParentStatus, b: ParentStatus): boolean {
   return equalJson(a.parentRef ?? a.ancestorRef, b.parentRef ?? b.ancestorRef);
-}
-
-function withoutOrder(status: Status): object {
-  return {
-    ...status,
-    conditions: Object.fromEntries((status.conditions ?? []).map((each) => [each.type, each])),
-  };
 }

@@ -1,0 +1,62 @@
+/** Plans of a few objects, and the objects that most tests need. Each cluster has the Service `a/web`. */
+import { hash } from "node:crypto";
+import type { KubeObject } from "#kinds/object.ts";
+import { controllerName } from "../names.ts";
+import { gatewayGroup } from "./gateway-api.ts";
+import type { Frame } from "./model.ts";
+import { plan } from "./plan.ts";
+import type { Plan } from "./plan.ts";
+import { keyOf } from "./view.ts";
+import type { View } from "./view.ts";
+
+export function planOf(...objects: KubeObject[]): Plan {
+  const all = [
+    { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
+    web,
+    ...objects,
+  ];
+  const list = (kind: string) => all.filter((each) => each.kind === kind) as never[];
+  const view: View = {
+    list,
+    get: (kind, key) => list(kind).find((each) => keyOf(each) === key),
+    slicesOf: () => list("EndpointSlice"),
+    keyPairOf: () => ({ chain: "chain", key: "key", hostnames: [] }),
+    certificatesIn: (text) => text || undefined,
+    publicAuthorities: () => "",
+    digest: (text) => hash("sha256", text).slice(0, 8),
+    isReserved: () => false,
+    acmeThumbprint: () => undefined,
+  };
+  return plan(view);
+}
+
+export const web = {
+  kind: "Service",
+  metadata: { namespace: "a", name: "web" },
+  spec: { ipFamilies: ["IPv6", "IPv4"], ports: [{ port: 80 }] },
+};
+
+export const gatewayClass = { kind: "GatewayClass", metadata: { name: "c" }, spec: { controllerName } };
+
+export function gateway(namespace: string, ...listeners: object[]): KubeObject {
+  const usual = { port: 80, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
+  const spec = {
+    gatewayClassName: "c",
+    listeners: listeners.map((each, index) => ({ name: `l${index}`, ...usual, ...each })),
+  };
+  return { kind: "Gateway", metadata: { namespace, name: "gw" }, spec };
+}
+
+export function route(kind: string, namespace: string, hostnames: string[]): KubeObject {
+  const parentRefs = [{ group: gatewayGroup, kind: "Gateway", namespace: "a", name: "gw" }];
+  const backendRefs = [{ group: "", kind: "Service", namespace: "a", name: "web", port: 80, weight: 1 }];
+  return {
+    kind,
+    metadata: { namespace, name: "r" },
+    spec: { parentRefs, hostnames, rules: [{ backendRefs }] },
+  };
+}
+
+export function frameOf({ table }: Plan): Frame {
+  return JSON.parse(table.get("frame") ?? "") as Frame;
+}
