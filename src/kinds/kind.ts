@@ -126,8 +126,8 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   deletion?: {
     /** Propagation when the client does not say. Default "background"; "none": whatever the client says. */
     defaultPropagation?: "orphan" | "background" | "none";
-    /** Grace period for an object whose deletion is graceful (pods); undefined: delete at once. */
-    gracePeriodSeconds?(object: T): number | undefined;
+    /** Grace period for an object whose deletion is graceful (pods). `askedSeconds`: the client's wish, if it has one. */
+    gracePeriodSeconds?(object: T, askedSeconds: number | undefined): number;
     /** Changes the object when its deletion is first asked for: adds finalizers, conditions. `now` as in StrategyContext. */
     prepareDelete?(object: T, now: string): void;
     /** Why the object of this name can't be deleted by itself; undefined: it can. */

@@ -248,21 +248,27 @@ function planGrace(
   if (metadata.deletionTimestamp !== undefined) {
     const before = metadata.deletionGracePeriodSeconds;
     if (before === undefined || before === 0) return "none";
-    const wanted = options.gracePeriodSeconds;
+    const wanted = usablePeriod(options.gracePeriodSeconds);
     if (wanted === undefined || wanted >= before) return "pending";
     const endMs = Date.parse(metadata.deletionTimestamp) + (wanted - before) * 1000;
-    metadata.deletionTimestamp = timestamp(endMs);
-    metadata.deletionGracePeriodSeconds = wanted;
+    metadata.deletionTimestamp = timestamp(Math.max(endMs, nowMs));
+    // A period that has passed already stays graceful: the last deletion is still the node's.
+    metadata.deletionGracePeriodSeconds = endMs < nowMs ? Math.min(wanted, 1) : wanted;
     return "started";
   }
-  const own = resource.kind.deletion?.gracePeriodSeconds?.(object);
-  if (own === undefined) return "none";
-  let period = own === 0 ? 0 : (options.gracePeriodSeconds ?? own);
-  if (period < 0) period = 1;
+  const period = usablePeriod(
+    resource.kind.deletion?.gracePeriodSeconds?.(object, options.gracePeriodSeconds),
+  );
+  if (period === undefined) return "none";
   metadata.deletionTimestamp = timestamp(nowMs + period * 1000);
   metadata.deletionGracePeriodSeconds = period;
   if ((metadata.generation ?? 0) > 0) metadata.generation = (metadata.generation ?? 0) + 1;
   return "started";
+}
+
+/** A negative period asks for haste, not for a deletion by force. */
+function usablePeriod(seconds: number | undefined): number | undefined {
+  return seconds !== undefined && seconds < 0 ? 1 : seconds;
 }
 
 function markAsDeleting(object: KubeObject, nowMs: number): void {

@@ -40,10 +40,10 @@ export const pod = defineKind<PodObject>({
   verbs: allVerbs,
   validateName: nameRule(dnsSubdomainErrors),
   deletion: {
-    gracePeriodSeconds({ spec, status }) {
+    gracePeriodSeconds({ spec, status }, askedSeconds) {
       // A pod that no node has, or that is over, is gone at once.
       if (!spec.nodeName || status?.phase === "Failed" || status?.phase === "Succeeded") return 0;
-      return spec.terminationGracePeriodSeconds;
+      return askedSeconds ?? spec.terminationGracePeriodSeconds ?? 0;
     },
   },
   applyDefaults(object) {
