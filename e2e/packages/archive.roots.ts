@@ -85,6 +85,7 @@ test("the programs of the arm64 archive start with nothing but glibc", async () 
   const flags: Record<string, string> = {
     ip: "-V",
     bridge: "-V",
+    tc: "-V",
     busybox: "--help",
     "containerd-shim-runc-v2": "-v",
   };

@@ -55,6 +55,7 @@ export const contents: Record<string, Content> = {
   "lua-cjson": { license: "MIT", nginx: ["usr/lib/TRIPLET/lua/5.1/cjson.so"] },
   "lua-resty-core": luaScripts,
   "lua-resty-lrucache": luaScripts,
+  libcrypt1: { license: "LGPL-2.1-or-later" },
   "libluajit2-5.1-2": { license: "MIT" },
   libpcre3: { license: "BSD-3-Clause" },
   libssl3: { license: "Apache-2.0" },

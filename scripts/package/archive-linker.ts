@@ -16,10 +16,10 @@ export interface LinkerOptions {
   glibcMin: string;
 }
 
-/** libcrypt has left glibc, but Debian's needs a later one than the archive is for. */
+/** libcrypt has left glibc, but Debian's needs a later one than the archive is for: nginx has it as a spare. */
 const ofGlibc = /^(ld-linux|lib(c|crypt|m|dl|pthread|rt|resolv)\.so)/;
 /** These need a later glibc than all else, and are loaded only where the host has none, or has that glibc. */
-const rarelyLoaded = /^(lib(stdc\+\+|gcc_s)|ngx_stream_js_module)\./;
+const rarelyLoaded = /^(lib(stdc\+\+|gcc_s|crypt)|ngx_stream_js_module)\./;
 
 /** `from` may be `to`. `searchPath` is by default the way to the carried libraries alone. */
 export async function layProgram(
@@ -43,6 +43,10 @@ export async function layLibrary(options: LinkerOptions, from: string, to: strin
   await layNeeds(options, from);
 }
 
+export function sourceOf({ sources }: LinkerOptions, library: string): string | undefined {
+  return sources.map((directory) => join(directory, library)).find(existsSync);
+}
+
 /** How many libraries the file names. Throws for what the oldest supported host could not load. */
 async function layNeeds(options: LinkerOptions, file: string): Promise<number> {
   const name = basename(file);
@@ -54,7 +58,7 @@ async function layNeeds(options: LinkerOptions, file: string): Promise<number> {
     .split("\n")
     .filter((each) => each !== "" && !ofGlibc.test(each));
   for (const library of needed) {
-    const source = options.sources.map((directory) => join(directory, library)).find(existsSync);
+    const source = sourceOf(options, library);
     if (source === undefined)
       throw new Error(`${name} needs ${library}: add its package to archive-contents.ts`);
     await layLibrary(options, source, join(options.libDir, library));

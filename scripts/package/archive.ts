@@ -2,11 +2,12 @@
 import { hash } from "node:crypto";
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
+import { layout as nginxLayout } from "#ingress/node/program.ts";
 import { manifestName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
 import { contents, iptablesNames, places, suite } from "./archive-contents.ts";
 import type { Content } from "./archive-contents.ts";
-import { layLibrary, layProgram } from "./archive-linker.ts";
+import { layLibrary, layProgram, sourceOf } from "./archive-linker.ts";
 import type { LinkerOptions } from "./archive-linker.ts";
 import type { Build, Component, Target } from "./build.ts";
 import { debianPackage } from "./debian-packages.ts";
@@ -113,7 +114,7 @@ async function layRuntime(
 }
 
 /** A node copies this tree to where the proxy's user can reach it, and names its libraries in the environment. */
-export async function layNginx(
+async function layNginx(
   linker: LinkerOptions,
   packages: Downloads["packages"],
   tree: string,
@@ -129,4 +130,5 @@ export async function layNginx(
         : [path])
         await layLibrary(own, join(directory, file), join(tree, file));
     }
+  await layLibrary(own, sourceOf(linker, "libcrypt.so.1")!, join(tree, nginxLayout.spares, "libcrypt.so.1"));
 }

@@ -14,7 +14,7 @@ import { sendSignal } from "#client/host-processes.ts";
 import { controlSocket, lifelineFile } from "../config/nginx.ts";
 import type { ProxyDirectory } from "./directory.ts";
 import { isMaster, masterIn, proxyUid, stopProxy } from "./processes.ts";
-import { layout } from "./program.ts";
+import { hostLibraries, layout } from "./program.ts";
 
 const { get } = process.getBuiltinModule("node:http");
 
@@ -60,7 +60,8 @@ export class Nginx {
     this.#directory.clearForStart();
     const log = openSync(logPath, "a", 0o600);
     const command = [seenByNginx(tree, layout.nginx), "-p", inside, "-c", "nginx.conf", "-e", "stderr"];
-    const env = { LD_LIBRARY_PATH: layout.sharedObjects.map((each) => seenByNginx(tree, each)).join(":") };
+    const own = layout.sharedObjects.map((each) => seenByNginx(tree, each));
+    const env = { LD_LIBRARY_PATH: [...own, ...hostLibraries, seenByNginx(tree, layout.spares)].join(":") };
     const logged = this.#logFromNow();
     const child = spawn(setpriv, [...unprivileged, ...command], {
       cwd,

@@ -29,7 +29,11 @@ export const layout = {
   scripts: "usr/share/lua/5.1",
   libraries: `usr/lib/${triplet}/lua/5.1`,
   sharedObjects: [`usr/lib/${triplet}`, `lib/${triplet}`],
+  /** The archive's shared objects for a host that lacks them. They need a later glibc than all else. */
+  spares: "usr/lib/spare",
 };
+
+export const hostLibraries = [`/usr/lib/${triplet}`, "/usr/lib64", "/usr/lib"];
 
 const modules = ["ndk_http", "ngx_http_lua", "ngx_stream", "ngx_stream_js"].map(
   (name) => `${layout.modules}/${name}_module.so`,
