@@ -168,6 +168,7 @@ export class RuntimeCache {
   async #tick(): Promise<void> {
     if (this.#relisting) return;
     this.#relisting = this.#relist().catch((error: unknown) => {
+      if (this.#closed) return;
       const fields = { error: String(error) };
       if (isUnavailable(error)) this.#logger.warn("the container runtime does not answer", fields);
       else this.#logger.error("listing the runtime's containers failed", fields);
