@@ -2,6 +2,7 @@
 import type { NodeCondition, NodeStatus } from "kubernetes-types/core/v1.js";
 import { initContainerResize, podLevelResize } from "#kinds/core/declared-features.ts";
 import { canonicalizeQuantity } from "#kinds/quantity.ts";
+import { isReady } from "#kinds/readiness.ts";
 import type { RuntimeCondition } from "../cri/messages.ts";
 import type { Allocatable } from "./allocatable.ts";
 import type { Pressure } from "./pressure.ts";
@@ -104,7 +105,7 @@ export function wellKnownLabels(nodeName: string, architecture: string): Record<
 }
 
 export function isNodeReady(status: NodeStatus | undefined): boolean {
-  return (status?.conditions ?? []).some((each) => each.type === "Ready" && each.status === "True");
+  return isReady({ status });
 }
 
 /** What the runtime's conditions say against running pods. CRI requires two; all others only inform. */

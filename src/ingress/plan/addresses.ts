@@ -1,6 +1,7 @@
 /** Where clients reach the proxies: what the nodes say of their ports, and the address of a load balancer before them. */
 import { isObject } from "#base/json.ts";
 import { parseIp } from "#kinds/ip.ts";
+import { isReady } from "#kinds/readiness.ts";
 import { h2cKey, ownKey, portsAnnotation } from "../names.ts";
 import { keyOf } from "./view.ts";
 import type { Objects, View } from "./view.ts";
@@ -23,9 +24,7 @@ export class Addresses {
 
   constructor(view: View, nodes: Objects["Node"][]) {
     this.nodes = nodes
-      .filter(({ status }) =>
-        status?.conditions?.some((each) => each.type === "Ready" && each.status === "True"),
-      )
+      .filter(isReady)
       .map(proxyNode)
       .filter(({ ports }) => ports.size > 0)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
