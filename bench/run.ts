@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: runs every benchmark in turn, or those named (`npm run bench -- store api`). Each prints its own
  * table. `--quick`, `--seconds N` and `--rounds N` go to all of them, `--lab` to the API's; `npm run bench -- datastore`
- * is all of the datastore. `addresses`, `agent`, `install`, `survival` and `busy` take 4, 6, 10, 20 and 30 minutes, and run only when they are named.
+ * is all of the datastore. `reboot`, `addresses`, `agent`, `install`, `survival` and `busy` take 3, 4, 6, 10, 20 and 30 minutes, and run only when they are named.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -51,6 +51,7 @@ const all = [
   "ingress",
   "addresses",
   "agent",
+  "reboot",
   "services",
   "survival",
   "busy",
@@ -68,6 +69,7 @@ const onOwnHost = [
   "upgrade",
   "addresses",
   "agent",
+  "reboot",
   "services",
   "survival",
   "busy",

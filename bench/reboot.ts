@@ -1,0 +1,63 @@
+/**
+ * A cluster of one node shuts down, loses all its processes and mounts, and starts again: the time from the start of Trivet until
+ * each of its pods is ready in a new container. Each has a token, a ConfigMap and an emptyDir, and every fifth a local volume.
+ *
+ *     npm run bench -- reboot [--quick]
+ */
+import assert from "node:assert/strict";
+import { parseArgs } from "node:util";
+import { demoImage } from "#cli/demo.ts";
+import type { Pod } from "#controllers/kubernetes.ts";
+import { isReady } from "#kinds/readiness.ts";
+import { waitFor } from "../e2e/harness.ts";
+import { TestLab } from "../e2e/lab.ts";
+import { note } from "./datastore/options.ts";
+import { printTable } from "./table.ts";
+
+const { values } = parseArgs({ options: { quick: { type: "boolean" } }, strict: false });
+const counts = values.quick ? [5] : [10, 30, 50];
+
+const rows: string[][] = [];
+try {
+  const lab = await TestLab.up(1);
+  await lab.kubectl.ok(["create", "configmap", "settings", "--from-literal=a=b"]);
+  for (const count of counts) {
+    await lab.kubectl.apply(...Array.from({ length: count }, (_, number) => podOf(number)));
+    rows.push([String(count), ...(await reboot(lab, count)).map((ms) => `${(ms / 1000).toFixed(1)} s`)]);
+    note(rows.at(-1)!.join("  "));
+  }
+} finally {
+  await TestLab.down();
+}
+printTable("A reboot", ["pods", "the shutdown takes", "all are ready again after (aim: 30 s)"], rows);
+
+async function reboot(lab: TestLab, count: number): Promise<number[]> {
+  const untilReady = (before: ReadonlySet<string | undefined>) =>
+    waitFor(`${count} ready pods`, async () => {
+      const { items } = await lab.kubectl.json<{ items: Pod[] }>(["get", "pods"]);
+      const ids = items.filter(isReady).map(({ status }) => status.containerStatuses?.[0]?.containerID);
+      return ids.filter((id) => !before.has(id)).length === count && new Set(ids);
+    });
+  const before = await untilReady(new Set());
+  const downMs = performance.now();
+  const { code, stderr } = await lab.exec("n1", "shutdown");
+  assert.equal(code, 0, stderr);
+  const shutdownMs = performance.now() - downMs;
+  await lab.do("kill", "n1");
+  const upMs = performance.now();
+  await lab.do("start", "n1");
+  await untilReady(before);
+  return [shutdownMs, performance.now() - upMs];
+}
+
+function podOf(number: number): object {
+  const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "8Mi" } } };
+  const volumes = [
+    { name: "settings", configMap: { name: "settings" } },
+    { name: "scratch", emptyDir: {} },
+    ...(number % 5 === 0 ? [{ name: "data", ephemeral: { volumeClaimTemplate: { spec: claim } } }] : []),
+  ];
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  const spec = { containers: [{ name: "main", image: demoImage, volumeMounts }], volumes };
+  return { apiVersion: "v1", kind: "Pod", metadata: { name: `pod-${number}` }, spec };
+}
