@@ -69,13 +69,10 @@ export class Neighbours implements Disposable {
   /** Each with the index of the device that it came by. */
   #takeAnswers(): [number, Owner | undefined][] {
     const answers: [number, Owner | undefined][] = [];
-    const [packet, sender] = [Buffer.from(new ArrayBuffer(32)), Buffer.from(new ArrayBuffer(28))];
-    const drain = (socket: KernelSocket, read: () => (typeof answers)[0]): void => {
-      for (let taken = 0; taken < answersPerTake && socket.take(packet.fill(0), sender); taken++)
-        answers.push(read());
-    };
-    if (this.#arp) drain(this.#arp, () => [sender.readUInt32LE(4), packets.arpSender(packet)]);
-    for (const [index, socket] of this.#icmp6) drain(socket, () => [index, packets.advertisedOwner(packet)]);
+    if (this.#arp)
+      drain(this.#arp, (packet, sender) => answers.push([sender.readUInt32LE(4), packets.arpSender(packet)]));
+    for (const [index, socket] of this.#icmp6)
+      drain(socket, (packet) => answers.push([index, packets.advertisedOwner(packet)]));
     return answers;
   }
 
@@ -103,7 +100,15 @@ export class Neighbours implements Disposable {
       this.#icmp6.set(index, (socket = new KernelSocket("icmp6")));
       socket.setOption(hopLimit.option, hopLimit.value, hopLimit.level);
       socket.setOption(bindToDevice, Buffer.from(Int32Array.of(index).buffer));
+      // Until it was bound, it heard all links.
+      drain(socket, () => undefined);
     }
     return socket;
   }
+}
+
+function drain(socket: KernelSocket, onPacket: (packet: Buffer, sender: Buffer) => void): void {
+  const [packet, sender] = [Buffer.from(new ArrayBuffer(32)), Buffer.from(new ArrayBuffer(28))];
+  for (let taken = 0; taken < answersPerTake && socket.take(packet.fill(0), sender); taken++)
+    onPacket(packet, sender);
 }
