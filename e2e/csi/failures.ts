@@ -50,7 +50,9 @@ export const sideBySide: Cases = {
     const flagsFor = async (name: string, mode: string) => {
       const claim = await scene.claim(name, { accessModes: [mode], mountOptions: ["noatime"] });
       await scene.start(name, claim, { securityContext });
-      const calls = driver.calls.filter(({ request }) => request.volumeId === claim);
+      const calls = driver.calls.filter(
+        ({ method, request }) => /^Node(Stage|Publish)/.test(method) && request.volumeId === claim,
+      );
       await scene.remove(name);
       return calls.map(({ request }) => request.volumeCapability.mount?.mountFlags);
     };
