@@ -46,7 +46,9 @@ function outcomeOf(
   return play(node, name, story, async (played) => {
     const now = () =>
       JSON.parse(
-        JSON.stringify(played.outcome(), (key, value: unknown) => (key === without ? undefined : value)),
+        JSON.stringify(played.outcome(), (key, value: unknown) =>
+          key === without ? undefined : inOrder(key, value),
+        ),
       ) as Outcome;
     // Where it never comes, the comparison says more than the time-out.
     await waitFor(name, () => (expected ? isDeepStrictEqual(now(), expected) : isWhole(now()))).catch(
@@ -55,4 +57,10 @@ function outcomeOf(
     assert.ok(expected ?? isWhole(now()), `${name} got as far as ${JSON.stringify(played.history().at(-1))}`);
     return now();
   });
+}
+
+/** The kubelet lists a container's devices as a set, in another order each time. */
+function inOrder(key: string, value: unknown): unknown {
+  if (key !== "resources" || !Array.isArray(value)) return value;
+  return (value as { resourceID: string }[]).toSorted((a, b) => a.resourceID.localeCompare(b.resourceID));
 }
