@@ -17,7 +17,7 @@ import { on, record, requeueAfter, self, update, updateStatus } from "../control
 import type { Controller, Plan, View } from "../controller.ts";
 import { configMaps, leases, nodes, persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
-import { readiness } from "../nodes/node-conditions.ts";
+import { lostNodes, readiness } from "../nodes/node-conditions.ts";
 import type { NodeSigns } from "../nodes/node-signs.ts";
 import { failAndRemove } from "../nodes/pod-gc.ts";
 import { disruptionTarget, podCondition, timestamp } from "../pod.ts";
@@ -91,13 +91,6 @@ function isUnreachable(node: Node): boolean {
     readiness(node) === "Unknown" &&
     (node.spec.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unreachable")
   );
-}
-
-function lostNodes(_changed: Node, view: View): string[] {
-  return view
-    .list(nodes)
-    .filter((node) => readiness(node) !== "True")
-    .flatMap(self);
 }
 
 function podsToMove(view: View, nodeName: string, { spared }: FencingPromise): Pod[] {

@@ -1,6 +1,6 @@
 /** The conditions that the control plane writes in the place of a kubelet that is silent. */
 import { patch, record } from "../controller.ts";
-import type { Plan } from "../controller.ts";
+import type { Plan, View } from "../controller.ts";
 import { findCondition } from "../conditions.ts";
 import type { Condition } from "../conditions.ts";
 import { nodes, pods } from "../kubernetes.ts";
@@ -15,6 +15,11 @@ export function readiness(node: Node | undefined): string | undefined {
 
 export function isNodeReady(node: Node | undefined): boolean {
   return readiness(node) === "True";
+}
+
+/** For a trigger: the keys of all that are not Ready. */
+export function* lostNodes(_changed: Node, view: View): Iterable<string> {
+  for (const node of view.list(nodes)) if (!isNodeReady(node)) yield node.metadata.name ?? "";
 }
 
 /** Nobody knows how the node is: all that its agent reports becomes Unknown. */

@@ -8,7 +8,7 @@ import { on, patch, record, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { leases, networkPolicies, nodes, pods, services } from "../kubernetes.ts";
 import type { Lease, Node, Pod } from "../kubernetes.ts";
-import { loseContact, markNotReady, readiness } from "./node-conditions.ts";
+import { loseContact, lostNodes, markNotReady, readiness } from "./node-conditions.ts";
 import { hasPodFailed, nothingFound, probeNode } from "./node-probe.ts";
 import type { NodeSigns } from "./node-signs.ts";
 import { mayEvict, unreachableTaint, writeTaints } from "./node-taints.ts";
@@ -190,10 +190,6 @@ function* copyLabels(node: Node): Plan<Node> {
   }
   if (Object.keys(labels).length === 0) return node;
   return yield* patch<Node>(nodes, node, "strategic", { metadata: { labels } });
-}
-
-function* lostNodes(_changed: Node, view: View): Iterable<string> {
-  for (const node of view.list(nodes)) if (readiness(node) !== "True") yield node.metadata.name ?? "";
 }
 
 function* lostNodeOfPod({ spec: { nodeName = "" } }: Pod, view: View): Iterable<string> {

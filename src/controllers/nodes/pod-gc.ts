@@ -4,12 +4,12 @@
  */
 import { StatusError } from "#base/errors.ts";
 import { isFencingTaint } from "#kinds/coordination/fencing.ts";
-import { isReady } from "#kinds/readiness.ts";
 import { comesOrGoes, get, keyOf, on, patch, remove, requeueAfter, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
 import { disruptionTarget, isPodFinished } from "../pod.ts";
+import { isNodeReady } from "./node-conditions.ts";
 
 /** A node that comes back within this time (registered anew) keeps its pods. */
 const quarantineMs = 20_000;
@@ -118,7 +118,7 @@ function* removeOldest(finished: Pod[], count: number): Plan {
 function isOutOfService(node: Node | undefined): boolean {
   if (node?.spec.taints?.some((each) => each.key === outOfService && !isFencingTaint(each)) !== true)
     return false;
-  return !isReady(node);
+  return !isNodeReady(node);
 }
 
 function* force(pod: Pod): Plan {
