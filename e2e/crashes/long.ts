@@ -1,5 +1,5 @@
 /**
- * 200 kills of a worker's agent and 200 of its containerd, while 20 pods with volumes of each kind come and go.
+ * 200 kills of a worker's agent, 200 of its containerd and 200 of both in turn, while 20 pods with volumes of each kind come and go.
  *
  *     [TRIVET_KILLS=25] npm run crashes [-- --test-name-pattern=containerd]
  */
@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, test } from "node:test";
 import { skipUnlessRoot } from "../harness.ts";
 import { TestLab } from "../lab.ts";
 import { survive } from "./crashes.ts";
+import type { Victim } from "./crashes.ts";
 
 const kills = Number(process.env["TRIVET_KILLS"] ?? 200);
 
@@ -14,9 +15,10 @@ describe("a node that crashes", { skip: skipUnlessRoot }, () => {
   beforeEach(() => TestLab.up(1, 1));
   afterEach(() => TestLab.down());
 
-  for (const victim of ["agent", "containerd"] as const)
-    test(`${kills} kills of its ${victim} restart nothing and leave nothing`, async (t) => {
-      const victims = Array.from({ length: kills }, () => victim);
+  const turns: Victim[][] = [["agent"], ["containerd"], ["agent", "containerd"]];
+  for (const turn of turns)
+    test(`${kills} kills of its ${turn.join(" and its ")} restart nothing and leave nothing`, async (t) => {
+      const victims = Array.from({ length: kills }, (_, at) => turn[at % turn.length]!);
       t.diagnostic(await survive({ node: "n2", victims, pods: 20 }));
     });
 });

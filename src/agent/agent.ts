@@ -12,6 +12,7 @@ import type { Informer } from "#client/types.ts";
 import { PluginRegistry } from "#plugins/registry.ts";
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import type { AgentContext } from "./context.ts";
+import { awaitRuntime } from "./cri/await-runtime.ts";
 import { undoInterruptedStarts } from "./cri/interrupted-starts.ts";
 import type { ImageSharing } from "./image-sharing/sharing.ts";
 import { linkAdoptedLogs } from "./log-directories.ts";
@@ -56,7 +57,7 @@ export interface Agent {
   close(): Promise<void>;
 }
 
-/** Starts once containerd answers; rejects if it doesn't. The API may come later. */
+/** Starts once containerd answers; rejects if it doesn't within a minute. The API may come later. */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
   const paths = new AgentPaths(options.dataDir, options.logDir, options.nodeLogDir, options.kubeletDir);
   await mkdir(paths.logDir, { recursive: true, mode: 0o755 });
@@ -191,19 +192,16 @@ class NodeAgent implements Agent {
   }
 
   async start(): Promise<void> {
-    const { runtime, cache, volumes } = this.#context;
+    const { cache, clock, logger, volumes } = this.#context;
     await this.#followSettings();
-    const version = await runtime.version();
-    this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
-    await runtime.conditions();
     await volumes.start();
-    await cache.start();
+    await awaitRuntime(() => this.#meetRuntime(), clock, logger);
     await undoInterruptedStarts(this.#context);
     await this.#context.hardware.start();
     await linkAdoptedLogs(this.#context.paths, cache.all()).catch((error: unknown) => {
-      this.#context.logger.warn("logs could not be linked for collectors", { error: String(error) });
+      logger.warn("logs could not be linked for collectors", { error: String(error) });
     });
-    const podsKnown = new PodsKnown(this.#context.clock);
+    const podsKnown = new PodsKnown(clock);
     if (this.#options.serving)
       this.#server = await startAgentServer(this.#context, this.#options.serving, {
         pods: () => this.pods(),
@@ -263,6 +261,14 @@ class NodeAgent implements Agent {
     await this.#imageSharing?.close();
     await recorder.flush();
     runtime.close();
+  }
+
+  async #meetRuntime(): Promise<void> {
+    const { runtime, cache } = this.#context;
+    const version = await runtime.version();
+    this.#runtimeVersion = `${version.runtimeName}://${version.runtimeVersion.replace(/^v/, "")}`;
+    await runtime.conditions();
+    await cache.start();
   }
 
   async #followSettings(): Promise<void> {

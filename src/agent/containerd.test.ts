@@ -1,25 +1,49 @@
 /** The supervisor of containerd, with a small program in its place. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { until } from "#base/until.test-suite.ts";
 import { isAlive, stopDaemon } from "./containerd-processes.ts";
 import { startContainerd } from "./containerd.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 
-/** As containerd does while it loads what it knows of earlier containers: it listens, and refuses all calls at first. */
+/**
+ * As containerd does while it loads what it knows of earlier containers: it listens, and refuses all calls at first.
+ * A file with the name of a moment has it killed then, once.
+ */
 const loading = (socket: string): string => `
-import { rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import grpc from "${import.meta.resolve("@grpc/grpc-js")}";
 import loader from "${import.meta.resolve("@grpc/proto-loader")}";
 const types = loader.loadSync("${join(import.meta.dirname, "cri/cri.proto")}");
+function reach(moment) {
+  const path = import.meta.dirname + "/" + moment;
+  if (!existsSync(path)) return;
+  rmSync(path);
+  process.kill(process.pid, "SIGKILL");
+}
+reach("before it listens");
 let asked = 0;
 const early = { code: grpc.status.UNKNOWN, details: "server is not initialized yet" };
 const server = new grpc.Server();
 server.addService(types["runtime.v1.RuntimeService"], {
-  Status: (_, answer) => (++asked > 3 ? answer(null, { status: { conditions: [] } }) : answer(early)),
+  Status(_, answer) {
+    reach("while it loads");
+    if (++asked > 3) answer(null, { status: { conditions: [] } });
+    else answer(early);
+  },
 });
 rmSync("${socket}", { force: true });
 server.bindAsync("unix://${socket}", grpc.ServerCredentials.createInsecure(), () => undefined);
@@ -58,6 +82,38 @@ test("the state from before a reboot is dropped, and a failing start has its rea
   assert.deepEqual(readdirSync(join(dir, "state")), []);
 });
 
+for (const moment of ["before it listens", "while it loads"])
+  test(`containerd that is killed ${moment} is started again`, async (t) => {
+    const { dir, start } = scratch(t);
+    writeFileSync(join(dir, moment), "");
+    assert.ok(isAlive((await start()).pid));
+    assert.equal(existsSync(join(dir, moment)), false);
+  });
+
+test("a step is taken again if containerd has died under it, and only then", async (t) => {
+  const containerd = await startContainerd(scratch(t).options);
+  const runtime = new RuntimeClient(containerd.socket);
+  const pids: number[] = [];
+  try {
+    await containerd.withRestarts(async () => {
+      if (pids.push(containerd.pid) === 1) {
+        process.kill(containerd.pid, "SIGKILL");
+        await until(() => !isAlive(pids[0]!), "its end");
+        throw new Error("connection dropped");
+      }
+      await runtime.conditions();
+    });
+    assert.equal(new Set(pids).size, 2);
+    await assert.rejects(
+      containerd.withRestarts(() => Promise.reject(new Error("no space left"))),
+      /no space left/,
+    );
+  } finally {
+    runtime.close();
+    await containerd.close();
+  }
+});
+
 function scratch(t: TestContext) {
   const dir = mkdtempSync(join(tmpdir(), "trivet-containerd-"));
   const program = join(dir, "program.mjs");
@@ -83,5 +139,5 @@ function scratch(t: TestContext) {
     await containerd.close();
     return containerd;
   };
-  return { dir, start };
+  return { dir, options, start };
 }

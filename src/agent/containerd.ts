@@ -32,6 +32,8 @@ export interface Containerd {
   readonly adopted: boolean;
   /** Has it start anew if it would then be set up otherwise, as with a runtime that was installed since. */
   renew(): Promise<void>;
+  /** Takes a step that needs it, and takes it again whenever containerd has died meanwhile, for a minute at most. */
+  withRestarts(step: () => Promise<void>): Promise<void>;
   /** Stops watching over it; containerd and all containers go on. */
   close(): Promise<void>;
   /** Ends containerd itself. Containers whose shims run go on until they are stopped. */
@@ -92,8 +94,21 @@ class Supervisor implements Containerd {
       this.pid = running;
       this.adopted = true;
     } else await this.#launch();
-    await awaitRuntime(this.#runtime, this.#clock, this.#options.logger);
     this.#watch();
+    await this.#awaitAnswer();
+  }
+
+  async withRestarts(step: () => Promise<void>): Promise<void> {
+    const endMs = this.#clock.monotonicMs() + startLimitMs;
+    for (;;) {
+      await this.#awaitAnswer();
+      const { pid } = this;
+      try {
+        return await step();
+      } catch (error) {
+        if (isAlive(pid) || this.#closed || this.#clock.monotonicMs() > endMs) throw error;
+      }
+    }
   }
 
   renew(): Promise<void> {
@@ -117,6 +132,10 @@ class Supervisor implements Containerd {
     await this.close();
     await stopDaemon(this.#options.dir);
     await rm(join(this.#options.dir, "containerd.pid"), { force: true });
+  }
+
+  #awaitAnswer(): Promise<void> {
+    return awaitRuntime(() => this.#runtime.conditions(), this.#clock, this.#options.logger);
   }
 
   async #isUpToDate(): Promise<boolean> {
@@ -165,6 +184,8 @@ class Supervisor implements Containerd {
         throw new FatalError("unsupported", `containerd can't be started: ${failure.message}`, {
           cause: failure,
         });
+      // Not its own doing, and so no reason to give up: the watch over it starts the next one.
+      if (child.signalCode === "SIGKILL") return;
       if ((child.exitCode ?? child.signalCode) !== null || this.#clock.monotonicMs() > endMs)
         throw new FatalError(
           "unsupported",

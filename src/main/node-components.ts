@@ -77,7 +77,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const systemClient = clientOver(options.system.transport, options.system.program, metrics.proxy);
   const unit = process.env["TRIVET_UNIT"];
-  await ensurePauseImage(containerd.socket);
+  await containerd.withRestarts(() => ensurePauseImage(containerd.socket));
   const storage = nodeStorage(paths.storage, logger);
   const agent = await startAgent({
     client: clientOver(options.agentTransport, "kubelet", metrics.agent),
@@ -172,7 +172,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     agent.services,
   );
   const balancer = followBalancer(options, systemClient, agent.services, network.ready);
-  const demo = ensureDemoImage(containerd.socket);
+  const demo = containerd.withRestarts(() => ensureDemoImage(containerd.socket));
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
     renewalFailed: meterCertificate(metrics.agent, () => agentCertificate.certificate),

@@ -33,10 +33,14 @@ function loading(calls: number): { conditions(): Promise<never[]>; asked: number
 
 test("a runtime that is still loading is waited for", async () => {
   const runtime = loading(100);
-  await awaitRuntime(runtime, quickClock(), quiet);
+  await awaitRuntime(() => runtime.conditions(), quickClock(), quiet);
   assert.equal(runtime.asked, 101);
 });
 
 test("a runtime that never loads is given up with its own reason", async () => {
-  await assert.rejects(awaitRuntime(loading(Infinity), quickClock(), quiet), /60 s.*not initialized yet/);
+  const runtime = loading(Infinity);
+  await assert.rejects(
+    awaitRuntime(() => runtime.conditions(), quickClock(), quiet),
+    /60 s.*not initialized yet/,
+  );
 });

@@ -5,24 +5,19 @@
  */
 import { FatalError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
-import type { RuntimeClient } from "./runtime-client.ts";
 
 const pauseMs = 50;
 const limitMs = 60_000;
 /** From then on whoever reads the log knows what is waited for. */
 const quietMs = 2_000;
 
-/** Resolves when CRI answers. Rejects with a FatalError when it doesn't within a minute. */
-export async function awaitRuntime(
-  runtime: Pick<RuntimeClient, "conditions">,
-  clock: Clock,
-  logger: Logger,
-): Promise<void> {
+/** Asks until CRI answers. Rejects with a FatalError when it doesn't within a minute. */
+export async function awaitRuntime(ask: () => Promise<unknown>, clock: Clock, logger: Logger): Promise<void> {
   const startMs = clock.monotonicMs();
   let told = false;
   for (;;) {
     try {
-      await runtime.conditions();
+      await ask();
       return;
     } catch (error) {
       const passedMs = clock.monotonicMs() - startMs;
