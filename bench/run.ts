@@ -15,6 +15,7 @@ const flags = [
   "--max-semi-space-size=4",
   "--expose-gc",
   "--heap-growing-percent=50",
+  "--no-allocation-site-pretenuring",
   `--require=${import.meta.dirname}/../src/main/own-imports.ts`,
 ];
 process.env["MALLOC_ARENA_MAX"] = "2";

@@ -6,7 +6,7 @@ import type { AuditTrail } from "#audit/trail.ts";
 import type { HttpUser } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { managersProblem } from "#patch/apply/managers.ts";
-import type { AdmissionMeter } from "./meter.ts";
+import type { AdmissionMeter, Step, Stopwatch } from "./meter.ts";
 import type { Resource } from "#resources/registry.ts";
 import type { Writer } from "#resources/object-store.ts";
 import type { ExpectedKind } from "#wire/body.ts";
@@ -66,53 +66,58 @@ export interface AdmissionPlugin {
 }
 
 export class AdmissionChain {
-  readonly #plugins: readonly AdmissionPlugin[];
+  /** Those that take part in each step. */
+  readonly #plugins: Readonly<Record<Step, readonly AdmissionPlugin[]>>;
   readonly #meter: AdmissionMeter;
   readonly #checkReady: (() => void) | undefined;
 
   constructor(plugins: readonly AdmissionPlugin[], meter: AdmissionMeter, checkReady?: () => void) {
-    this.#plugins = plugins;
+    this.#plugins = {
+      admit: plugins.filter((each) => each.admit !== undefined),
+      validate: plugins.filter((each) => each.validate !== undefined),
+    };
     this.#meter = meter;
     this.#checkReady = checkReady;
   }
 
   async admit(request: AdmissionRequest): Promise<void> {
-    await this.#meter.timed("admit", request.operation, "", () => this.#admit(request));
+    const watch = this.#meter.start("admit", request.operation);
+    const passes = new Passes();
+    const managedFields = request.object?.metadata.managedFields;
+    const ask: Ask = (plugin) => plugin.admit?.(request, passes);
+    await askInTurn(this.#plugins.admit, ask, watch);
+    if (passes.needsSecond) {
+      passes.isSecond = true;
+      await askInTurn(this.#plugins.admit, ask, watch);
+      restoreManagers(request, managedFields);
+    }
+    watch.stop(false);
   }
 
   /** Resolves to whom the object's write must be given, if not to the backend. */
   async validate(request: AdmissionRequest): Promise<Writer | undefined> {
     this.#checkReady?.();
-    await this.#meter.timed("validate", request.operation, "", () => this.#validate(request));
+    const watch = this.#meter.start("validate", request.operation);
+    await askInTurn(this.#plugins.validate, (plugin) => plugin.validate?.(request), watch);
+    watch.stop(false);
     return request.writer;
   }
+}
 
-  async #admit(request: AdmissionRequest): Promise<void> {
-    const passes = new Passes();
-    const managedFields = request.object?.metadata.managedFields;
-    await this.#pass(request, passes);
-    if (!passes.needsSecond) return;
-    passes.isSecond = true;
-    await this.#pass(request, passes);
-    restoreManagers(request, managedFields);
-  }
+type Ask = (plugin: AdmissionPlugin) => void | Promise<void>;
 
-  async #validate(request: AdmissionRequest): Promise<void> {
-    for (const plugin of this.#plugins) {
-      if (plugin.validate === undefined) continue;
-      const work = (): void | Promise<void> => plugin.validate?.(request);
-      const pending = this.#meter.timed("validate", request.operation, plugin.name, work);
+/** Up to the first that refuses, which ends the step. What works at once isn't made to wait. */
+async function askInTurn(plugins: readonly AdmissionPlugin[], ask: Ask, watch: Stopwatch): Promise<void> {
+  for (const plugin of plugins) {
+    try {
+      const pending = ask(plugin);
       if (pending !== undefined) await pending;
+    } catch (error) {
+      watch.lap(plugin.name, true);
+      watch.stop(true);
+      throw error;
     }
-  }
-
-  async #pass(request: AdmissionRequest, passes: Passes): Promise<void> {
-    for (const plugin of this.#plugins) {
-      if (plugin.admit === undefined) continue;
-      const work = (): void | Promise<void> => plugin.admit?.(request, passes);
-      const pending = this.#meter.timed("admit", request.operation, plugin.name, work);
-      if (pending !== undefined) await pending;
-    }
+    watch.lap(plugin.name, false);
   }
 }
 

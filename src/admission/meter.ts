@@ -5,15 +5,18 @@ import type { Clock } from "#base/ports.ts";
 /** Upper bounds in seconds. */
 const bounds = [0.005, 0.025, 0.1, 0.5, 1, 2.5];
 
-type Step = "admit" | "validate";
+export type Step = "admit" | "validate";
 
 /** Of the requests that passed, and of those that were refused. */
 type Outcomes = readonly [passed: Histogram, refused: Histogram];
 
+/** By plugin. "" is the whole step. */
+type Measured = Map<string, Outcomes>;
+
 export class AdmissionMeter {
   readonly #clock: Clock;
-  /** By plugin and operation. Each request asks some twenty times: nothing is put together for that. */
-  readonly #measured: Readonly<Record<Step, Map<string, Map<string, Outcomes>>>> = {
+  /** By operation. Each request asks some thirty plugins: nothing is put together for that. */
+  readonly #measured: Readonly<Record<Step, Map<string, Measured>>> = {
     admit: new Map(),
     validate: new Map(),
   };
@@ -22,35 +25,15 @@ export class AdmissionMeter {
     this.#clock = clock;
   }
 
-  /** Does the work of a plugin, or of the whole step where `plugin` is "". What works at once isn't made to wait. */
-  timed(
-    step: Step,
-    operation: string,
-    plugin: string,
-    work: () => void | Promise<void>,
-  ): void | Promise<void> {
-    const outcomes = this.#of(step, operation, plugin);
-    const startedMs = this.#clock.monotonicMs();
-    const note = (histogram: Histogram): void =>
-      histogram.observe((this.#clock.monotonicMs() - startedMs) / 1000);
-    const refuse = (error: unknown): never => {
-      note(outcomes[1]);
-      throw error;
-    };
-    let pending: void | Promise<void>;
-    try {
-      pending = work();
-    } catch (error) {
-      return refuse(error);
-    }
-    if (pending !== undefined) return pending.then(() => note(outcomes[0]), refuse);
-    note(outcomes[0]);
+  /** The step begins now. */
+  start(step: Step, operation: string): Stopwatch {
+    return new Stopwatch(this.#clock, this.#measured[step].getOrInsertComputed(operation, newMeasured));
   }
 
   families(): Family[] {
-    const all = Object.entries(this.#measured).flatMap(([type, plugins]) =>
-      [...plugins].flatMap(([name, operations]) =>
-        [...operations].flatMap(([operation, outcomes]) =>
+    const all = Object.entries(this.#measured).flatMap(([type, operations]) =>
+      [...operations].flatMap(([operation, plugins]) =>
+        [...plugins].flatMap(([name, outcomes]) =>
           outcomes
             .map((durations, index) => ({
               labels: { name, operation, rejected: String(index === 1), type },
@@ -79,16 +62,41 @@ export class AdmissionMeter {
       },
     ];
   }
+}
 
-  #of(step: Step, operation: string, plugin: string): Outcomes {
-    const plugins = this.#measured[step];
-    let operations = plugins.get(plugin);
-    if (operations === undefined) plugins.set(plugin, (operations = new Map()));
-    let outcomes = operations.get(operation);
-    if (outcomes === undefined) {
-      outcomes = [new Histogram(bounds), new Histogram(bounds)];
-      operations.set(operation, outcomes);
-    }
-    return outcomes;
+/** Of one step of one request. A plugin begins when the one before it has ended. */
+export class Stopwatch {
+  readonly #clock: Clock;
+  readonly #measured: Measured;
+  readonly #startedMs: number;
+  #lastMs: number;
+
+  constructor(clock: Clock, measured: Measured) {
+    this.#clock = clock;
+    this.#measured = measured;
+    this.#startedMs = this.#lastMs = clock.monotonicMs();
   }
+
+  lap(plugin: string, isRefused: boolean): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#note(plugin, isRefused, nowMs - this.#lastMs);
+    this.#lastMs = nowMs;
+  }
+
+  /** With the last lap. */
+  stop(isRefused: boolean): void {
+    this.#note("", isRefused, this.#lastMs - this.#startedMs);
+  }
+
+  #note(name: string, isRefused: boolean, durationMs: number): void {
+    this.#measured.getOrInsertComputed(name, newOutcomes)[isRefused ? 1 : 0].observe(durationMs / 1000);
+  }
+}
+
+function newMeasured(): Measured {
+  return new Map();
+}
+
+function newOutcomes(): Outcomes {
+  return [new Histogram(bounds), new Histogram(bounds)];
 }

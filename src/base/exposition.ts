@@ -54,8 +54,8 @@ export class Histogram {
   observe(value: number): void {
     this.#sum += value;
     this.#count++;
-    const bucket = this.#bounds.findIndex((bound) => value <= bound);
-    if (bucket >= 0) this.#counts[bucket]!++;
+    for (let bucket = 0; bucket < this.#bounds.length; bucket++)
+      if (value <= this.#bounds[bucket]!) return void this.#counts[bucket]!++;
   }
 
   samples(labels: Record<string, string> = {}): Sample[] {

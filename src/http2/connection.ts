@@ -365,6 +365,8 @@ export class Http2Connection implements StreamOwner {
     stream.dropData();
     stream.tellSent();
     if (!wasAnswered) stream.reader?.onGone();
+    // Tables that `#streams` has outgrown hold the stream until a full collection: not the whole request with it.
+    stream.reader = undefined;
   }
 
   /** A frame of each that waits, again and again, until nothing can leave. */

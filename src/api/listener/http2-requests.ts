@@ -16,13 +16,11 @@ const connectionHeaders = ["connection", "keep-alive", "proxy-connection", "tran
 
 export class Http2Exchange implements StreamReader {
   readonly #stream: Http2Stream;
-  readonly #request: HttpRequest;
+  readonly #request: Http2Request;
   readonly #peer: Peer;
   readonly #handlers: RequestHandlers;
   readonly #bodies: RequestBodies;
   #body: IncomingBody | undefined;
-  #abort: AbortController | undefined;
-  #isGone = false;
   #source: ByteStream | undefined;
 
   constructor(
@@ -36,17 +34,7 @@ export class Http2Exchange implements StreamReader {
     this.#peer = peer;
     this.#handlers = handlers;
     this.#bodies = bodies;
-    // oxlint-disable-next-line typescript/no-this-alias, unicorn/no-this-assignment -- the request's own `this` differs
-    const exchange = this;
-    this.#request = {
-      method: headers.get(":method") ?? "GET",
-      ...splitTarget(headers.get(":path") ?? "/"),
-      headers: plainHeaders(headers),
-      body: noBody,
-      get signal() {
-        return exchange.#signal();
-      },
-    };
+    this.#request = new Http2Request(headers);
   }
 
   onData(chunk: Buffer): void {
@@ -61,17 +49,9 @@ export class Http2Exchange implements StreamReader {
   }
 
   onGone(): void {
-    this.#isGone = true;
-    this.#abort?.abort(clientGone);
+    Http2Request.abort(this.#request);
     this.#body?.abandon();
     this.#source?.abandon();
-  }
-
-  /** Few requests ask for their signal, and a controller for each would cost more than the rest of this. */
-  #signal(): AbortSignal {
-    this.#abort ??= new AbortController();
-    if (this.#isGone) this.#abort.abort(clientGone);
-    return this.#abort.signal;
   }
 
   #answer(body: BodyOutcome): void {
@@ -110,6 +90,43 @@ export class Http2Exchange implements StreamReader {
       bufferedBytes: () => stream.queuedBytes,
       onceDrained: (callback) => stream.onceSent(callback),
     });
+  }
+}
+
+/** Few requests ask for their signal, and a controller for each would cost more than the rest of this. */
+class Http2Request implements HttpRequest {
+  /**
+   * A property of each request, so that its copies have it, with one getter for all: V8 keeps an object literal's getter in
+   * the old generation, where it holds all that belongs to the request until a full collection.
+   */
+  static readonly #signal: PropertyDescriptor = {
+    enumerable: true,
+    get(this: Http2Request): AbortSignal {
+      this.#abort ??= new AbortController();
+      if (this.#isGone) this.#abort.abort(clientGone);
+      return this.#abort.signal;
+    },
+  };
+
+  static abort(request: Http2Request): void {
+    request.#isGone = true;
+    request.#abort?.abort(clientGone);
+  }
+
+  readonly method: string;
+  readonly path: string;
+  readonly query: string;
+  readonly headers: Record<string, string>;
+  body: Uint8Array = noBody;
+  declare readonly signal: AbortSignal;
+  #abort: AbortController | undefined;
+  #isGone = false;
+
+  constructor(headers: Headers) {
+    this.method = headers.get(":method") ?? "GET";
+    ({ path: this.path, query: this.query } = splitTarget(headers.get(":path") ?? "/"));
+    this.headers = plainHeaders(headers);
+    Object.defineProperty(this, "signal", Http2Request.#signal);
   }
 }
 

@@ -29,7 +29,8 @@ interface Pending {
   startedMs: number;
   chunks: Buffer[];
   sizeBytes: number;
-  finish(outcome: BodyOutcome): void;
+  /** Undefined once it is forgotten: the tables that a Set has outgrown hold what was in them (see `#base/waiting.ts`). */
+  finish: ((outcome: BodyOutcome) => void) | undefined;
 }
 
 export const serverBodyLimits: BodyLimits = {
@@ -67,7 +68,7 @@ export class RequestBodies {
     return {
       add: (chunk) => this.#add(pending, chunk),
       end: () => this.#complete(pending),
-      abandon: () => void this.#forget(pending),
+      abandon: () => this.#forget(pending),
     };
   }
 
@@ -90,20 +91,22 @@ export class RequestBodies {
   }
 
   #complete(pending: Pending): void {
-    const { chunks } = pending;
-    if (!this.#forget(pending)) return;
-    pending.finish(chunks.length === 1 ? (chunks[0] ?? Buffer.alloc(0)) : Buffer.concat(chunks));
+    const { chunks, finish } = pending;
+    this.#forget(pending);
+    finish?.(chunks.length === 1 ? (chunks[0] ?? Buffer.alloc(0)) : Buffer.concat(chunks));
   }
 
   #giveUp(pending: Pending): void {
-    if (this.#forget(pending)) pending.finish("late");
+    const { finish } = pending;
+    this.#forget(pending);
+    finish?.("late");
   }
 
-  #forget(pending: Pending): boolean {
-    if (!this.#pending.delete(pending)) return false;
+  #forget(pending: Pending): void {
+    if (!this.#pending.delete(pending)) return;
     this.#bytes -= pending.sizeBytes;
     pending.chunks = [];
-    return true;
+    pending.finish = undefined;
   }
 
   #keepTime(): void {
