@@ -48,20 +48,20 @@ const userAgentLengthMax = 1024;
 /** Without kind and apiVersion, as the item of an EventList. */
 export function eventText(event: AuditEvent, stageMs: number): string {
   const { head, requestObject, responseObject, receivedMs, annotations } = event;
-  const tail = {
-    requestReceivedTimestamp: microTime(receivedMs),
-    stageTimestamp: microTime(stageMs),
-    annotations:
-      annotations.size === 0
-        ? undefined
-        : Object.fromEntries([...annotations].sort(([a], [b]) => (a < b ? -1 : 1))),
-  };
   return [
     JSON.stringify(head).slice(0, -1),
     requestObject === undefined ? "," : `,"requestObject":${requestObject},`,
     responseObject === undefined ? "" : `"responseObject":${responseObject},`,
-    JSON.stringify(tail).slice(1),
+    `"requestReceivedTimestamp":"${microTime(receivedMs)}","stageTimestamp":"${microTime(stageMs)}"`,
+    annotations.size === 0 ? "}" : `,"annotations":{${membersOf(annotations)}}}`,
   ].join("");
+}
+
+function membersOf(annotations: ReadonlyMap<string, string>): string {
+  return [...annotations.keys()]
+    .sort()
+    .map((key) => `${JSON.stringify(key)}:${JSON.stringify(annotations.get(key))}`)
+    .join();
 }
 
 /** The same event, standing by itself. */

@@ -116,8 +116,11 @@ export class AuditTrail {
   /** The body as it was decoded. It names what the path does not. */
   received(object: KubeObject): void {
     const { objectRef: reference = {} } = this.#event.head;
-    for (const field of ["namespace", "name", "uid", "resourceVersion"] as const)
-      reference[field] ??= object.metadata[field] || undefined;
+    const { namespace, name, uid, resourceVersion } = object.metadata;
+    reference.namespace ??= namespace || undefined;
+    reference.name ??= name || undefined;
+    reference.uid ??= uid || undefined;
+    reference.resourceVersion ??= resourceVersion || undefined;
     if (this.#hasBodies && this.#resource !== undefined)
       this.#event.requestObject ??= this.#shown(JSON.stringify(sentObject(object, this.#resource)));
   }

@@ -1,14 +1,17 @@
 /** AES-GCM with a random nonce, laid out as upstream's: nonce, ciphertext, tag. */
-import type { CipherGCMTypes } from "node:crypto";
-import { createCipheriv, createDecipheriv } from "node:crypto";
+import type { CipherGCMTypes, KeyObject } from "node:crypto";
+import { createCipheriv, createDecipheriv, createSecretKey } from "node:crypto";
 import { systemRandom } from "#client/system-clock.ts";
 import type { Provider } from "./provider.ts";
+
+type Secret = Uint8Array | KeyObject;
 
 const nonceBytes = 12;
 const authTagLength = 16;
 
 /** A value is bound to its key in the datastore: moved to another, it does not decrypt. */
-export function gcmProvider(prefix: string, secret: Uint8Array): Provider {
+export function gcmProvider(prefix: string, bytes: Uint8Array): Provider {
+  const secret = createSecretKey(bytes);
   return {
     prefix: Buffer.from(prefix),
     encrypt: (plain, key) => encryptGcm(secret, plain, key),
@@ -17,7 +20,7 @@ export function gcmProvider(prefix: string, secret: Uint8Array): Provider {
 }
 
 /** `context` is a byte string that is authenticated and not stored. */
-export function encryptGcm(secret: Uint8Array, plain: Uint8Array, context: string): Buffer {
+export function encryptGcm(secret: Secret, plain: Uint8Array, context: string): Buffer {
   const nonce = systemRandom.bytes(nonceBytes);
   const cipher = createCipheriv(algorithmFor(secret), secret, nonce, { authTagLength });
   cipher.setAAD(Buffer.from(context, "latin1"));
@@ -25,7 +28,7 @@ export function encryptGcm(secret: Uint8Array, plain: Uint8Array, context: strin
 }
 
 /** Throws Go's words for what was not made with this secret and context. */
-export function decryptGcm(secret: Uint8Array, body: Uint8Array, context: string): Buffer {
+export function decryptGcm(secret: Secret, body: Uint8Array, context: string): Buffer {
   if (body.length < nonceBytes + authTagLength)
     throw new Error("the stored data was shorter than the required size");
   const nonce = body.subarray(0, nonceBytes);
@@ -41,6 +44,7 @@ export function decryptGcm(secret: Uint8Array, body: Uint8Array, context: string
   return plain;
 }
 
-function algorithmFor(secret: Uint8Array): CipherGCMTypes {
-  return `aes-${secret.length * 8}-gcm` as CipherGCMTypes;
+function algorithmFor(secret: Secret): CipherGCMTypes {
+  const sizeBytes = secret instanceof Uint8Array ? secret.length : secret.symmetricKeySize!;
+  return `aes-${sizeBytes * 8}-gcm` as CipherGCMTypes;
 }

@@ -5,18 +5,38 @@ import { MissingKeyError } from "./transformer.ts";
 
 type Soon<T> = T | Promise<T>;
 
+export interface OwnWrite {
+  key: string;
+  plain: Uint8Array;
+  stored: Uint8Array;
+}
+
 export class Decrypter {
   readonly #transformer: Transformer;
   readonly #fetchKeys: (() => Promise<void>) | undefined;
+  /** By key. */
+  readonly #underWay = new Map<string, OwnWrite>();
 
   constructor(transformer: Transformer, fetchKeys?: () => Promise<void>) {
     this.#transformer = transformer;
     this.#fetchKeys = fetchKeys;
   }
 
+  /** A write's event comes before its answer as a rule, and need not be decrypted: this node has just made these bytes. */
+  async whileWriting<T>(writes: readonly OwnWrite[], answer: Promise<T>): Promise<T> {
+    for (const each of writes) this.#underWay.set(each.key, each);
+    try {
+      return await answer;
+    } finally {
+      for (const each of writes) if (this.#underWay.get(each.key) === each) this.#underWay.delete(each.key);
+    }
+  }
+
   one(kv: KeyValue, fetchKeys = this.#fetchKeys ?? null): Soon<KeyValue> {
     if (!this.#transformer.mustDecrypt(kv.key, kv.value)) return kv;
     const plain = (value: Uint8Array): KeyValue => ({ ...kv, value, encrypted: kv.value });
+    const own = this.#underWay.get(kv.key);
+    if (own !== undefined && Buffer.compare(own.stored, kv.value) === 0) return plain(own.plain);
     const failed = (failure: unknown): KeyValue => ({ ...kv, failure: failure as Error });
     try {
       const value = this.#transformer.decrypt(kv.key, kv.value);

@@ -7,6 +7,7 @@ import type { Backend, Compare, KeyValue, Operation, OperationResult, RangeResul
 import type { Transaction, TransactionResult, Watch, WatchRequest, WatchSink } from "#base/backend.ts";
 import { internalError } from "#base/status.ts";
 import { Decrypter } from "./decrypter.ts";
+import type { OwnWrite } from "./decrypter.ts";
 import type { KeyHolder } from "./own/key-holder.ts";
 import { keyringKey, keyringPrefix } from "./own/keyring.ts";
 import { OrderedSink } from "./ordered-sink.ts";
@@ -83,24 +84,30 @@ export class EncryptedBackend implements Backend {
     for (;;) {
       const { revision } = this.#keys;
       const isKnown: Compare = { key: keyringKey, operator: "=", target: "mod", number: revision };
-      const { compare, success, failure } = this.#encrypted(transaction);
-      const { results, revision: after } = await this.#stored.transact({
+      const writes: OwnWrite[] = [];
+      const { compare, success, failure } = this.#encrypted(transaction, writes);
+      const answer = this.#stored.transact({
         ...transaction,
         compare: [isKnown],
         success: [{ type: "txn", txn: { compare, success, failure } }],
         failure: [],
       });
+      const { results, revision: after } = await this.#decrypter.whileWriting(writes, answer);
       if (results[0]?.type === "txn") return this.#plainResult({ ...results[0].result, revision: after });
       await this.#keys.refresh();
     }
   }
 
-  #encrypted(transaction: Transaction): Transaction {
+  /** Adds its puts to `writes`. */
+  #encrypted(transaction: Transaction, writes: OwnWrite[]): Transaction {
     const encrypt = (operation: Operation): Operation => {
-      if (operation.type === "txn") return { type: "txn", txn: this.#encrypted(operation.txn) };
+      if (operation.type === "txn") return { type: "txn", txn: this.#encrypted(operation.txn, writes) };
       if (operation.type !== "put" || operation.ignoreValue === true) return operation;
       try {
-        return { ...operation, value: this.#transformer.encrypt(operation.key, operation.value) };
+        const { key, value: plain } = operation;
+        const stored = this.#transformer.encrypt(key, plain);
+        writes.push({ key, plain, stored });
+        return { ...operation, value: stored };
       } catch (error) {
         throw internalError(error);
       }

@@ -42,5 +42,5 @@ export function providerNameIn(value: Uint8Array): string {
 }
 
 function startsWith(value: Uint8Array, prefix: Buffer): boolean {
-  return value.length >= prefix.length && prefix.compare(value, 0, prefix.length) === 0;
+  return prefix.every((byte, at) => value[at] === byte);
 }
