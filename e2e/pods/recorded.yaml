@@ -489,6 +489,27 @@ post-start-fails:
   events:
     - "Normal Killing: FailedPostStartHook"
     - "Warning FailedPostStartHook: PostStartHook failed"
+post-start-and-pre-stop-fail:
+  status:
+    conditions:
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "False", type: PodReadyToStartContainers }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: Initialized }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: Ready }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, reason: PodFailed, status: "False", type: ContainersReady }
+      - { lastProbeTime: null, lastTransitionTime: TIME, observedGeneration: 1, status: "True", type: PodScheduled }
+    containerStatuses: [ { containerID: container 1, image: trivet.local/demo:0.1, imageID: sha256:HASH, lastState: {}, name: main, ready: false, resources: {}, restartCount: 0, started: false, state: { terminated: { containerID: container 1, exitCode: 137, finishedAt: TIME, reason: Error, startedAt: TIME } } } ]
+    hostIP: 10.199.79.1
+    hostIPs: [ { ip: 10.199.79.1 } ]
+    observedGeneration: 1
+    phase: Failed
+    podIP: POD-IP
+    podIPs: [ { ip: POD-IP } ]
+    qosClass: BestEffort
+    startTime: TIME
+  events:
+    - "Normal Killing: FailedPostStartHook"
+    - "Warning FailedPostStartHook: PostStartHook failed"
+    - "Warning FailedPreStopHook: PreStopHook failed"
 post-start-not-found:
   status:
     conditions:

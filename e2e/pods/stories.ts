@@ -122,6 +122,13 @@ const failedStarts: Stories = {
     ...job({ ...short, ...main(stubborn, { lifecycle: { postStart: exec("exit 1") } }) }),
     events: /Hook/,
   },
+  "post-start-and-pre-stop-fail": {
+    ...job({
+      ...short,
+      ...main(stubborn, { lifecycle: { postStart: exec("exit 1"), preStop: exec("exit 1") } }),
+    }),
+    events: /Hook/,
+  },
   "post-start-not-found": {
     spec: {
       initContainers: [

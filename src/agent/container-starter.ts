@@ -1,5 +1,5 @@
 /**
- * Starts one container of a pod: image, environment, mounts, create, start, postStart; with the events
+ * Starts one container of a pod: image, environment, mounts, create, start; with the events
  * and the reasons that users know. What goes wrong is thrown as StartError and shown as waiting reason.
  */
 import type { AgentContext } from "./context.ts";
@@ -7,7 +7,6 @@ import { containerConfig } from "./cri/container-config.ts";
 import type { ContainerConfig, IdMapping, SandboxConfig } from "./cri/messages.ts";
 import { errorDetails, isUnavailable } from "./cri/runtime-client.ts";
 import { hugePagesFor } from "./hardware/huge-pages.ts";
-import { runHook } from "./hooks.ts";
 import { ImageError } from "./image-puller.ts";
 import type { ImageRequest } from "./image-puller.ts";
 import { linkContainerLog, prepareContainerLog } from "./log-directories.ts";
@@ -21,6 +20,7 @@ import { containerSecurity } from "./plan/security.ts";
 import { isStatic } from "./plan/static-pod.ts";
 import type { StartStep } from "./plan/sync-plan.ts";
 import { heldByFencing } from "./plan/sync-plan.ts";
+import { recordPodEvent } from "./pod/events.ts";
 import type { Pod } from "./types.ts";
 import { containerMounts, volumeDevices } from "./volumes/container-mounts.ts";
 import { readEnvFiles } from "./volumes/env-files.ts";
@@ -98,33 +98,7 @@ export async function startContainer(context: AgentContext, input: StartInput): 
     return created;
   });
   event("Normal", "Started", "Container started");
-  await postStart(context, input, id, event);
   return id;
-}
-
-export function recordPodEvent(
-  context: AgentContext,
-  pod: Pod,
-  type: "Normal" | "Warning",
-  reason: string,
-  message: string,
-  fieldPath?: string,
-): void {
-  const { name, namespace, uid, resourceVersion } = pod.metadata;
-  context.recorder.event(
-    {
-      apiVersion: "v1",
-      kind: "Pod",
-      name: name ?? "",
-      namespace: namespace ?? "",
-      uid: uid ?? "",
-      ...(resourceVersion === undefined ? {} : { resourceVersion }),
-      ...(fieldPath === undefined ? {} : { fieldPath }),
-    },
-    type,
-    reason,
-    message,
-  );
 }
 
 type Recorder = (type: "Normal" | "Warning", reason: string, message: string) => void;
@@ -241,28 +215,5 @@ async function create(
   } catch (error) {
     event("Warning", "Failed", `Error: ${errorDetails(error)}`);
     throw new StartError("CreateContainerError", errorDetails(error), retryMs);
-  }
-}
-
-async function postStart(
-  context: AgentContext,
-  input: StartInput,
-  containerId: string,
-  event: Recorder,
-): Promise<void> {
-  const { container } = input.step;
-  const handler = container.lifecycle?.postStart;
-  if (!handler) return;
-  try {
-    const podIp = input.podIps[0] ?? "";
-    const { runtime, clock } = context;
-    const warn = (reason: string, message: string) => event("Warning", reason, message);
-    await runHook({ handler, container, containerId, podIp, runtime, clock, warn, signal: input.signal });
-  } catch (error) {
-    if (input.signal.aborted) throw error;
-    event("Warning", "FailedPostStartHook", `PostStartHook failed`);
-    event("Normal", "Killing", "FailedPostStartHook");
-    await context.runtime.stopContainer(containerId, input.pod.spec.terminationGracePeriodSeconds ?? 30);
-    throw new StartError("PostStartHookError", error instanceof Error ? error.message : String(error), 0);
   }
 }

@@ -149,3 +149,14 @@ test("a container that was only made leaves no end behind when it is removed", (
   assert.deepEqual(made.containerStatuses?.[0]?.state, { waiting: { reason: "ContainerCreating" } });
   assert.deepEqual(withForgotten(viewOf([]), made).containers, []);
 });
+
+test("containers share 12 KiB for their termination messages, which end with a whole character", () => {
+  const names = ["a", "b", "c", "d", "e"];
+  const pod = podOf({ restartPolicy: "Never", containers: names.map((name) => container(name)) });
+  const messages = ["x".repeat(4096), "ä".repeat(2048), "short"];
+  const view = viewOf(messages.map((message, at) => exited(names[at]!, 1, { message })));
+  assert.deepEqual(
+    status(pod, view).containerStatuses?.map(({ state }) => state?.terminated?.message),
+    ["x".repeat(2457), "ä".repeat(1228), "short", undefined, undefined],
+  );
+});

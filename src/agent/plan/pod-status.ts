@@ -24,13 +24,18 @@ export interface StatusInput extends ContainerKnowledge {
   resize: ResizeState;
 }
 
+/** Of the termination messages of a pod, in equal shares for its containers. */
+const messagesLimitBytes = 12 * 1024;
+
 export function computePodStatus(input: StatusInput): PodStatus {
   const { pod, ended, failure } = input;
   const old = pod.status ?? {};
+  const containers = allContainers(pod.spec);
+  const shareBytes = Math.floor(messagesLimitBytes / containers.length);
   const statuses = (...sorts: ContainerSort[]) =>
-    allContainers(pod.spec)
+    containers
       .filter(({ sort }) => sorts.includes(sort))
-      .map((each) => containerStatus(each, input));
+      .map((each) => withMessagesCut(containerStatus(each, input), shareBytes));
   const [init, apps, ephemeral] = [statuses("init", "sidecar"), statuses("app"), statuses("ephemeral")];
   const before = old.phase ?? "Pending";
   const phase = isTerminal(before) ? before : failure ? "Failed" : podPhase(pod, init, apps, ended);
@@ -93,6 +98,16 @@ function giveUp(
   const initialized = conditions.some(({ type, status }) => type === "Initialized" && status === "True");
   for (const status of initialized ? [...init, ...apps] : init.slice(0, 1))
     if (!status.state?.terminated) status.state = { terminated: unknownEnd };
+}
+
+function withMessagesCut(status: ContainerStatus, limitBytes: number): ContainerStatus {
+  for (const which of ["state", "lastState"] as const) {
+    const terminated = status[which]?.terminated;
+    if (!terminated?.message) continue;
+    const { read } = new TextEncoder().encodeInto(terminated.message, new Uint8Array(limitBytes));
+    status[which] = { terminated: { ...terminated, message: terminated.message.slice(0, read) } };
+  }
+  return status;
 }
 
 function addresses({ pod, view, hostIps }: StatusInput): PodStatus {

@@ -1,8 +1,8 @@
 /** The devices of a pod's ResourceClaims. What goes wrong is told in an event and thrown. */
-import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import type { Pod } from "../types.ts";
+import { recordPodEvent } from "./events.ts";
 
 export async function prepareClaims(context: AgentContext, pod: Pod, hasSandbox: boolean): Promise<void> {
   try {

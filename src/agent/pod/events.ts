@@ -1,8 +1,32 @@
-/** Events about one container of a pod. */
-import { recordPodEvent } from "../container-starter.ts";
+/** Events about a pod, and about one of its containers. */
 import type { AgentContext } from "../context.ts";
 import { containerFieldPath, findContainer } from "../plan/containers.ts";
 import type { Pod } from "../types.ts";
+
+export function recordPodEvent(
+  context: AgentContext,
+  pod: Pod,
+  type: "Normal" | "Warning",
+  reason: string,
+  message: string,
+  fieldPath?: string,
+): void {
+  const { name, namespace, uid, resourceVersion } = pod.metadata;
+  context.recorder.event(
+    {
+      apiVersion: "v1",
+      kind: "Pod",
+      name: name ?? "",
+      namespace: namespace ?? "",
+      uid: uid ?? "",
+      ...(resourceVersion === undefined ? {} : { resourceVersion }),
+      ...(fieldPath === undefined ? {} : { fieldPath }),
+    },
+    type,
+    reason,
+    message,
+  );
+}
 
 export function recordContainerEvent(
   context: AgentContext,

@@ -1,5 +1,4 @@
 /** The resize of one pod: asks the node for the size that the pod wants, and brings cgroups to the size that was granted. */
-import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import { linuxLimits, swapLimit } from "../cri/container-config.ts";
 import { errorText } from "../cri/runtime-client.ts";
@@ -14,6 +13,7 @@ import type { ResizeState } from "../plan/resize-status.ts";
 import { isRunning } from "../plan/runtime-view.ts";
 import type { PodView } from "../plan/runtime-view.ts";
 import type { Pod } from "../types.ts";
+import { recordPodEvent } from "./events.ts";
 
 const retryBackoff = { firstMs: 1_000, maximumMs: 60_000 };
 

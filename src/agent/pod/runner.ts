@@ -1,5 +1,5 @@
 /** Keeps the containers of one pod running: asks the plan what to do, does it, and remembers what has to wait. */
-import { StartError, recordPodEvent, startContainer } from "../container-starter.ts";
+import { StartError, startContainer } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import { undoInterruptedStartsOf } from "../cri/interrupted-starts.ts";
 import { nextBackoff, restartBackoffUpTo } from "../plan/backoff.ts";
@@ -10,8 +10,9 @@ import { heldByFencing, planPodSync } from "../plan/sync-plan.ts";
 import type { StartStep, StopStep, SyncPlan, WaitingReason } from "../plan/sync-plan.ts";
 import { gracePeriodSeconds } from "../plan/termination.ts";
 import { collectGarbage } from "./clean-up.ts";
-import { recordContainerEvent } from "./events.ts";
+import { recordContainerEvent, recordPodEvent } from "./events.ts";
 import { mayStart } from "./fencing.ts";
+import { runPostStart } from "./post-start.ts";
 import type { PodReporter } from "./reporter.ts";
 import type { PodResizer } from "./resizer.ts";
 import { prepareSandbox, prepareVolumes } from "./sandbox.ts";
@@ -164,7 +165,8 @@ export class PodRunner {
     };
     starting.add(name);
     try {
-      await startContainer(this.#context, { ...sandbox, pod, step, view, signal: this.#signal });
+      const input = { ...sandbox, pod, step, view, signal: this.#signal };
+      await runPostStart(this.#context, input, await startContainer(this.#context, input));
       waiting.delete(name);
       backOff();
     } catch (error) {

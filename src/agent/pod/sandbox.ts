@@ -1,6 +1,5 @@
 /** What the containers of a pod need before they can start: its volumes, its cgroup, its sandbox and its /etc/hosts. */
 import { readFile } from "node:fs/promises";
-import { recordPodEvent } from "../container-starter.ts";
 import type { StartInput } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
@@ -17,6 +16,7 @@ import type { Pod, RuntimeClass } from "../types.ts";
 import { writeHosts } from "../volumes/container-mounts.ts";
 import type { PreparedVolumes } from "../volumes/volume-manager.ts";
 import { prepareClaims } from "./claims.ts";
+import { recordPodEvent } from "./events.ts";
 
 export type PreparedSandbox = Pick<
   StartInput,

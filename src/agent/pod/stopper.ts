@@ -10,6 +10,8 @@ import type { Pod } from "../types.ts";
 import { recordContainerEvent } from "./events.ts";
 import { podAddresses } from "./sandbox.ts";
 
+type Instance = Pick<ContainerView, "id" | "name">;
+
 /** Even when a hook has used up the grace period, a container gets this long. */
 const minimumStopSeconds = 2;
 const longestTimerMs = 2 ** 31 - 1;
@@ -47,7 +49,7 @@ export async function stopPod(
 export async function stopContainer(
   context: AgentContext,
   pod: Pod,
-  instance: ContainerView,
+  instance: Instance,
   graceSeconds: number,
   message: string,
   earlier: readonly Promise<void>[] = [],
@@ -74,7 +76,7 @@ export async function stopContainer(
 async function preStop(
   context: AgentContext,
   pod: Pod,
-  { id, name }: ContainerView,
+  { id, name }: Instance,
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, logger, runtime } = context;

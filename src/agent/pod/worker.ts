@@ -5,7 +5,6 @@
  */
 import { stopwatch } from "#base/metrics.ts";
 import type { Timer } from "#base/ports.ts";
-import { recordPodEvent } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import { errorText } from "../cri/runtime-client.ts";
 import { evictedReason } from "../plan/admission.ts";
@@ -20,6 +19,7 @@ import type { Pod, PodStatus } from "../types.ts";
 import { unprepareClaims } from "./claims.ts";
 import { deleteFromApi, releasePod, removeFromRuntime } from "./clean-up.ts";
 import { PodEnder } from "./ender.ts";
+import { recordPodEvent } from "./events.ts";
 import { PodReporter } from "./reporter.ts";
 import { PodResizer } from "./resizer.ts";
 import { PodRunner } from "./runner.ts";
