@@ -126,6 +126,8 @@ export interface Controller {
   /** Where upstream's events of it come from. Default: its name. */
   eventSource?: string;
   triggers: readonly Trigger[];
+  /** Planned once at the beginning of each leadership. */
+  firstKeys?: readonly string[];
   /** For changes outside the API: `enqueue` has a key planned. Returns how to stop that. */
   subscribe?(enqueue: (key: string) => void): () => void;
   /** Resources that `plan` reads besides those of its triggers. */

@@ -13,6 +13,7 @@
  *   plan KEY              one plan for the key
  *   settle KEY            plans until nothing more is done
  *   wake                  settles the keys to which the triggers lead from what was put, changed or removed since the last plan
+ *   lead                  settles the keys with which a leadership begins
  *   show KIND KEY PATH    a part of an object
  *
  * Objects get their kind's defaults and are prepared by its strategy: views are what the API server would store.
@@ -106,10 +107,9 @@ class Story {
         this.#changes = [];
         return this.#world.run(this.#controller, first);
       case "wake":
-        return [...this.#wokenKeys()].flatMap((key) => [
-          `woken: ${key}`,
-          ...this.#world.run(this.#controller, key),
-        ]);
+        return this.#wake([...this.#wokenKeys()]);
+      case "lead":
+        return this.#wake(this.#controller.firstKeys ?? []);
       case "show":
         return this.#show(kindOf(first), second, third);
       default:
@@ -130,6 +130,10 @@ class Story {
     const old = this.#world.get(resource, undefined, key);
     if (old !== undefined) this.#changes.push({ resource, object: undefined, old });
     this.#world.remove(resource, key);
+  }
+
+  #wake(keys: readonly string[]): string[] {
+    return keys.flatMap((key) => [`woken: ${key}`, ...this.#world.run(this.#controller, key)]);
   }
 
   #wokenKeys(): Set<string> {

@@ -48,6 +48,7 @@ export class ControlLoop {
   /** Starts the workers. Everything that the view knows already has been queued by then. */
   start(): void {
     const { controller } = this.#options;
+    for (const key of controller.firstKeys ?? []) this.add(key);
     for (let worker = 0; worker < (controller.concurrency ?? 1); worker++) void this.#work();
   }
 

@@ -1,7 +1,7 @@
 /** How many pods the controllers of some pods want: what budgets in per cent, or of unavailable pods, are about. */
 import { StatusError } from "#base/errors.ts";
 import type { OwnerReference } from "#kinds/object.ts";
-import { discover } from "../controller.ts";
+import { discover, requeueAfter } from "../controller.ts";
 import type { Plan, View } from "../controller.ts";
 import { deployments, replicaSets, replicationControllers, statefulSets } from "../kubernetes.ts";
 import type { Pod, Resource } from "../kubernetes.ts";
@@ -11,6 +11,9 @@ import { controllerOf } from "../owner.ts";
 export class NoScaleError extends Error {
   override name = "NoScaleError";
 }
+
+/** Nothing tells of a change in the size of a custom resource. */
+const askAgainMs = 30_000;
 
 interface Sized {
   uid: string;
@@ -72,6 +75,7 @@ function* askScale(namespace: string, owner: OwnerReference): Plan<Sized | undef
       metadata: { uid?: string };
       spec: { replicas?: number };
     };
+    yield* requeueAfter(askAgainMs);
     return scale.metadata.uid === owner.uid
       ? { uid: owner.uid, replicas: scale.spec.replicas ?? 0 }
       : undefined;

@@ -18,7 +18,7 @@ import { repack } from "./endpoint-subsets.ts";
 import type { Address, Port, Subset } from "./endpoint-subsets.ts";
 import { TriggerTimes, withTriggerTime } from "./endpoint-trigger-time.ts";
 import { equal } from "../equality.ts";
-import { endpoints, namespaces, pods, services } from "../kubernetes.ts";
+import { endpoints, pods, services } from "../kubernetes.ts";
 import type { Pod, Service } from "../kubernetes.ts";
 import { isPodReady } from "../pod.ts";
 
@@ -37,13 +37,8 @@ export function endpointsController(): Controller {
       on(services, self),
       on(pods, servicesOfPod),
       on(endpoints, self, (object) => object === undefined),
-      // Once in a leadership, by a namespace that every cluster has.
-      on(
-        namespaces,
-        () => [leftoversKey],
-        (object, old) => old === undefined && object?.metadata.name === "default",
-      ),
     ],
+    firstKeys: [leftoversKey],
     writes: [endpoints],
     concurrency: 5,
     restMs: endpointsRestMs,
