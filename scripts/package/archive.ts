@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
-import { layout as nginxLayout } from "#ingress/node/program.ts";
+import { hostLibraries, layout as nginxLayout } from "#ingress/node/program.ts";
 import { manifestName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
 import { contents, iptablesNames, places, suite } from "./archive-contents.ts";
@@ -87,7 +87,7 @@ async function layRuntime(
   );
   const linker = { patchelf, sources, libDir, glibcMin };
   // Node and runc prefer the host's libraries: its libstdc++ fits its glibc, its libseccomp knows its kernel's calls.
-  const ofHost = [`/usr/lib/${triplet}`, "/usr/lib64", "/usr/lib"];
+  const ofHost = hostLibraries(triplet);
   const node = join(tree, "bin/node");
   await layProgram(linker, node, node, [...ofHost, "$ORIGIN/../runtime/lib"]);
   const installed = `${installDir}/runtime/lib`;

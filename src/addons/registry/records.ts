@@ -1,7 +1,7 @@
 /** The registry's objects in the API, watched and written: placement, passwords, Service, and the Nodes beside them. */
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import type { NodeStatus } from "kubernetes-types/core/v1.js";
+import type { Node, NodeStatus } from "kubernetes-types/core/v1.js";
 import { StatusError } from "#base/errors.ts";
 import { addressesAnnotation, registryObject } from "#base/registry.ts";
 import type { RegistryUser } from "#base/registry.ts";
@@ -9,6 +9,7 @@ import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import type { Client, ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { isReady } from "#kinds/readiness.ts";
 import { applyObjects } from "../objects.ts";
 import type { Accounts } from "./access.ts";
 import type { RegistryContext } from "./context.ts";
@@ -58,10 +59,9 @@ export class Records implements Accounts {
   nodes(): Nodes {
     return new Map(
       this.#informers.nodes.list().map((node) => {
-        const { addresses = [], conditions = [] } = (node["status"] ?? {}) as NodeStatus;
+        const { addresses = [] } = (node["status"] ?? {}) as NodeStatus;
         const address = addresses.find(({ type }) => type === "InternalIP")?.address ?? "";
-        const isReady = conditions.some(({ type, status }) => type === "Ready" && status === "True");
-        return [node.metadata.name ?? "", { address, isReady }];
+        return [node.metadata.name ?? "", { address, isReady: isReady(node as Node) }];
       }),
     );
   }

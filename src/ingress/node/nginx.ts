@@ -61,7 +61,7 @@ export class Nginx {
     const log = openSync(logPath, "a", 0o600);
     const command = [seenByNginx(tree, layout.nginx), "-p", inside, "-c", "nginx.conf", "-e", "stderr"];
     const own = layout.sharedObjects.map((each) => seenByNginx(tree, each));
-    const env = { LD_LIBRARY_PATH: [...own, ...hostLibraries, seenByNginx(tree, layout.spares)].join(":") };
+    const env = { LD_LIBRARY_PATH: [...own, ...hostLibraries(), seenByNginx(tree, layout.spares)].join(":") };
     const logged = this.#logFromNow();
     const child = spawn(setpriv, [...unprivileged, ...command], {
       cwd,

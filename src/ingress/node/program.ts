@@ -33,7 +33,10 @@ export const layout = {
   spares: "usr/lib/spare",
 };
 
-export const hostLibraries = [`/usr/lib/${triplet}`, "/usr/lib64", "/usr/lib"];
+/** Where distributions keep their shared objects. */
+export function hostLibraries(ofTriplet = triplet): string[] {
+  return [`/usr/lib/${ofTriplet}`, "/usr/lib64", "/usr/lib"];
+}
 
 const modules = ["ndk_http", "ngx_http_lua", "ngx_stream", "ngx_stream_js"].map(
   (name) => `${layout.modules}/${name}_module.so`,
