@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import type { TestContext } from "node:test";
@@ -115,6 +115,20 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     assert.deepEqual(readdirSync(networks), inhabited);
   });
 
+  test("the files of a container go although it is removed while containerd clears away others", async () => {
+    const filesOf = async (key: string) =>
+      /(?:upperdir=|bind )([^\s,]+)/.exec(await must("ctr", ctr("snapshots", "mounts", "/mnt", key)))![1]!;
+    await must("ctr", ctr("snapshots", "prepare", "large"));
+    await must("ctr", ctr("containers", "create", demoImageName, "last"));
+    const [large, last] = [await filesOf("large"), await filesOf("last")];
+    await must("sh", ["-c", `cd ${large} && seq 30000 | xargs touch`]);
+    const { mtimeMs } = statSync(large);
+    await runtime.removeSnapshot("large");
+    await until(() => statSync(large, { throwIfNoEntry: false })?.mtimeMs !== mtimeMs, "its collection");
+    await must("ctr", ctr("containers", "delete", "last"));
+    await until(() => !existsSync(last), "the next collection");
+  });
+
   test("in a directory that others use too, only the network namespaces that a runtime has lost are removed", async (t) => {
     const own = join(dir, "sharing");
     const shared = { dir: own, sandboxImage: "", cniConfDir: "", sharesNetworkNamespaces: true };
@@ -129,6 +143,7 @@ describe("interrupted starts", { skip: missingContainers }, () => {
         listSandboxes: none,
         listContainers: none,
         containerSnapshots: none,
+        makeGarbage: async () => join(own, "collected"),
       } as unknown as RuntimeClient,
       clock: { ...systemClock, setTimer: (_, run) => systemClock.setTimer(0, run) },
       logger: quiet,

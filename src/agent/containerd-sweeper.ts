@@ -33,6 +33,7 @@ const gatherMs = 5_000;
 export class Sweeper {
   readonly #options: SweeperOptions;
   #timer: Timer | undefined;
+  #collectionTimer: Timer | undefined;
   /** What was begun before this time will not be finished. Undefined once its snapshots are gone. */
   #breakMs: number | undefined;
   /** Paths of the network namespaces of that time. */
@@ -66,6 +67,7 @@ export class Sweeper {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#collectionTimer?.cancel();
   }
 
   async #sweep(): Promise<void> {
@@ -77,6 +79,7 @@ export class Sweeper {
     await this.#removeBundles(isLost);
     await this.#removeSnapshots(isLost);
     await this.#removeNetworks();
+    await this.#collect();
   }
 
   async #endShims(isLost: IsLost): Promise<void> {
@@ -128,6 +131,20 @@ export class Sweeper {
       await removeWithMounts(path);
     }
     if (this.#oldNetworks === paths) this.#oldNetworks = [];
+  }
+
+  /**
+   * The files of removed snapshots go with containerd's next collection. A removal asks for one, but is not heard while another
+   * is under way, nor across a restart: they would stay until the next pod goes.
+   */
+  async #collect(): Promise<void> {
+    const { runtime, clock } = this.#options;
+    const path = await runtime.makeGarbage();
+    if (this.#closed) return;
+    this.#collectionTimer?.cancel();
+    this.#collectionTimer = clock.setTimer(gatherMs, () => {
+      if (existsSync(path)) this.sweepSoon();
+    });
   }
 
   async #kill(id: string): Promise<void> {

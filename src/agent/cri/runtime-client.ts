@@ -2,6 +2,7 @@
  * The container runtime, spoken to over CRI v1 on its unix socket. A thin, typed shell: each method is
  * one call with a deadline. It decides nothing, and repeats only a removal that it has cleared the way for.
  */
+import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import * as grpc from "@grpc/grpc-js";
 import { defaultSettings } from "#agentconfig/settings.ts";
@@ -299,6 +300,14 @@ export class RuntimeClient {
 
   async removeSnapshot(key: string): Promise<void> {
     await orMissing(this.#askSnapshots("Remove", { key }));
+  }
+
+  /** Makes an empty snapshot and removes it, which asks containerd for a collection. Gives the directory that goes with that. */
+  async makeGarbage(): Promise<string> {
+    const key = `trivet-garbage-${randomUUID()}`;
+    const { mounts } = await this.#askSnapshots("View", { key });
+    await this.removeSnapshot(key);
+    return mounts[0]!.source;
   }
 
   /** Where images are stored, and how much they take. */
