@@ -16,7 +16,7 @@ import type { Node, Pod } from "./objects.ts";
 import type { VolumePlugin, VolumeUsage } from "./plugin.ts";
 import { groupOf } from "./pod-volumes.ts";
 import { PodWishes } from "./pod-wishes.ts";
-import { readRecords } from "./records.ts";
+import { readRecords, removeUnfinished } from "./records.ts";
 import type { VolumeRecord } from "./records.ts";
 import { VolumesInUse } from "./volumes-in-use.ts";
 import { uidOf } from "./wish.ts";
@@ -83,6 +83,7 @@ export class NodeVolumes {
   async start(): Promise<void> {
     const { layout, logger } = this.#context;
     const onDamage = (path: string) => logger.warn("the record of a volume can't be understood", { path });
+    await removeUnfinished(layout.records);
     for (const record of await readRecords(layout.records, onDamage)) {
       const plugin = this.#plugins.find(({ name }) => name === record.plugin);
       if (plugin) this.#keep(plugin, record);

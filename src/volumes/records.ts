@@ -52,6 +52,12 @@ export async function removeRecord(directory: string, record: VolumeRecord): Pro
   for (const ending of [".new", ""]) await rm(pathOf(directory, record) + ending, { force: true });
 }
 
+/** While nobody writes. A record that never got its name tells of nothing that was done, and its volume may never come back. */
+export async function removeUnfinished(directory: string): Promise<void> {
+  for (const name of (await readdir(directory).catch(ignoring("ENOENT"))) ?? [])
+    if (name.endsWith(".new")) await rm(join(directory, name), { force: true });
+}
+
 function pathOf(directory: string, { uniqueName }: VolumeRecord): string {
   return join(directory, `${sha256(uniqueName)}.json`);
 }
