@@ -47,6 +47,7 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     return path;
   }
 
+  /** Of a pod that runs: it leaves the API only after its files have gone. */
   async function remove({ metadata }: Pod): Promise<void> {
     await node.kubectl.ok(["delete", "pod", metadata.name!]);
     assert.equal(existsSync(join(node.directory, "agent/pods", metadata.uid!)), false);
@@ -403,8 +404,10 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
       node.kubectl.ok(["get", "--raw", `/api/v1/nodes/${nodeName}/proxy/logs/${path}`]);
     assert.match(await browse(""), /<a href="containers\/">containers\/<\/a>/);
     assert.match(await browse(link), /stdout F a.b\n$/);
-    await remove(created);
+    await node.kubectl.ok(["delete", "pod", "talker"]);
     // The API removes a pod that has ended without waiting for its node.
+    const files = join(node.directory, "agent/pods", created.metadata.uid!);
+    await waitFor("its files have gone", () => !existsSync(files));
     for (const directory of ["pods", "containers/"])
       await waitFor("the logs have gone", async () => !(await browse(directory)).includes("talker"));
   });
