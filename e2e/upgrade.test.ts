@@ -26,11 +26,22 @@ import { Writer } from "./writer.ts";
 
 const skip = skipUnlessRoot || skipUnlessHistory || (!hasKubectl && needs.debianPackages);
 const clusterIP = "jsonpath={.spec.clusterIP}";
+const clusterIPs = "jsonpath={.items[*].spec.clusterIP}";
+const servicesEach = 10;
 const claimed = "/var/lib/claimed";
 const names = ["n1", "n2", "n3", "n4"];
 
+const services = (by: string) =>
+  Array.from({ length: servicesEach }, (_, index) => ({
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name: `${by}-${index}`, labels: { mixed: by } },
+    spec: { ports: [{ port: 80 }] },
+  }));
+
 describe("upgrades", { skip }, () => {
   let directory: string;
+  let last: string;
   let next: string;
   let lab: Lab;
   let kubectl: Kubectl;
@@ -53,7 +64,7 @@ describe("upgrades", { skip }, () => {
   before(async () => {
     // Where the lab's hosts see it.
     directory = mkdtempSync("/var/tmp/trivet-upgrade-");
-    const last = await checkOut(lastRelease.commit, join(directory, "last"));
+    last = await checkOut(lastRelease.commit, join(directory, "last"));
     await TestLab.down();
     const [{ kubeconfig, nodes }, file] = await Promise.all([
       labUp({ nodes: 2, workers: 1, witnesses: 1, program: trivetProgram([last]) }),
@@ -78,6 +89,27 @@ describe("upgrades", { skip }, () => {
     await writer?.stop();
     await TestLab.down();
     rmSync(directory, { recursive: true, force: true });
+  });
+
+  test("an upgraded node serves beside the last release, and goes back to it with all that it has written", async () => {
+    assert.equal(await trivet("n2", "upgrade"), `n2 runs ${version}\n`);
+    const [old, upgraded] = ["n1", "n2"].map(
+      (node) => new Kubectl(kubectl.kubeconfig, `https://${lab.host(node).address}:16443`),
+    ) as [Kubectl, Kubectl];
+    await Promise.all([old.apply(...services("old")), upgraded.apply(...services("new"))]);
+    await upgraded.ok(["create", "secret", "generic", "new", "--from-literal=by=this release"]);
+    const newer = ["run", "a", "--image=a", "--dry-run=server", '--overrides={"spec":{"hostUsers":false}}'];
+    assert.match((await upgraded.run(newer)).stderr, /^Warning: spec.hostUsers: .* upgrade all nodes first/);
+    const stored = async (server: Kubectl) => ({
+      addresses: (await server.ok(["get", "services", "-l", "mixed", "-o", clusterIPs])).split(" "),
+      secret: await server.ok(["get", "secret", "new", "-o", "jsonpath={.data.by}"]),
+    });
+    const written = await stored(upgraded);
+    assert.equal(new Set(written.addresses).size, 2 * servicesEach);
+
+    await lab.must("n2", [last, "restart"], { timeoutMs: patienceMs });
+    assert.ok((await upgraded.ok(["get", "--raw", "/version"])).includes(`+trivet.${lastRelease.version}"`));
+    assert.deepEqual(await stored(upgraded), written);
   });
 
   test("the last release and this one work together, and each node opens what it had stored", async () => {
@@ -155,7 +187,8 @@ describe("upgrades", { skip }, () => {
     assert.equal(await trivet("n3", "version"), `trivet ${nextVersion}\n`);
   });
 
-  test("through all of it no container was restarted and no acknowledged write lost", async () => {
+  test("through all of it no container was restarted and no write refused or lost", async () => {
+    assert.deepEqual(writer?.refusals, []);
     assert.equal(containers.length, 4);
     assert.deepEqual(await bystanders(kubectl), containers);
     assert.ok(

@@ -17,6 +17,7 @@ export class Writer {
   readonly #clients: { client: Client; transport: HttpsTransport }[];
   readonly #name: string;
   readonly #acknowledged: { name: string; atMs: number }[] = [];
+  readonly #refusals: string[] = [];
   #stopped = false;
   #done: Promise<void> | undefined;
   #lastError = "";
@@ -32,8 +33,14 @@ export class Writer {
         connectTimeoutMs: 500,
         pingIntervalMs: 500,
       });
+      const noting: HttpsTransport["handler"] = async (request) => {
+        const response = await connection.handler(request);
+        if (![201, 409].includes(response.status))
+          this.#refusals.push(`${new Date().toISOString()} ${endpoint}: ${response.status}`);
+        return response;
+      };
       return {
-        client: createClient({ transport: connection.handler, userAgent: "e2e-writer" }),
+        client: createClient({ transport: noting, userAgent: "e2e-writer" }),
         transport: connection,
       };
     });
@@ -56,6 +63,11 @@ export class Writer {
 
   get count(): number {
     return this.#acknowledged.length;
+  }
+
+  /** Writes that a server has answered with an error, which one that is away does not. */
+  get refusals(): readonly string[] {
+    return this.#refusals;
   }
 
   get lastError(): string {

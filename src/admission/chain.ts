@@ -22,6 +22,7 @@ import { nodeRestriction } from "./node-restriction/node-restriction.ts";
 import { defaultTolerations } from "./default-tolerations.ts";
 import { priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
 import { serviceAccount } from "./service-account.ts";
+import { versionSkew } from "./version-skew.ts";
 import { mutatingWebhooks, validatingWebhooks } from "./webhooks/admission-webhooks.ts";
 import type { WebhookClient } from "./webhooks/webhook-client.ts";
 import {
@@ -63,6 +64,7 @@ export function admissionPlugins(options: {
     podTopologyLabels(registry),
     nodeDeclaredFeatures(registry),
     podResize(registry),
+    versionSkew(registry),
     rbacEscalation(options),
     policyParameters(registry, authorizer),
     mutatingAdmissionPolicy(registry, authorizer),

@@ -7,12 +7,13 @@
 import type { Node, PodSpec } from "kubernetes-types/core/v1.d.ts";
 import { deepEqual } from "#kinds/equality.ts";
 import { invalidError } from "#kinds/field-error.ts";
-import type { KubeObject, ObjectMeta } from "#kinds/object.ts";
+import type { KubeObject } from "#kinds/object.ts";
 import { objectKey } from "#resources/registry.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { kubernetesLevel } from "#base/version.ts";
 import { forbiddenError } from "#base/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission.ts";
+import { templateOf } from "../pod-template.ts";
 import { baselineChecks } from "./baseline.ts";
 import type { Check } from "./baseline.ts";
 import { viewOf } from "./pod-view.ts";
@@ -24,16 +25,6 @@ import { restrictedChecks } from "./restricted.ts";
 const latestMinor = Number(kubernetesLevel.split(".")[1]);
 /** A namespace may have more pods than anybody wants to wait for. */
 const checkedPodsMax = 3_000;
-const templated: ReadonlySet<string> = new Set([
-  "replicationcontrollers",
-  "podtemplates",
-  "replicasets.apps",
-  "deployments.apps",
-  "statefulsets.apps",
-  "daemonsets.apps",
-  "jobs.batch",
-  "cronjobs.batch",
-]);
 
 export function podSecurity(registry: ResourceRegistry): AdmissionPlugin {
   return {
@@ -42,13 +33,10 @@ export function podSecurity(registry: ResourceRegistry): AdmissionPlugin {
       const { kind } = request.resource;
       if (request.object === undefined) return;
       if (request.operation !== "CREATE" && request.operation !== "UPDATE") return;
-      const resource = kind.group === "" ? kind.plural : `${kind.plural}.${kind.group}`;
+      const resource = kind.group === "" ? kind.plural : "";
       if (resource === "namespaces") checkNamespace(registry, request, request.object);
       else if (resource === "pods") checkPod(registry, request, request.object);
-      else if (templated.has(resource) && request.subresource === "") {
-        const view = templateOf(request.object);
-        if (view !== undefined) tell(view, policyIn(registry, request.namespace), request);
-      }
+      else checkTemplate(registry, request);
     },
   };
 }
@@ -74,6 +62,12 @@ function checkPod(registry: ResourceRegistry, request: AdmissionRequest, pod: Ku
     throw forbiddenError(request.resource.groupResource, request.name, why);
   }
   tell(view, policy, request);
+}
+
+function checkTemplate(registry: ResourceRegistry, request: AdmissionRequest): void {
+  const template = templateOf(request);
+  if (template === undefined) return;
+  tell(viewOf(template.metadata, template.spec), policyIn(registry, request.namespace), request);
 }
 
 /** Of what is let through. */
@@ -119,20 +113,6 @@ function isSignificant(pod: KubeObject, old: KubeObject): boolean {
     ];
   };
   return !deepEqual(shape(pod), shape(old));
-}
-
-interface Template {
-  metadata?: ObjectMeta;
-  spec?: PodSpec & { template?: Template; jobTemplate?: Template };
-  template?: Template;
-}
-
-/** The pod inside of what makes pods; undefined where there is none. */
-function templateOf(object: KubeObject): PodView | undefined {
-  const outer = object as unknown as Template;
-  const inner = outer.spec?.jobTemplate?.spec?.template ?? outer.spec?.template ?? outer.template;
-  if (inner?.spec === undefined) return undefined;
-  return viewOf(inner.metadata as { annotations?: Record<string, string> } | undefined, inner.spec);
 }
 
 function checkNamespace(registry: ResourceRegistry, request: AdmissionRequest, namespace: KubeObject): void {
