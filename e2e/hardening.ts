@@ -8,6 +8,7 @@ import type { TestContext } from "node:test";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { defaultPorts } from "#cluster/identity.ts";
 import { readAuthorities } from "#cluster/pki.ts";
+import { eventRate } from "#fairness/event-rate.ts";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
 import { Kubectl, must, waitFor } from "./harness.ts";
 import { filesWith } from "./on-disk.ts";
@@ -98,6 +99,18 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
       await refusal('run a --image=a --overrides={"spec":{"serviceAccountName":"missing"}}'),
       /looking up service account/,
     );
+  });
+
+  await t.test("1.2.9: a flood of Events is refused", async (flood) => {
+    const connections = new https.Agent({ keepAlive: true });
+    flood.after(() => connections.destroy());
+    // Without a body: they are counted, and none is stored.
+    const post = { ...holder("agent"), method: "POST", agent: connections };
+    const some = Array.from({ length: 8 }, () => "/api/v1/namespaces/default/events");
+    let sent = 0;
+    while (!(await Promise.all(some.map((path) => status(api, path, post)))).includes(429))
+      assert.ok((sent += some.length) < 20 * eventRate.burst);
+    assert.ok(sent >= eventRate.burst - some.length, `refused after ${sent}`);
   });
 
   await t.test("1.2.15, 1.3.2, 1.3.7, 1.4, 4.2.4, 4.3.1: no profiling, and no further port", async () => {

@@ -332,7 +332,7 @@ async function answerOf(server: Server, line: string): Promise<string> {
   return [answer.status, ...kept, ...lines].join("\n");
 }
 
-/** Without times, identities, versions, addresses, keys, and the check of the start that upstream's server alone has. */
+/** Without times, identities, versions, addresses and keys. */
 function settled(text: string, indents = true): string {
   let shown = text;
   try {
@@ -344,7 +344,6 @@ function settled(text: string, indents = true): string {
     .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f-]{22}/g, "UID")
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME")
     .replace(/"(\d+[hms])+"/g, "AGE")
-    .replace(/.*poststarthook\/priority-and-fairness-filter.*\n/g, "")
     .replace(/127\.0\.0\.1:\d+/g, "ADDRESS")
     .replace(/(resourceVersion\\*"?: ?\\*)"?\d+"?/g, "$1VERSION")
     .replace(/SHA256=[0-9a-f]+/g, "FINGERPRINT")

@@ -157,9 +157,11 @@ export class Dispatcher {
           : await this.#authenticate(asked, peer, true);
       return extra.handler({ ...http, user });
     }
-    const timeoutMs = requestedTimeoutMs(asked.info, asked.query);
+    const requestedMs = requestedTimeoutMs(asked.info, asked.query);
     const request = await this.#authorize(asked, peer);
-    const answer = this.#options.gate.pass(request, peer !== undefined, headers, () => this.#route(request));
+    const { gate } = this.#options;
+    const timeoutMs = requestedMs ?? gate.timeoutMs(asked.info, peer !== undefined);
+    const answer = gate.pass(request, peer !== undefined, headers, () => this.#route(request));
     return timeoutMs === undefined ? answer : answeredWithin(this.#core.clock, timeoutMs, answer);
   }
 

@@ -1,6 +1,6 @@
 /**
- * How long a client is ready to wait (`?timeout=10s`; kubectl's --request-timeout): it is answered by then.
- * Streams and connections have no such end.
+ * How long a request may take: as long as its client is ready to wait (`?timeout=10s`; kubectl's --request-timeout),
+ * within the server's own limit. Streams and connections have no such end.
  */
 import type { Clock } from "#base/ports.ts";
 import { parseDuration } from "#kinds/time.ts";
@@ -8,7 +8,7 @@ import type { RequestInfo } from "#auth/request-info.ts";
 import { badRequest, requestTimedOut } from "#base/status.ts";
 
 /** Upstream's limit for any request: a longer one, or none, is asked for in vain. */
-const maxMs = 60_000;
+export const requestTimeoutMs = 60_000;
 const lasting: ReadonlySet<string> = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
 /** Watches, and what goes on for as long as both ends want it. */
@@ -22,19 +22,16 @@ export function requestedTimeoutMs(info: RequestInfo, query: URLSearchParams): n
   if (text === "" || isLongRunning(info)) return undefined;
   try {
     const ms = parseDuration(text);
-    return ms > 0 && ms < maxMs ? ms : undefined;
+    return ms > 0 && ms < requestTimeoutMs ? ms : undefined;
   } catch (error) {
     throw badRequest(`invalid timeout specified in the request URL - ${(error as Error).message}`);
   }
 }
 
 /** What `answer` resolves with, if it does so in time. */
-export async function answeredWithin<T>(clock: Clock, ms: number, answer: Promise<T>): Promise<T> {
-  const late = Promise.withResolvers<never>();
-  const timer = clock.setTimer(ms, () => late.reject(requestTimedOut()));
-  try {
-    return await Promise.race([answer, late.promise]);
-  } finally {
-    timer.cancel();
-  }
+export function answeredWithin<T>(clock: Clock, ms: number, answer: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(ms, () => reject(requestTimedOut()));
+    void answer.then(resolve, reject).then(() => timer.cancel());
+  });
 }

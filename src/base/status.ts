@@ -155,7 +155,7 @@ export function tooLargeResourceVersion(wanted: number, current: number): Status
   });
 }
 
-/** The client's own limit (`?timeout=`) has passed; what it asked for may happen still. */
+/** The client's limit (`?timeout=`) or the server's has passed; what was asked for may happen still. */
 export function requestTimedOut(): StatusError {
   const message = "Timeout: request did not complete within requested timeout - context deadline exceeded";
   return new StatusError("Timeout", message, { details: {} });

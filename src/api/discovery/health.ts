@@ -4,14 +4,12 @@ import type { HttpResponse } from "#base/http.ts";
 import type { ApiRequest } from "../api-core.ts";
 import type { WatchHub } from "#resources/cache/watch-hub.ts";
 
-/**
- * What the server sets up at its start, by upstream's names and in its order. Priority and fairness is not enforced
- * here, so its filter has no check.
- */
+/** What the server sets up at its start, by upstream's names and in its order. */
 const startHooks = [
   "poststarthook/start-apiserver-admission-initializer",
   "poststarthook/generic-apiserver-start-informers",
   "poststarthook/priority-and-fairness-config-consumer",
+  "poststarthook/priority-and-fairness-filter",
   "poststarthook/storage-object-count-tracker-hook",
   "poststarthook/start-apiextensions-informers",
   "poststarthook/start-apiextensions-controllers",

@@ -5,6 +5,7 @@ import { parseRequestInfo } from "#auth/request-info.ts";
 import type { StatusError } from "#base/errors.ts";
 import { exposition } from "#base/exposition.ts";
 import type { HttpResponse } from "#base/http.ts";
+import { eventRate } from "#fairness/event-rate.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { SeededRandom } from "#sim/seeded-random.ts";
 import { LongList } from "#wire/list-body.ts";
@@ -18,6 +19,7 @@ const never = new Promise<never>(() => undefined);
 const empty: HttpResponse = { status: 200, headers: {}, body: new Uint8Array() };
 
 interface Call {
+  method?: string;
   group?: string;
   isRemote?: boolean;
   signal?: AbortSignal;
@@ -35,12 +37,12 @@ async function start(t: TestContext, isEnforced = true) {
   function ask(
     name: string,
     target: string,
-    { group = "", isRemote = true, signal, work = async () => empty }: Call = {},
+    { method = "GET", group = "", isRemote = true, signal, work = async () => empty }: Call = {},
   ) {
     const [path = "", text = ""] = target.split("?");
     const query = new URLSearchParams(text);
     const http = {
-      method: "GET",
+      method,
       path,
       query: text,
       headers: {},
@@ -51,7 +53,7 @@ async function start(t: TestContext, isEnforced = true) {
     const call = { outcome: "waits", headers: {}, response: empty };
     gate
       .pass(
-        { http, query, user, info: parseRequestInfo("GET", path, query), warnings: [] },
+        { http, query, user, info: parseRequestInfo(method, path, query), warnings: [] },
         isRemote,
         call.headers,
         work,
@@ -225,3 +227,38 @@ async function* pieces(count: number, onClose: () => void): AsyncGenerator<Uint8
   for (let each = 0; each < count; each++) yield new Uint8Array(200 * 1024);
   onClose();
 }
+
+test("a user's Events are limited in both groups, and nobody else's", async (t) => {
+  const { ask, pass } = await start(t);
+  async function served(count: number, name: string, target = `${one}/events`, call: Call = {}) {
+    let sum = 0;
+    for (let sent = 0; sent < count; sent += 100) {
+      const calls = Array.from({ length: 100 }, () => ask(name, target, { method: "POST", ...call }));
+      await pass(0);
+      sum += calls.filter(({ outcome }) => outcome === "served").length;
+    }
+    return sum;
+  }
+  const { burst, perSecond } = eventRate;
+  assert.equal(await served(burst + 100, "ann"), burst);
+  assert.equal(
+    await served(100, "ann", "/apis/events.k8s.io/v1/namespaces/a/events/b", { method: "PATCH" }),
+    0,
+  );
+  assert.equal(await served(100, "ann", `${one}/configmaps`), 100);
+  assert.equal(await served(100, "ann", `${one}/events/b`, { method: "GET" }), 100);
+  assert.equal(await served(100, "ann", undefined, { group: "system:masters" }), 100);
+  assert.equal(await served(100, "ann", undefined, { isRemote: false }), 100);
+  assert.equal(await served(100, "bob"), 100);
+  await pass(1000);
+  assert.equal(await served(2 * perSecond, "ann"), perSecond);
+});
+
+test("where fairness is enforced, a request over the network has a minute, and a stream all time", async (t) => {
+  const infoOf = (text: string) => parseRequestInfo("GET", list, new URLSearchParams(text));
+  const [{ gate }, { gate: old }] = [await start(t), await start(t, false)];
+  assert.equal(gate.timeoutMs(infoOf(""), true), 60_000);
+  assert.equal(gate.timeoutMs(infoOf("watch=1"), true), undefined);
+  assert.equal(gate.timeoutMs(infoOf(""), false), undefined);
+  assert.equal(old.timeoutMs(infoOf(""), true), undefined);
+});

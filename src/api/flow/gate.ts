@@ -2,17 +2,19 @@
  * Lets requests in: at once, after a wait, or not at all. `#fairness` decides; here are the timers, the headers and
  * the ends of requests. Callers in the process pass always: the cluster's own work must not wait for its clients.
  */
+import type { RequestInfo } from "#auth/request-info.ts";
 import type { Family } from "#base/exposition.ts";
 import type { HttpResponse, HttpRoute } from "#base/http.ts";
 import type { Timer } from "#base/ports.ts";
 import { noSuchResource, tooManyRequests } from "#base/status.ts";
 import { dump } from "#fairness/dumps.ts";
+import { EventRate } from "#fairness/event-rate.ts";
 import { flowFamilies } from "#fairness/families.ts";
 import { FlowControl, type Visit } from "#fairness/flow-control.ts";
 import type { Refusal } from "#fairness/level.ts";
 import { LongList } from "#wire/list-body.ts";
 import type { ApiCore, ApiRequest } from "../api-core.ts";
-import { isLongRunning, requestedTimeoutMs } from "../request-timeout.ts";
+import { isLongRunning, requestedTimeoutMs, requestTimeoutMs } from "../request-timeout.ts";
 import { FlowSettings } from "./flow-settings.ts";
 import { Pacer } from "./pacer.ts";
 
@@ -27,7 +29,6 @@ type Work = () => Promise<HttpResponse>;
 
 /** A request waits for a quarter of its time, as upstream's. */
 const waitedPart = 0.25;
-const usualTimeoutMs = 60_000;
 const lendingPeriodMs = 1000;
 /** A client that does not read its list must not keep the seats. */
 const sendingMostMs = 5000;
@@ -43,6 +44,7 @@ export class Gate {
   readonly #control: FlowControl;
   readonly #settings: FlowSettings;
   readonly #pacer: Pacer;
+  readonly #eventRate = new EventRate();
   #lending: Timer | undefined;
 
   constructor(
@@ -80,7 +82,14 @@ export class Gate {
         : Promise.reject(refusal());
     headers["x-kubernetes-pf-flowschema-uid"] = visit.lane.schema.uid;
     headers["x-kubernetes-pf-prioritylevel-uid"] = visit.lane.levelUid;
+    if (isLimitedEvent(request) && !this.#eventRate.take(user.name, nowMs))
+      return Promise.reject(tooManyRequests(`limit reached on type User for key ${user.name}`, 1));
     return visit.isBulk ? this.#passList(visit, request, counted) : this.#passOne(visit, request, counted);
+  }
+
+  /** After how long a request ends whose client has set no limit. Undefined: it takes its time. */
+  timeoutMs(info: RequestInfo, isRemote: boolean): number | undefined {
+    return isRemote && !isLongRunning(info) && this.#settings.refresh() ? requestTimeoutMs : undefined;
   }
 
   families(): Family[] {
@@ -219,9 +228,19 @@ export class Gate {
   }
 }
 
+/** Administrators are refused nothing. */
+function isLimitedEvent({ info: { group, resource, verb }, user }: ApiRequest): boolean {
+  return (
+    resource === "events" &&
+    ["", "events.k8s.io"].includes(group) &&
+    ["create", "update", "patch"].includes(verb) &&
+    !user.groups.includes("system:masters")
+  );
+}
+
 /** Milliseconds. */
 function patienceOf({ info, query }: ApiRequest): number {
-  return (requestedTimeoutMs(info, query) ?? usualTimeoutMs) * waitedPart;
+  return (requestedTimeoutMs(info, query) ?? requestTimeoutMs) * waitedPart;
 }
 
 function refusal(): Error {
