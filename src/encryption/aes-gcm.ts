@@ -21,7 +21,8 @@ export function gcmProvider(prefix: string, bytes: Uint8Array): Provider {
 
 /** `context` is a byte string that is authenticated and not stored. */
 export function encryptGcm(secret: Secret, plain: Uint8Array, context: string): Buffer {
-  const nonce = systemRandom.bytes(nonceBytes);
+  // In Node's pool: a small array of its own would have to leave V8's heap for the call.
+  const nonce = Buffer.from(systemRandom.bytes(nonceBytes));
   const cipher = createCipheriv(algorithmFor(secret), secret, nonce, { authTagLength });
   cipher.setAAD(Buffer.from(context, "latin1"));
   return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);

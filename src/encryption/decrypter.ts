@@ -52,18 +52,17 @@ export class Decrypter {
   }
 
   events(events: readonly WatchEvent[]): Soon<WatchEvent[]> {
-    return together(
-      events.map(({ type, kv, previous }) => {
-        const event = ([now, before]: KeyValue[]): WatchEvent => ({
-          type,
-          kv: now!,
-          ...(before && { previous: before }),
-        });
-        const both = this.all(previous === undefined ? [kv] : [kv, previous]);
-        return both instanceof Promise ? both.then(event) : event(both);
-      }),
-    );
+    return together(events.map((each) => this.#event(each)));
   }
+
+  #event({ type, kv, previous }: WatchEvent): Soon<WatchEvent> {
+    if (previous === undefined) return then(this.one(kv), (now) => ({ type, kv: now }));
+    return then(this.all([kv, previous]), ([now, before]) => ({ type, kv: now!, previous: before! }));
+  }
+}
+
+function then<T, U>(value: Soon<T>, map: (value: T) => U): Soon<U> {
+  return value instanceof Promise ? value.then(map) : map(value);
 }
 
 function together<T>(items: Soon<T>[]): Soon<T[]> {

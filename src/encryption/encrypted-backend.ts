@@ -93,7 +93,10 @@ export class EncryptedBackend implements Backend {
         failure: [],
       });
       const { results, revision: after } = await this.#decrypter.whileWriting(writes, answer);
-      if (results[0]?.type === "txn") return this.#plainResult({ ...results[0].result, revision: after });
+      if (results[0]?.type === "txn") {
+        const result = { ...results[0].result, revision: after };
+        return result.results.every(hasNoValue) ? result : this.#plainResult(result);
+      }
       await this.#keys.refresh();
     }
   }
@@ -129,4 +132,8 @@ export class EncryptedBackend implements Backend {
   async #plainRange(result: RangeResult): Promise<RangeResult> {
     return { ...result, kvs: await this.#decrypter.all(result.kvs) };
   }
+}
+
+function hasNoValue(result: OperationResult): boolean {
+  return result.type === "put" && result.previous === undefined;
 }

@@ -34,6 +34,7 @@ import { ByteWriter } from "./bytes.ts";
 import type { CheckpointEvents } from "./checkpoint.ts";
 import { Checkpointer } from "./checkpoint.ts";
 import type { Command } from "./command.ts";
+import { CurrentRows } from "./current-rows.ts";
 import { endOf, History, tombstone } from "./history.ts";
 import { LeaseTable } from "./lease-table.ts";
 import { Moments } from "./moments.ts";
@@ -126,6 +127,7 @@ export class Store implements TransactionState, WatchHistory {
   #uncommittedBytes = 0;
   readonly leases: LeaseTable;
   readonly #history: History;
+  readonly #current: CurrentRows;
   readonly #moments: Moments;
   readonly #values: ValueFiles | undefined;
   /** Who reads a state that was frozen. */
@@ -157,6 +159,7 @@ export class Store implements TransactionState, WatchHistory {
     this.#committed = { ...this.#position };
     this.leases = new LeaseTable(this.#statements);
     this.#history = new History(this.#statements, (row) => this.checked(row));
+    this.#current = new CurrentRows(this.#statements, this.#history);
     this.#moments = new Moments(this.#statements);
     const disk = given.values ?? (path === ":memory:" ? undefined : new FileValueDisk(valuesPath(path)));
     this.#values = disk && new ValueFiles(disk, this.#statements);
@@ -199,7 +202,7 @@ export class Store implements TransactionState, WatchHistory {
     this.#database.exec("SAVEPOINT batch");
     this.#inBatch = true;
     try {
-      const result = work();
+      const result = this.#current.remembering(work);
       this.#values?.save();
       this.#database.exec("RELEASE batch");
       return result;
@@ -344,9 +347,9 @@ export class Store implements TransactionState, WatchHistory {
   }
 
   put(key: string, value: Uint8Array, lease: string, revision: number): KeyValue | undefined {
-    const { currentOne, removeGone, setCurrent, setNewest } = this.#statements;
-    const row = currentOne.get(key) as (HistoryRow & { named: number }) | undefined;
-    const previous = row === undefined ? undefined : this.#history.toKeyValue(row);
+    const { removeGone, setCurrent, setNewest } = this.#statements;
+    const row = this.#current.take(key);
+    const previous = row?.kv;
     const kv: KeyValue = {
       key,
       value,
@@ -366,6 +369,7 @@ export class Store implements TransactionState, WatchHistory {
   delete(key: string, end: string | undefined, revision: number): KeyValue[] {
     const deleted = this.range(end === undefined ? { key } : { key, end }).kvs;
     for (const previous of deleted) {
+      this.#current.forget(previous.key);
       const kv = tombstone(previous.key, revision);
       const newest = this.#statements.newestOf.get({ key: previous.key }) as { id: number };
       this.#statements.setGone.run(previous.key, this.#append(kv, newest.id));
@@ -604,15 +608,11 @@ export class Store implements TransactionState, WatchHistory {
   }
 
   #rangeOfOne(request: RangeRequest): RangeResult {
-    const kv = this.#current(request.key);
+    const kv = this.#current.get(request.key)?.kv;
     if (kv === undefined) return { revision: this.revision, kvs: [], count: 0, more: false };
-    if (request.keysOnly === true) kv.value = new Uint8Array(0);
-    return { revision: this.revision, kvs: request.countOnly === true ? [] : [kv], count: 1, more: false };
-  }
-
-  #current(key: string): KeyValue | undefined {
-    const row = this.#statements.currentOne.get(key) as HistoryRow | undefined;
-    return row === undefined ? undefined : this.#history.toKeyValue(row);
+    const kvs =
+      request.countOnly === true ? [] : [request.keysOnly === true ? { ...kv, value: nothing } : kv];
+    return { revision: this.revision, kvs, count: 1, more: false };
   }
 
   /** `previous`: the row before it of the same key. */
