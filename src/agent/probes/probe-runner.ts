@@ -1,14 +1,12 @@
 /** One run of one probe: exec, httpGet, tcpSocket or grpc. Messages are the kubelet's. */
 import { connect } from "node:net";
-import { join } from "node:path";
-import * as grpc from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
 import { kubernetesLevel } from "#base/version.ts";
 import { errorText, isDeadlineExceeded } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { goDuration } from "../plan/backoff.ts";
 import { expand } from "../plan/expansion.ts";
 import type { AnyContainer, Probe } from "../types.ts";
+import { grpcProbe } from "./grpc-probe.ts";
 import { httpProbe, httpTarget } from "./http-probe.ts";
 import type { ProbeResult } from "./http-probe.ts";
 import { connectionError, hostAndPort, portNumber } from "./target.ts";
@@ -39,7 +37,8 @@ async function probeOnce(run: ProbeRun): Promise<ProbeResult> {
     const host = probe.tcpSocket.host || podIp;
     return tcpProbe(host, portNumber(probe.tcpSocket.port, container), timeoutMs);
   }
-  if (probe.grpc) return grpcProbe(hostAndPort(podIp, probe.grpc.port), probe.grpc.service ?? "", timeoutMs);
+  if (probe.grpc)
+    return grpcProbe({ host: podIp, port: probe.grpc.port, service: probe.grpc.service ?? "" }, timeoutMs);
   return succeeded;
 }
 
@@ -76,57 +75,4 @@ function tcpProbe(host: string, port: number, timeoutMs: number): Promise<ProbeR
     socket.on("timeout", () => end(failed(`dial tcp ${hostAndPort(host, port)}: i/o timeout`)));
     socket.on("error", (error) => end(failed(connectionError(error))));
   });
-}
-
-type Check = (
-  request: { service: string },
-  options: { deadline: number },
-  callback: (error: grpc.ServiceError | null, answer: { status: string } | undefined) => void,
-) => void;
-
-let healthClient:
-  | (new (
-      address: string,
-      credentials: grpc.ChannelCredentials,
-      options: grpc.ClientOptions,
-    ) => grpc.Client & { Check: Check })
-  | undefined;
-
-function grpcProbe(address: string, service: string, timeoutMs: number): Promise<ProbeResult> {
-  if (!healthClient) {
-    const loaded = grpc.loadPackageDefinition(
-      loadSync(join(import.meta.dirname, "health.proto"), { enums: String, defaults: true }),
-    );
-    const health = (loaded as unknown as { grpc: { health: { v1: { Health: typeof healthClient } } } }).grpc;
-    healthClient = health.health.v1.Health!;
-  }
-  const client = new healthClient(address, grpc.credentials.createInsecure(), {
-    "grpc.enable_http_proxy": 0,
-    "grpc.use_local_subchannel_pool": 1,
-  });
-  const deadline = Date.now() + timeoutMs;
-  const within = `within ${goDuration(timeoutMs)}`;
-  return new Promise<ProbeResult>((resolve) => {
-    client.waitForReady(deadline, (unreachable) => {
-      if (unreachable)
-        resolve(
-          failed(`timeout: failed to connect service "${address}" ${within}: context deadline exceeded`),
-        );
-      else
-        client.Check({ service }, { deadline }, (error, answer) =>
-          resolve(healthOf(error, answer?.status, within)),
-        );
-    });
-  }).finally(() => client.close());
-}
-
-function healthOf(error: grpc.ServiceError | null, status: string | undefined, within: string): ProbeResult {
-  if (!error)
-    return status === "SERVING" ? succeeded : failed(`service unhealthy (responded with "${status}")`);
-  if (isDeadlineExceeded(error)) return failed(`timeout: health rpc did not complete ${within}`);
-  if (error.code !== grpc.status.UNIMPLEMENTED)
-    return failed(`error: health rpc probe failed: ${errorText(error)}`);
-  return failed(
-    `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${error.details}`,
-  );
 }
