@@ -3,11 +3,11 @@
  * nothing across a reboot either.
  */
 import { existsSync } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
 import { ConfigFileError, readConfigFile } from "#apiconfig/input-file.ts";
 import type { ConfigFile } from "#apiconfig/input-file.ts";
 import { ConfigReloader } from "#apiconfig/reloader.ts";
 import type { ReloaderOptions } from "#apiconfig/reloader.ts";
+import { replaceFile } from "#files/replace-file.ts";
 import { parseKubeletConfiguration } from "./kubelet-configuration.ts";
 import type { AgentSettings, LiveSettings } from "./settings.ts";
 import { defaultSettings } from "./settings.ts";
@@ -37,9 +37,9 @@ export async function followSettings(live: LiveSettings, options: FollowOptions)
   };
   const apply = async (file: ConfigFile): Promise<void> => {
     take(file);
-    await writeFile(`${keptPath}.new`, file.text, { mode: 0o600, flush: true })
-      .then(() => rename(`${keptPath}.new`, keptPath))
-      .catch((error: unknown) => logger.warn("the settings could not be kept", { error: String(error) }));
+    await replaceFile(keptPath, file.text).catch((error: unknown) =>
+      logger.warn("the settings could not be kept", { error: String(error) }),
+    );
   };
   const defaults: ConfigFile = { path, text: "\0" };
   let kept = defaults;

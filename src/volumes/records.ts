@@ -2,9 +2,10 @@
  * What the node may have done for each volume, on disk before it is done: an agent that finds a record takes the volume
  * down again, whether or not its pod, its claim and its PersistentVolume still exist.
  */
-import { mkdir, readFile, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
+import { replaceFile } from "#files/replace-file.ts";
 import { sha256 } from "./layout.ts";
 import type { Place } from "./plugin.ts";
 
@@ -42,10 +43,8 @@ export async function readRecords(
 }
 
 export async function writeRecord(directory: string, record: VolumeRecord): Promise<void> {
-  const path = pathOf(directory, record);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  await writeFile(`${path}.new`, JSON.stringify(record), { flush: true });
-  await rename(`${path}.new`, path);
+  await replaceFile(pathOf(directory, record), JSON.stringify(record));
 }
 
 export async function removeRecord(directory: string, record: VolumeRecord): Promise<void> {
