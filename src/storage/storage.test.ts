@@ -166,6 +166,16 @@ test("what a node has made for a claim that goes before the answer comes is remo
   site.unheard.clear();
 });
 
+test("a claim with a source of another kind is left to its populator", async () => {
+  const dataSourceRef = { apiGroup: "example.com", kind: "Dataset", name: "a" };
+  await site.claim("filled", "1Mi", { dataSourceRef });
+  await site.pod("filled");
+  assert.match(await site.told("filled", "Provisioning"), /external populator/);
+  assert.equal((await site.when(claims, "filled")).spec.volumeName, undefined);
+  await site.delete(pods, "filled");
+  await site.delete(claims, "filled");
+});
+
 test("a class with a mistake says so in its claims", async () => {
   await addClass("wrong", { parameters: { directry: "/srv" } });
   await site.claim("wrong", "1Mi", { storageClassName: "wrong" });
