@@ -44,7 +44,7 @@ const megabytes = (...pids: number[]): string =>
 async function oneNode(): Promise<void> {
   if (!upstreamPrograms.areThere && canHavePrograms) {
     note("downloading upstream's API server and etcd (150 MB)");
-    upstreamPrograms.bring();
+    await upstreamPrograms.bring();
   }
   if (upstreamPrograms.areThere) keepToLoopback();
   const server = new ApiProcess();

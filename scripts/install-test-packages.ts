@@ -3,7 +3,8 @@
  * upstream's own programs and others' where micromamba is there; says so where it can't, and then those tests say that
  * they are skipped.
  */
-import { spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { downloadProgram, presentProgram } from "#addons/registry/program.ts";
 import { findProgram, installPackages, missingPackages } from "#cli/system.ts";
@@ -18,60 +19,70 @@ import type { Programs } from "./programs.ts";
 import { registryCache } from "./registry-program.ts";
 import { upstreamPrograms } from "./upstream.ts";
 
-const missing = [
-  ...missingPackages(),
-  ...(findProgram("kubectl") === undefined ? ["kubernetes-client"] : []),
-  ...["zsh", "fish"].filter((shell) => findProgram(shell) === undefined),
-  ...(findProgram("etcd") === undefined ? ["etcd-server"] : []),
-  ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
-  ...(findProgram("chromium-headless-shell") === undefined ? ["chromium-headless-shell"] : []),
-  ...(findProgram("openssl") === undefined ? ["openssl"] : []),
-  ...(findProgram("mkfs.xfs") === undefined ? ["xfsprogs"] : []),
-  ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),
-  ...(findProgram("wg") === undefined ? ["wireguard-tools"] : []),
-  ...(findProgram("wireguard-go") === undefined ? ["wireguard-go"] : []),
-  ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
-];
-if (missing.length === 0) console.log("all packages for the end-to-end tests are there");
-else if (process.getuid?.() !== 0)
-  console.log(`not root: end-to-end tests that need ${missing.join(", ")} are skipped`);
-else {
-  console.log(`installing ${missing.join(", ")} ...`);
-  await installPackages(missing);
+const isLong = process.env["TRIVET_TESTS"] === "long";
+
+// Side by side: each has a source of its own, and waits for that much of the time.
+await Promise.all([bringFromDebian(), bringFromCondaForge(), bringEarlierCommits()]);
+
+async function bringFromDebian(): Promise<void> {
+  const missing = [
+    ...missingPackages(),
+    ...(findProgram("kubectl") === undefined ? ["kubernetes-client"] : []),
+    ...["zsh", "fish"].filter((shell) => findProgram(shell) === undefined),
+    ...(findProgram("etcd") === undefined ? ["etcd-server"] : []),
+    ...(findProgram("etcdctl") === undefined ? ["etcd-client"] : []),
+    ...(findProgram("chromium-headless-shell") === undefined ? ["chromium-headless-shell"] : []),
+    ...(findProgram("openssl") === undefined ? ["openssl"] : []),
+    ...(findProgram("mkfs.xfs") === undefined ? ["xfsprogs"] : []),
+    ...(findProgram("skopeo") === undefined ? ["skopeo"] : []),
+    ...(findProgram("wg") === undefined ? ["wireguard-tools"] : []),
+    ...(findProgram("wireguard-go") === undefined ? ["wireguard-go"] : []),
+    ...(hasPythonClient() ? [] : ["python3-kubernetes"]),
+  ];
+  if (missing.length === 0) console.log("all packages for the end-to-end tests are there");
+  else if (process.getuid?.() !== 0)
+    console.log(`not root: end-to-end tests that need ${missing.join(", ")} are skipped`);
+  else {
+    console.log(`installing ${missing.join(", ")} ...`);
+    await installPackages(missing);
+  }
+
+  if (process.getuid?.() === 0 && presentProgram(registryCache) === undefined) {
+    console.log("downloading docker-registry (5 MB) ...");
+    mkdirSync(registryCache, { recursive: true });
+    await downloadProgram(registryCache);
+  }
+
+  if (process.getuid?.() === 0 && !hasIngressPrograms()) {
+    console.log("downloading nginx, pebble and h2load (6 MB) ...");
+    await bringIngressPrograms();
+  }
+
+  if (isLong && canHavePrograms) await bringContainerd2();
+  // It is made by asking dpkg, whose database the tests' hosts don't have.
+  if (process.getuid?.() === 0) await installedSystem("fedora-like");
+
+  console.log("the programs that Trivet's packages carry:");
+  const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];
+  await once(
+    spawn(process.execPath, [`${import.meta.dirname}/package.ts`, ...fetch], { stdio: "inherit" }),
+    "exit",
+  );
 }
 
-if (process.getuid?.() === 0 && presentProgram(registryCache) === undefined) {
-  console.log("downloading docker-registry (5 MB) ...");
-  mkdirSync(registryCache, { recursive: true });
-  await downloadProgram(registryCache);
+async function bringFromCondaForge(): Promise<void> {
+  await bring(commandLines, "kubectl and Helm (30 MB)");
+  await bring(objectStorage, "MinIO (33 MB)");
+  await bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
+  await bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
+  if (isLong) await bring(ociRuntimes, "runc and crun (10 MB)");
 }
 
-if (process.getuid?.() === 0 && !hasIngressPrograms()) {
-  console.log("downloading nginx, pebble and h2load (6 MB) ...");
-  await bringIngressPrograms();
-}
-
-bring(commandLines, "kubectl and Helm (30 MB)");
-bring(objectStorage, "MinIO (33 MB)");
-bring(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
-bring(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
-if (process.env["TRIVET_TESTS"] === "long" && canHavePrograms) {
-  bring(ociRuntimes, "runc and crun (10 MB)");
-  await bringContainerd2();
-}
-await bringEarlierCommits();
-// It is made by asking dpkg, whose database the tests' hosts don't have.
-if (process.getuid?.() === 0) await installedSystem("fedora-like");
-
-console.log("the programs that Trivet's packages carry:");
-const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];
-spawnSync(process.execPath, [`${import.meta.dirname}/package.ts`, ...fetch], { stdio: "inherit" });
-
-function bring(programs: Programs, what: string): void {
+async function bring(programs: Programs, what: string): Promise<void> {
   if (programs.areThere || !canHavePrograms) return;
   console.log(`downloading ${what} ...`);
   try {
-    programs.bring();
+    await programs.bring();
   } catch (error) {
     console.log(`their tests are skipped: ${(error as Error).message.split("\n")[0]}`);
   }

@@ -1,7 +1,8 @@
 /** Programs of others that tests run: brought from conda-forge, started and ended. */
-import { spawn, spawnSync } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
+import { promisify } from "node:util";
 import { findProgram } from "#cli/system.ts";
 
 export const canHavePrograms = process.arch === "x64" && findProgram("micromamba") !== undefined;
@@ -9,7 +10,7 @@ export const canHavePrograms = process.arch === "x64" && findProgram("micromamba
 export interface Programs {
   readonly areThere: boolean;
   path(program: string): string;
-  bring(): void;
+  bring(): Promise<void>;
 }
 
 /** `name`: of the folder that they share. `packages`: as micromamba names them, with their versions. */
@@ -21,12 +22,12 @@ export function programsOf(name: string, packages: readonly string[]): Programs 
       return existsSync(path(""));
     },
     path,
-    bring() {
+    async bring() {
       const create = ["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", ...packages];
-      const result = spawnSync("micromamba", create, { encoding: "utf8" });
-      if (result.status === 0) return;
-      rmSync(prefix, { recursive: true, force: true });
-      throw new Error(result.stderr.trim() || `micromamba ended with status ${result.status}`);
+      await promisify(execFile)("micromamba", create).catch((cause: Error & { stderr?: string }) => {
+        rmSync(prefix, { recursive: true, force: true });
+        throw new Error(cause.stderr?.trim() || cause.message, { cause });
+      });
     },
   };
 }

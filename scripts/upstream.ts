@@ -221,7 +221,7 @@ if (import.meta.main) {
       controllers: { type: "boolean", default: false },
     },
   });
-  if (!hasUpstream) upstreamPrograms.bring();
+  if (!hasUpstream) await upstreamPrograms.bring();
   keepToLoopback();
   console.error(`its clients run behind: nsenter --net --target ${process.pid}`);
   const upstream = await startUpstream({

@@ -18,7 +18,7 @@ type Message = Map<string, Field[]>;
 const otherwise: Readonly<Record<string, RegExp>> = {
   "Kubernetes has no extension for mathematics": /^math_ext/,
   "Kubernetes has no protobuf messages but the well-known ones": /TestAllTypes|protobuf\.Any/,
-  "Kubernetes 1.32 has no names in backticks": /quoted_map_fields/,
+  "Kubernetes has no names in backticks": /quoted_map_fields/,
   "it has the extension for strings at version 2":
     /\/reverse\/|indexof_out_of_range|last_index_of\/empty_string|format\/.*(?:scientific|with u?int|infinity|NaN|list|map)/,
   "it takes any key for a map, and the last of two": /map_key_float|map_value_repeat_key/,
