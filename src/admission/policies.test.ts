@@ -176,3 +176,14 @@ test("a validating policy annotates audit events, with what is neither null nor 
     ],
   );
 });
+
+test("null takes an atomic list away, as Kueue's policy does", async () => {
+  await bind("clear", "Object{spec: Object.spec{externalIPs: null}}", {
+    matchConstraints: { resourceRules: [{ ...rule, resources: ["services"] }] },
+  });
+  const { status, body } = await send("POST", "/api/v1/namespaces/default/services?dryRun=All", {
+    metadata: { name: "a" },
+    spec: { type: "NodePort", ports: [{ port: 80 }], externalIPs: ["192.0.2.1"] },
+  });
+  assert.deepEqual([status, body.spec?.externalIPs], [201, undefined], body.message);
+});

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { ApiServer } from "./server.ts";
-import { testServer } from "./server.test-suite.ts";
+import { jsonClient, testServer } from "./server.test-suite.ts";
 import { applyMergePatch } from "#patch/merge-patch.ts";
 import { valid } from "./valid-objects.test-suite.ts";
 import { coreMistakes } from "./validation-core.test-suite.ts";
@@ -78,4 +78,21 @@ describe("objects that are wrong", () => {
         assert.deepEqual(await attempt(mistake, `mistake-${index}`), [...mistake.says]);
       },
     );
+});
+
+test("an autoscaler's status is checked in both versions", async (context) => {
+  const api = testServer();
+  context.after(() => api.close());
+  await api.ready();
+  const send = jsonClient(api);
+  const spec = { maxReplicas: 2, scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "d" } };
+  for (const name of ["v1", "v2"]) {
+    const path = `/apis/autoscaling/${name}/namespaces/default/horizontalpodautoscalers`;
+    await send("POST", path, { metadata: { name }, spec });
+    const { body } = await send("PATCH", `${path}/${name}/status`, { status: { currentReplicas: -1 } });
+    assert.match(
+      body.message,
+      /status.currentReplicas: Invalid value: -1: must be greater than or equal to 0$/,
+    );
+  }
 });

@@ -1,4 +1,5 @@
 /** Formats that schemas of custom resources check (go-openapi/strfmt, without what Kubernetes leaves out). */
+import { requestUrlProblem } from "#kinds/go/go-url.ts";
 import { parseCidr, parseIp } from "#kinds/ip.ts";
 import { strictIpProblem } from "#kinds/strict-ip.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "#kinds/names.ts";
@@ -35,7 +36,7 @@ export function matchesFormat(format: string, value: string): boolean | undefine
 
 const formats: Readonly<Record<string, (value: string) => boolean>> = {
   bsonobjectid: (value) => /^[0-9a-fA-F]{24}$/.test(value),
-  uri: isRequestUri,
+  uri: (value) => requestUrlProblem(value) === undefined,
   email: isMailAddress,
   hostname: isHostname,
   ipv4: (value) => value.includes(".") && parseIp(value) !== undefined,
@@ -81,17 +82,6 @@ function isHostname(value: string): boolean {
       value,
     )
   );
-}
-
-/** As Go's url.ParseRequestURI has it: with a scheme or from the root. Of the path only escapes are checked. */
-function isRequestUri(value: string): boolean {
-  if (/\p{Cc}/u.test(value)) return false;
-  const [, scheme, rest = ""] = /^([a-z][a-z\d+.-]*:)?([^?]*)/i.exec(value) ?? [];
-  if (!rest.startsWith("/")) return scheme !== undefined || value === "*";
-  if (/%(?![\da-f]{2})/i.test(rest)) return false;
-  const authority = scheme === undefined ? "" : (/^\/\/([^/]*)/.exec(rest)?.[1] ?? "");
-  const host = authority.slice(authority.lastIndexOf("@") + 1);
-  return !/[ #\\^`{|}]/.test(authority) && (host.startsWith("[") ? /\](:\d*)?$/ : /^[^:]*$|:\d*$/).test(host);
 }
 
 /** RFC 5322, with or without a name before it. */

@@ -7,7 +7,7 @@ import {
   qualifiedNameErrors,
 } from "#kinds/names.ts";
 import { normalizeTime } from "#kinds/time.ts";
-import { requestUrlProblem } from "../go/url.ts";
+import { requestUrlProblem } from "#kinds/go/go-url.ts";
 import type { Library } from "../language/environment.ts";
 import { overload, traversal } from "../language/functions.ts";
 import { Optional, sizeOf } from "../language/values.ts";

@@ -1,9 +1,9 @@
 /** URLs: `url(…)`, `isURL(…)` and the parts of one. */
-import { parseQuery, parseUrl, requestUrlProblem } from "../go/url.ts";
-import type { Url } from "../go/url.ts";
+import { parseQuery, parseUrl, requestUrlProblem } from "#kinds/go/go-url.ts";
+import type { Url } from "#kinds/go/go-url.ts";
 import type { Library } from "../language/environment.ts";
 import { costing, overload, traversal } from "../language/functions.ts";
-import { Failure, MadeMap, fail } from "../language/values.ts";
+import { MadeMap, fail } from "../language/values.ts";
 import type { Boxed } from "../language/values.ts";
 
 const typeName = "kubernetes.URL";
@@ -34,8 +34,7 @@ export function urls(): Library {
 }
 
 function toUrl(text: string): Url & Boxed {
-  const problem = requestUrlProblem(text);
-  const url = problem === undefined ? parseUrl(text) : new Failure(problem);
-  if (url instanceof Failure) return fail(`URL parse error during conversion from string: ${url.message}`);
+  const url = requestUrlProblem(text) ?? parseUrl(text);
+  if (typeof url === "string") return fail(`URL parse error during conversion from string: ${url}`);
   return { ...url, typeName, key: url.scheme + text.slice(url.scheme.length).replaceAll(" ", "%20") };
 }

@@ -1,6 +1,15 @@
 /** Webhooks of admission configurations, mutating and validating: defaults and validation. */
 import { ageColumn, integer, nameColumn } from "../columns.ts";
-import { type FieldError, duplicate, invalid, notSupported, required, tooMany } from "../field-error.ts";
+import {
+  type FieldError,
+  duplicate,
+  invalid,
+  notSupported,
+  required,
+  tightened,
+  tooMany,
+} from "../field-error.ts";
+import { parseUrl } from "../go/go-url.ts";
 import { type LabelSelector, validateLabelSelector } from "../label-selector.ts";
 import { dns1035LabelErrors, dnsSubdomainErrors, qualifiedNameErrors } from "../names.ts";
 import { type OperationRule, validateOperationRule } from "./policy-rules.ts";
@@ -160,21 +169,20 @@ export function webhookClientErrors({ url, service }: Webhook["clientConfig"], p
 
 const urlForm = "desired format: https://host[/path]";
 
-/** `url` is taken apart by the rules of RFC 3986: these rooms have no URL class, and its would mend what is wrong. */
 function webhookUrlErrors(url: string, path: string): FieldError[] {
-  const parts = /^(?:([^:/?#]+):)?(?:\/\/(?:([^/?#@]*)@)?([^/?#]*))?[^?#]*(?:\?([^#]*))?(?:#(.*))?$/s.exec(
-    url,
-  );
-  const [, scheme = "", user, host = "", query, fragment] = parts ?? [];
+  const parsed = parseUrl(url);
+  if (typeof parsed === "string")
+    return tightened([required(path, `url must be a valid URL: ${parsed}; ${urlForm}`)]);
+  const { scheme, host, query } = parsed;
+  const user = /^[^/?#]*\/\/([^/?#]*)@/.exec(url)?.[1];
+  const fragment = /#(.*)/s.exec(url)?.[1] ?? "";
   const errors: FieldError[] = [];
   if (scheme !== "https")
     errors.push(invalid(path, scheme, `'https' is the only allowed URL scheme; ${urlForm}`));
   if (host === "") errors.push(invalid(path, host, `host must be specified; ${urlForm}`));
   if (user !== undefined) errors.push(invalid(path, user, "user information is not permitted in the URL"));
-  if (fragment !== undefined && fragment !== "")
-    errors.push(invalid(path, fragment, "fragments are not permitted in the URL"));
-  if (query !== undefined && query !== "")
-    errors.push(invalid(path, query, "query parameters are not permitted in the URL"));
+  if (fragment !== "") errors.push(invalid(path, fragment, "fragments are not permitted in the URL"));
+  if (query !== "") errors.push(invalid(path, query, "query parameters are not permitted in the URL"));
   return errors;
 }
 

@@ -1,13 +1,21 @@
 /** What both versions of HorizontalPodAutoscaler share: rules and the table. */
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { forbidden, invalid, required, tightened, type FieldError } from "../field-error.ts";
+import { nonNegativeErrors } from "../int-or-string.ts";
 import type { Column } from "../kind.ts";
 import { pathSegmentErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
 
 interface Autoscaler extends KubeObject {
   spec: { scaleTargetRef: { kind: string; name: string }; minReplicas?: number; maxReplicas: number };
-  status?: { currentReplicas?: number };
+  status?: { currentReplicas?: number; desiredReplicas?: number };
+}
+
+export function statusErrors({ status }: Autoscaler): FieldError[] {
+  return [
+    ...nonNegativeErrors(status?.currentReplicas, "status.currentReplicas"),
+    ...nonNegativeErrors(status?.desiredReplicas, "status.desiredReplicas"),
+  ];
 }
 
 export function scaleBoundsErrors(spec: { minReplicas?: number; maxReplicas: number }): FieldError[] {

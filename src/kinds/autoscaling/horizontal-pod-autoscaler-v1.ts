@@ -4,7 +4,13 @@ import type {
   HorizontalPodAutoscalerStatus,
 } from "kubernetes-types/autoscaling/v1.d.ts";
 import { type FieldError, invalid } from "../field-error.ts";
-import { autoscalerColumns, scaleBoundsErrors, scaleToZeroErrors, scaleTargetErrors } from "./autoscaling.ts";
+import {
+  autoscalerColumns,
+  scaleBoundsErrors,
+  scaleToZeroErrors,
+  scaleTargetErrors,
+  statusErrors,
+} from "./autoscaling.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
@@ -31,7 +37,7 @@ export const horizontalPodAutoscalerV1 = defineKind<AutoscalerObject>({
   verbs: allVerbs,
   ...withStatus(schemaName, { generation: false }),
   subresources: {
-    status: statusSubresource(),
+    status: statusSubresource<AutoscalerObject>({ validateUpdate: statusErrors }),
   },
   versionAnnotations: ["metrics", "behavior", "current-metrics", "conditions"].map(
     (each) => annotationPrefix + each,

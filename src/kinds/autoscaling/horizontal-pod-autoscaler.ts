@@ -4,10 +4,15 @@ import type {
   HorizontalPodAutoscalerStatus,
   MetricSpec,
 } from "kubernetes-types/autoscaling/v2.d.ts";
-import { autoscalerColumns, scaleBoundsErrors, scaleToZeroErrors, scaleTargetErrors } from "./autoscaling.ts";
+import {
+  autoscalerColumns,
+  scaleBoundsErrors,
+  scaleToZeroErrors,
+  scaleTargetErrors,
+  statusErrors,
+} from "./autoscaling.ts";
 import { defaultBehavior, validateBehavior, validateMetrics } from "./autoscaling-metrics.ts";
 import type { FieldError } from "../field-error.ts";
-import { nonNegativeErrors } from "../int-or-string.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
@@ -33,12 +38,7 @@ export const horizontalPodAutoscaler = defineKind<AutoscalerObject>({
   verbs: allVerbs,
   ...withStatus(schemaName, { generation: false }),
   subresources: {
-    status: statusSubresource<AutoscalerObject>({
-      validateUpdate: ({ status }) => [
-        ...nonNegativeErrors(status?.currentReplicas, "status.currentReplicas"),
-        ...nonNegativeErrors(status?.desiredReplicas, "status.desiredReplicas"),
-      ],
-    }),
+    status: statusSubresource<AutoscalerObject>({ validateUpdate: statusErrors }),
   },
   applyDefaults({ spec }) {
     spec.minReplicas ??= 1;

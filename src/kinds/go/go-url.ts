@@ -1,6 +1,5 @@
 /** URLs as Go's net/url reads them. Unlike a browser it leaves hosts, ports and paths as they are written. */
-import { Failure, attempt, fail, fromUtf8, utf8 } from "../language/values.ts";
-import { goQuote } from "./texts.ts";
+import { goQuote } from "./go-quote.ts";
 
 export interface Url {
   scheme: string;
@@ -12,13 +11,13 @@ export interface Url {
 
 /** Why the text is neither an absolute URL nor an absolute path (ParseRequestURI). */
 export function requestUrlProblem(text: string): string | undefined {
-  const url = attempt(() => read(text, true));
-  return url instanceof Failure ? `parse ${goQuote(text)}: ${url.message}` : undefined;
+  const url = attempt(text, true);
+  return typeof url === "string" ? url : undefined;
 }
 
-export function parseUrl(text: string): Url | Failure {
-  const url = attempt(() => read(cut(text, "#")[0], false));
-  return url instanceof Failure ? new Failure(`parse ${goQuote(text)}: ${url.message}`) : url;
+/** It may be relative (Parse). As text, why it is none. */
+export function parseUrl(text: string): Url | string {
+  return attempt(cut(text, "#")[0], false);
 }
 
 /** Pairs that are malformed are left out. */
@@ -26,22 +25,41 @@ export function parseQuery(query: string): Map<string, string[]> {
   const pairs = query
     .split("&")
     .filter((pair) => pair !== "" && !pair.includes(";") && !badEscape.test(pair))
-    .map((pair) => cut(pair.replaceAll("+", " "), "=").map((each) => fromUtf8(unescaped(each))));
+    .map((pair) => cut(pair.replaceAll("+", " "), "=").map(decoded));
   const byName = Map.groupBy(pairs, ([name = ""]) => name);
   return new Map(byName.entries().map(([name, all]) => [name, all.map(([, value = ""]) => value)]));
 }
 
 const badEscape = /%(?![\da-f]{2})[^]{0,2}/i;
 
+class UrlError extends Error {}
+
+function fail(why: string): never {
+  throw new UrlError(why);
+}
+
+function attempt(text: string, isRequest: boolean): Url | string {
+  try {
+    return read(text, isRequest);
+  } catch (error) {
+    if (error instanceof UrlError) return `parse ${goQuote(text)}: ${error.message}`;
+    throw error;
+  }
+}
+
 function read(text: string, isRequest: boolean): Url {
   if (/[^ -~\x80-\uffff]/.test(text)) fail("net/url: invalid control character in URL");
-  if (text === "") fail("empty url");
+  if (text === "" && isRequest) fail("empty url");
   if (text === "*") return { scheme: "", host: "", escapedPath: text, query: "" };
   if (text.startsWith(":")) fail("missing protocol scheme");
   const [prefix = "", scheme = ""] = /^([a-z][a-z\d+.-]*):/i.exec(text) ?? [];
   const [rest, query] = cut(text.slice(prefix.length), "?");
   const url = { scheme: scheme.toLowerCase(), host: "", escapedPath: "", query };
-  if (!rest.startsWith("/")) return scheme === "" ? fail("invalid URI for request") : url;
+  if (!rest.startsWith("/")) {
+    if (scheme !== "") return url;
+    if (isRequest) fail("invalid URI for request");
+    if (cut(rest, "/")[0].includes(":")) fail("first path segment in URL cannot contain colon");
+  }
   const mayHaveHost = scheme !== "" || (!isRequest && !rest.startsWith("///"));
   const [start = "", authority = ""] = (mayHaveHost && /^\/\/([^/]*)/.exec(rest)) || [];
   return { ...url, host: hostOf(authority), escapedPath: escapedPath(rest.slice(start.length)) };
@@ -65,7 +83,7 @@ function hostOf(authority: string): string {
     );
   if (/[^\w.:~!$&'()*+,;=%@-]/.test(user)) fail("net/url: invalid userinfo");
   checkEscapes(user.slice(0, -1));
-  return fromUtf8(unescaped(host));
+  return decoded(host);
 }
 
 /** As it is written, unless something in it has to be escaped: then all of it is written anew. */
@@ -89,8 +107,15 @@ function unescaped(text: string): Uint8Array {
   return Uint8Array.from(
     text
       .split(/%(..)/)
-      .flatMap((part, index) => (index % 2 === 0 ? [...utf8(part)] : Number.parseInt(part, 16))),
+      .flatMap((part, index) =>
+        index % 2 === 0 ? [...new TextEncoder().encode(part)] : Number.parseInt(part, 16),
+      ),
   );
+}
+
+/** With U+FFFD for what is no UTF-8. */
+function decoded(text: string): string {
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(unescaped(text));
 }
 
 function cut(text: string, sign: string): [before: string, after: string] {
