@@ -26,6 +26,24 @@ test("Services fill the default range, then an added one, and none that is drain
   );
 });
 
+test("whatever a Service's address is changed to, it is told that it may not change", async (t) => {
+  const { send, create } = await start(t, new MemoryBackend(), "10.96.0.0/16");
+  await create("a");
+  const spec = { clusterIP: "None", selector: { a: "b" }, ports: [{ port: 80 }] };
+  await send("POST", services, { metadata: { name: "headless" }, spec });
+  for (const [name, clusterIP] of [
+    ...["None", "1.2.3.4", "10.96.0.1"].map((each) => ["a", each]),
+    ["headless", "1.2.3.4"],
+  ])
+    for (const method of ["PUT", "PATCH"]) {
+      const changed = { metadata: { name }, spec: { ...spec, clusterIP } };
+      assert.equal(
+        (await send(method, `${services}/${name}`, changed)).body.message,
+        `Service "${name}" is invalid: spec.clusterIPs[0]: Invalid value: ["${clusterIP}"]: may not change once set`,
+      );
+    }
+});
+
 test("with two families a Service gets what its policy says, in the order that it asks for", async (t) => {
   const { send } = await start(t, new MemoryBackend(), "fd43::/112,10.96.0.0/16");
   let count = 0;

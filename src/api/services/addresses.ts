@@ -6,7 +6,6 @@
 import type { Operation } from "#base/backend.ts";
 import type { Random } from "#base/ports.ts";
 import { type FieldError, invalid, invalidError } from "#kinds/field-error.ts";
-import { canonicalAddress } from "#kinds/canonical-address.ts";
 import type { IpFamily } from "#kinds/ip-families.ts";
 import { ipAddress, ipAddressOf } from "#kinds/networking/ip-address.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -112,11 +111,10 @@ export class ServiceAddresses {
       return;
     }
     const given = spec.clusterIPs ?? [];
-    const own = addressesOf({ metadata: {}, spec: old });
-    for (const address of given) {
-      const problem = own.includes(canonicalAddress(address))
-        ? undefined
-        : this.#book.problemWith(object, address);
+    // Only further ones are allocated: that one was changed is for validation to say.
+    const held = old.clusterIP === "None" ? given : addressesOf({ metadata: {}, spec: old });
+    for (const address of given.slice(held.length)) {
+      const problem = this.#book.problemWith(object, address);
       if (problem !== undefined)
         refuse(object, [invalid("spec.clusterIPs", given, `failed to allocate IP ${address}: ${problem}`)]);
     }

@@ -163,7 +163,8 @@ function patchAllocated(spec: ServiceSpec, old: ServiceSpec): void {
   const hasAddress = spec.type !== "ExternalName" && old.type !== "ExternalName";
   if (hasAddress && !spec.clusterIP && old.clusterIP) spec.clusterIP = old.clusterIP;
   if (spec.clusterIP !== old.clusterIP) {
-    if (spec.clusterIP && deepEqual(spec.clusterIPs, old.clusterIPs)) spec.clusterIPs = [spec.clusterIP];
+    const isUnsaid = (spec.clusterIPs ?? []).length === 0 || deepEqual(spec.clusterIPs, old.clusterIPs);
+    if (spec.clusterIP && isUnsaid) spec.clusterIPs = [spec.clusterIP];
   } else if ((spec.clusterIPs ?? []).length === 0 && old.clusterIPs !== undefined)
     spec.clusterIPs = old.clusterIPs;
   if (!hasAddress) return;
