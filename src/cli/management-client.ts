@@ -40,7 +40,8 @@ export async function callManagementOver<T>(
   body?: unknown,
   timeoutMs = 30_000,
 ): Promise<T> {
-  const transport = httpsTransport({ ...access, connectTimeoutMs: 3_000 });
+  // A node that is too busy to answer a ping may still answer the call in its time.
+  const transport = httpsTransport({ ...access, connectTimeoutMs: 3_000, pingIntervalMs: timeoutMs });
   const [pathPart = "", query = ""] = pathAndQuery.split("?");
   try {
     let response: HttpResponse;
