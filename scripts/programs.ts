@@ -46,8 +46,11 @@ export function startProgram(
 ): RunningProgram {
   const log = openSync(join(directory, `${basename(path)}.log`), "a", 0o600);
   const given = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-  const [command = "", ...args] = [...launcher, path, ...given];
-  const child = spawn(command, args, { stdio: ["ignore", log, log], env: { ...process.env, ...env } });
+  // It must not outlive this process, which a signal ends without its handlers for "exit".
+  const child = spawn("setpriv", ["--pdeathsig=KILL", ...launcher, path, ...given], {
+    stdio: ["ignore", log, log],
+    env: { ...process.env, ...env },
+  });
   closeSync(log);
   const ended = new Promise<void>((resolve) => {
     child.once("exit", () => resolve());

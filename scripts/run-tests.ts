@@ -3,8 +3,7 @@
  *
  *   node scripts/run-tests.ts unit|e2e|all|machines|packages [--FLAG=OF-NODE ...] [FILE ...]
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { globSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -14,16 +13,13 @@ import { readReport, reportingTo, sortArguments, sumOf } from "./test-reports.ts
 
 interface Suite {
   files: string;
-  excluded?: string;
-  /** It has only the processor time that others leave, and reports when it has ended. */
-  isInBackground?: boolean;
   flags: readonly string[];
   /** NAME=VALUE */
   environment: readonly string[];
   /** How many of its files run side by side, each lane taking the next when it is free. */
   lanes: number;
   /** A program for each lane. Gives the worst exit code. */
-  run(programs: readonly string[][]): Promise<number>;
+  run(programs: readonly string[][]): Promise<number> | number;
 }
 
 const isRoot = process.getuid?.() === 0;
@@ -48,13 +44,6 @@ const e2e: Suite = {
   lanes: isRoot ? Math.min(3, availableParallelism() + 1) : 1,
   run: isRoot ? runOnTestHosts : runHere,
 };
-/** They need a third of the unit tests' processor time and no real clock, and so fit into the waits of `e2e`. */
-const simulations: Suite = {
-  ...unit,
-  files: "src/sim/**/*.test.ts",
-  flags: ["--test-concurrency=1"],
-  isInBackground: true,
-};
 const packages: Suite = { ...e2e, files: "e2e/packages/*.roots.ts", lanes: 1 };
 const machines: Suite = {
   files: "e2e/machines/debian-*.ts",
@@ -63,39 +52,26 @@ const machines: Suite = {
   lanes: 1,
   run: runHere,
 };
-/** One stage after the other, as long as they pass. The suites of a stage run side by side. */
 const choices = new Map([
-  ["unit", [[unit]]],
-  ["e2e", [[e2e]]],
-  ["all", [[{ ...unit, excluded: simulations.files }], [e2e, simulations]]],
-  ["machines", [[machines]]],
-  ["packages", [[packages]]],
+  ["unit", [unit]],
+  ["e2e", [e2e]],
+  ["all", [unit, e2e]],
+  ["machines", [machines]],
+  ["packages", [packages]],
 ]);
 
-async function runHere(programs: readonly string[][]): Promise<number> {
-  const ends = programs.map(([command = "", ...args]) =>
-    once(spawn(command, args, { stdio: "inherit" }), "exit"),
+function runHere(programs: readonly string[][]): number {
+  return Math.max(
+    ...programs.map(([command = "", ...args]) => spawnSync(command, args, { stdio: "inherit" }).status ?? 1),
   );
-  return Math.max(...(await Promise.all(ends)).map(([code]) => (code as number | null) ?? 1));
 }
 
 async function runSuite(suite: Suite, given: readonly string[], reports: string): Promise<number> {
   const { flags: ownFlags, files: named } = sortArguments(given);
   const flags = [ownImports, ...suite.flags, ...ownFlags];
-  const files =
-    named.length > 0
-      ? named
-      : globSync(suite.files, { exclude: suite.excluded ? [suite.excluded] : [] }).toSorted();
+  const files = named.length > 0 ? named : globSync(suite.files).toSorted();
   const node = ["env", ...suite.environment, process.execPath];
   const lanes = Math.min(suite.lanes, files.length);
-  if (suite.isInBackground) {
-    const directory = mkdtempSync(join(reports, "run-"));
-    const reporting = reportingTo(directory, { isLive: false });
-    const code = await suite.run([["nice", "-n", "19", ...node, "--test", ...flags, ...reporting, ...files]]);
-    const report = readReport(directory);
-    process.stdout.write(`\n${suite.files}\n${report.tests}${sumOf([report])}`);
-    return code;
-  }
   if (lanes === 1) {
     const reporting = reportingTo(mkdtempSync(join(reports, "run-")), { isLive: true });
     return suite.run([[...node, "--test", ...flags, ...reporting, ...files]]);
@@ -109,16 +85,15 @@ async function runSuite(suite: Suite, given: readonly string[], reports: string)
 }
 
 const [choice = "", ...given] = process.argv.slice(2);
-const stages = choices.get(choice);
-if (stages === undefined) {
+const suites = choices.get(choice);
+if (suites === undefined) {
   console.error(`no tests are named "${choice}": there are ${[...choices.keys()].join(", ")}`);
   process.exit(2);
 }
 const reports = mkdtempSync(join(tmpdir(), "trivet-reports-"));
 try {
-  for (const suites of stages) {
-    const codes = await Promise.all(suites.map((suite) => runSuite(suite, given, reports)));
-    process.exitCode = Math.max(...codes);
+  for (const suite of suites) {
+    process.exitCode = await runSuite(suite, given, reports);
     if (process.exitCode !== 0) break;
   }
   const skipped = readdirSync(reports)
