@@ -5,6 +5,8 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import https from "node:https";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { readText } from "#cli/management-client.ts";
+import { httpsTransport } from "#client/https-transport.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { defaultPorts } from "#cluster/identity.ts";
 import { readAuthorities } from "#cluster/pki.ts";
@@ -102,15 +104,26 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
   });
 
   await t.test("1.2.9: a flood of Events is refused", async (flood) => {
-    const connections = new https.Agent({ keepAlive: true });
-    flood.after(() => connections.destroy());
-    // Without a body: they are counted, and none is stored.
-    const post = { ...holder("agent"), method: "POST", agent: connections };
-    const some = Array.from({ length: 8 }, () => "/api/v1/namespaces/default/events");
-    let sent = 0;
-    while (!(await Promise.all(some.map((path) => status(api, path, post)))).includes(429))
-      assert.ok((sent += some.length) < 20 * eventRate.burst);
-    assert.ok(sent >= eventRate.burst - some.length, `refused after ${sent}`);
+    const { certificate: ca } = authorities.cluster;
+    const transport = httpsTransport({ endpoints: [`127.0.0.1:${api}`], ca, ...holder("agent") });
+    flood.after(() => transport.close());
+    const { signal } = new AbortController();
+    // Without a body, and many at once: they must come faster than they may also on a busy machine.
+    const request = {
+      method: "POST",
+      path: "/api/v1/namespaces/default/events",
+      query: "",
+      headers: {},
+      body: new Uint8Array(),
+      signal,
+    };
+    const post = async () => readText(await transport.handler(request));
+    const atOnce = 64;
+    const limited = `limit reached on type User for key system:node:${node}`;
+    let sent = atOnce;
+    while (!(await Promise.all(Array.from({ length: atOnce }, post))).some((text) => text.includes(limited)))
+      assert.ok((sent += atOnce) < 20 * eventRate.burst);
+    assert.ok(sent > eventRate.burst / 2, `refused after ${sent}`);
   });
 
   await t.test("1.2.15, 1.3.2, 1.3.7, 1.4, 4.2.4, 4.3.1: no profiling, and no further port", async () => {
