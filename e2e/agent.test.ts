@@ -3,11 +3,13 @@
  * Needs root, containerd, runc, the CNI plugins and a static busybox; leaves nothing behind.
  */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtemp, readFile, readdir, rm } from "node:fs/promises";
 import { request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import "reflect-metadata";
 import { BasicConstraintsExtension, X509CertificateGenerator } from "@peculiar/x509";
 import { WebSocket } from "ws";
@@ -15,12 +17,14 @@ import { startAgent } from "#agent/agent.ts";
 import type { Agent } from "#agent/agent.ts";
 import { Cgroups } from "#agent/cgroups.ts";
 import type { Containerd } from "#agent/containerd.ts";
+import { findShims } from "#agent/containerd-processes.ts";
 import { RuntimeClient } from "#agent/cri/runtime-client.ts";
 import { demoImageName } from "#agent/images/images.ts";
 import { MemoryClient } from "#agent/memory-client.test-suite.ts";
 import { configMaps, nodes, pods, secrets } from "#agent/types.ts";
 import type { Pod } from "#agent/types.ts";
 import { SpdyConnection } from "#agent/stream/spdy-client.ts";
+import { sendSignal } from "#client/host-processes.ts";
 import { webSocketFrames } from "./websocket-frames.ts";
 import { missingContainers, quiet, startContainers } from "./containers.ts";
 import type { ScratchContainers } from "./containers.ts";
@@ -281,6 +285,15 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     assert.equal(counted.status.status, "Success");
   });
 
+  test("the connection of an exec ends with its command, without a word from the client", async () => {
+    await sharedPod();
+    const { socket } = await webSocketUpgrade(
+      "/exec/default/shared/main?command=true&output=1",
+      "v4.channel.k8s.io",
+    );
+    await once(socket.resume(), "end", { signal: AbortSignal.timeout(20_000) });
+  });
+
   test("exec with a terminal that changes its size, for SPDY clients too", async () => {
     await sharedPod();
     const query = "command=sh&input=1&output=1&tty=1";
@@ -326,11 +339,18 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
     assert.match(await forwardedGet(tunnelled), /<code>shared<\/code>/);
   });
 
-  test("pods outlive containerd, and it is started again", async () => {
+  test("pods outlive containerd, and it is started again, even if their shims are slow to answer it", async () => {
     const before = await sharedPod();
-    const killed = containerd.pid;
-    process.kill(killed, "SIGKILL");
-    await eventually("containerd is back", () => Promise.resolve(containerd.pid !== killed));
+    const [killed, shims] = [containerd.pid, findShims(containerd.socket)];
+    for (const shim of shims) process.kill(shim, "SIGSTOP");
+    try {
+      process.kill(killed, "SIGKILL");
+      await eventually("containerd is back", () => Promise.resolve(containerd.pid !== killed));
+      // By itself it waits 5 s.
+      await sleep(6500);
+    } finally {
+      for (const shim of shims) sendSignal(shim, "SIGCONT");
+    }
     await eventually(
       "exec works",
       async () => (await exec("shared", "main", ["echo", "hi"])).stdout === "hi\n",
@@ -551,20 +571,25 @@ describe("the agent runs pods", { skip: missingContainers }, () => {
   }
 
   /** As kubectl does it. By hand: the protocol's name is one that WebSocket libraries refuse. */
-  function webSocketTunnel(path: string): Promise<SpdyConnection> {
+  async function webSocketTunnel(path: string): Promise<SpdyConnection> {
+    const { socket, head } = await webSocketUpgrade(path, "SPDY/3.1+portforward.k8s.io");
+    return new SpdyConnection(webSocketFrames(socket, head) as Socket, Buffer.alloc(0));
+  }
+
+  function webSocketUpgrade(path: string, protocol: string): Promise<{ socket: Socket; head: Buffer }> {
     return new Promise((resolve, reject) => {
       const headers = {
         connection: "Upgrade",
         upgrade: "websocket",
         "sec-websocket-key": Buffer.alloc(16).toString("base64"),
         "sec-websocket-version": "13",
-        "sec-websocket-protocol": "SPDY/3.1+portforward.k8s.io",
+        "sec-websocket-protocol": protocol,
       };
       const options = { host: "127.0.0.1", port: agent.port, path, headers, ...clientTls(certificates) };
       const request = httpsRequest(options);
       request.on("upgrade", (response, socket, head) => {
-        assert.equal(response.headers["sec-websocket-protocol"], "SPDY/3.1+portforward.k8s.io");
-        resolve(new SpdyConnection(webSocketFrames(socket, head) as Socket, Buffer.alloc(0)));
+        assert.equal(response.headers["sec-websocket-protocol"], protocol);
+        resolve({ socket, head });
       });
       request.on("response", (response) => reject(new Error(`answered ${response.statusCode}`)));
       request.on("error", reject);

@@ -1,4 +1,5 @@
 /** A pod on every node, which an upgrade must leave alone. */
+import type { Pod } from "#agent/types.ts";
 import { demoImage } from "#cli/demo.ts";
 import type { Kubectl } from "../harness.ts";
 
@@ -43,8 +44,13 @@ export async function startKeeper(kubectl: Kubectl, nodeName: string, directory:
   await kubectl.ok(["wait", "--for=condition=Ready", "pod/keeper", "--timeout=180s"]);
 }
 
-/** The ids of their containers. */
+/** A line for each of their containers, which tells how the one before it has ended. */
 export async function bystanders(kubectl: Kubectl): Promise<string[]> {
-  const ids = "jsonpath={.items[*].status.containerStatuses[*].containerID}";
-  return (await kubectl.ok(["get", "pods", "-l", "app in (bystander,keeper)", "-o", ids])).split(" ");
+  const { items } = await kubectl.json<{ items: Pod[] }>(["get", "pods", "-l", "app in (bystander,keeper)"]);
+  return items.flatMap(({ metadata, spec, status }) =>
+    (status?.containerStatuses ?? []).map(
+      ({ containerID, lastState }) =>
+        `${metadata.name} on ${spec.nodeName}: ${containerID} after ${JSON.stringify(lastState?.terminated ?? "none")}`,
+    ),
+  );
 }

@@ -91,6 +91,11 @@ oom_score = ${mayProtect ? -999 : 0}
 [ttrpc]
   address = ${quote(`${socket}.ttrpc`)}
 
+# At its start containerd kills the pod of a shim that is late, by default after 5 and 2 s: too soon for a machine under load.
+[timeouts]
+  "io.containerd.timeout.shim.load" = "15s"
+  "io.containerd.timeout.task.state" = "10s"
+
 [plugins."io.containerd.grpc.v1.cri"]
   sandbox_image = ${quote(options.sandboxImage)}
   stream_server_address = "127.0.0.1"

@@ -36,3 +36,20 @@ export function hangUp(socket: Connection): void {
   socket.resume();
   socket.end(() => socket.setTimeout(lingerMs, () => socket.destroy()));
 }
+
+/** Ends a WebSocket with a status code of RFC 6455. */
+export type CloseWebSocket = (code: number) => void;
+
+/**
+ * As upstream's servers, it ends the connection without waiting for the client's reply. Python's client polls the socket
+ * below TLS, and would not notice a last frame that came in one record with the frame before it.
+ */
+export function closerOf(
+  webSocket: { close: CloseWebSocket },
+  connection: { end(): unknown },
+): CloseWebSocket {
+  return (code) => {
+    webSocket.close(code);
+    connection.end();
+  };
+}

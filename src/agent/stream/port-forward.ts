@@ -1,6 +1,7 @@
 /** Port-forward for kubectl's WebSocket tunnel: the messages carry SPDY, which the runtime understands. */
 import type { Socket } from "node:net";
 import type { WebSocket } from "ws";
+import type { CloseWebSocket } from "#base/sockets.ts";
 import { upgrade } from "./spdy-client.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
@@ -16,7 +17,7 @@ export function openPortForward(url: string): Promise<{ socket: Socket; head: Bu
 }
 
 /** Carries the tunnel until one side ends. */
-export function tunnel(client: WebSocket, runtime: Socket, head: Buffer): void {
+export function tunnel(client: WebSocket, close: CloseWebSocket, runtime: Socket, head: Buffer): void {
   if (head.length > 0) client.send(head);
   client.on("message", (message: Buffer) => {
     if (!runtime.write(message)) client.pause();
@@ -28,8 +29,8 @@ export function tunnel(client: WebSocket, runtime: Socket, head: Buffer): void {
     });
     if (client.bufferedAmount >= bufferLimitBytes) runtime.pause();
   });
-  runtime.on("close", () => client.close(1000));
-  runtime.on("error", () => client.close(1011));
+  runtime.on("close", () => close(1000));
+  runtime.on("error", () => close(1011));
   client.on("close", () => runtime.destroy());
   client.on("error", () => runtime.destroy());
 }

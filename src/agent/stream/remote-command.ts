@@ -3,6 +3,7 @@
  * streams of the runtime on the other. v5 adds the half-close of standard input.
  */
 import type { WebSocket } from "ws";
+import type { CloseWebSocket } from "#base/sockets.ts";
 import { connectSpdy } from "./spdy-client.ts";
 import type { SpdyConnection, SpdyStream } from "./spdy-client.ts";
 
@@ -24,7 +25,12 @@ export function openRemoteCommand(url: string): Promise<SpdyConnection> {
 }
 
 /** Carries the session until the command ends or the client goes. */
-export function bridge(socket: WebSocket, connection: SpdyConnection, selected: StreamSelection): void {
+export function bridge(
+  socket: WebSocket,
+  close: CloseWebSocket,
+  connection: SpdyConnection,
+  selected: StreamSelection,
+): void {
   // Clients take an empty message on the first channel of output as the sign that the session is open.
   socket.send(
     Buffer.of(selected.stdout ? channels.stdout : selected.stderr ? channels.stderr : channels.error),
@@ -48,7 +54,7 @@ export function bridge(socket: WebSocket, connection: SpdyConnection, selected: 
     stream.onEnd = () => {
       live--;
       if (live > 0) return;
-      socket.close(1000);
+      close(1000);
       connection.close();
     };
   socket.on("message", (message: Buffer) => {
@@ -62,7 +68,7 @@ export function bridge(socket: WebSocket, connection: SpdyConnection, selected: 
     if (target && data.length > 0 && !target.write(data)) socket.pause();
   });
   connection.onDrain = () => socket.resume();
-  connection.onClose = () => socket.close(1000);
+  connection.onClose = () => close(1000);
   socket.on("close", () => connection.close());
   socket.on("error", () => connection.close());
 }

@@ -6,6 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { WebSocketServer } from "ws";
 import { StatusError } from "#base/errors.ts";
+import { closerOf } from "#base/sockets.ts";
 import type { AgentContext } from "../context.ts";
 import type { Pod } from "../types.ts";
 import { runningInstance } from "./log-source.ts";
@@ -67,7 +68,9 @@ async function joinCommand(
   if (!remoteCommandProtocols.includes(protocol ?? ""))
     return passThrough(request, socket, head, url, protocol);
   const connection = await openRemoteCommand(url);
-  webSockets.handleUpgrade(request, socket, head, (client) => bridge(client, connection, selected));
+  webSockets.handleUpgrade(request, socket, head, (client) =>
+    bridge(client, closerOf(client, socket), connection, selected),
+  );
 }
 
 async function forwardPorts(
@@ -87,7 +90,9 @@ async function forwardPorts(
   const remote = await openPortForward(url);
   // The name is no token as RFC 6455 wants it, so the library must not see it.
   delete request.headers["sec-websocket-protocol"];
-  tunnels.handleUpgrade(request, socket, head, (client) => tunnel(client, remote.socket, remote.head));
+  tunnels.handleUpgrade(request, socket, head, (client) =>
+    tunnel(client, closerOf(client, socket), remote.socket, remote.head),
+  );
 }
 
 /** The newest where the client offers it, else its first that is known. Undefined: it asks for no WebSocket. */

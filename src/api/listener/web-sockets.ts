@@ -3,6 +3,8 @@ import type { IncomingMessage } from "node:http";
 import type { WebSocket } from "ws";
 import { StatusError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { closerOf } from "#base/sockets.ts";
+import type { CloseWebSocket } from "#base/sockets.ts";
 import type { ByteStream } from "../rest/byte-stream.ts";
 import { pump } from "./exchange.ts";
 import type { UpgradingClient } from "./relay.ts";
@@ -15,11 +17,11 @@ const byteProtocols = ["binary.k8s.io", base64Protocol];
 
 /** `events` has one event in each of its chunks; each is a message. */
 export function sendEvents(events: ByteStream, request: HttpRequest, client: UpgradingClient): Promise<void> {
-  return accept(request, client, offeredProtocols(request)[0], (webSocket) => {
+  return accept(request, client, offeredProtocols(request)[0], (webSocket, close) => {
     webSocket.on("close", () => events.abandon());
     events.attach({
       write: (chunk) => webSocket.send(chunk, { binary: false }),
-      end: () => webSocket.close(1000),
+      end: () => close(1000),
       bufferedBytes: () => webSocket.bufferedAmount,
       onceDrained: (callback) => void client.socket.once("drain", callback),
     });
@@ -41,15 +43,15 @@ export function sendBytes(
     );
   const encoded = (chunk: Uint8Array) =>
     protocol === base64Protocol ? Buffer.from(chunk).toString("base64") : chunk;
-  return accept(request, client, protocol, (webSocket) => {
+  return accept(request, client, protocol, (webSocket, close) => {
     webSocket.send(encoded(new Uint8Array()));
     void pump(body instanceof Uint8Array ? [body] : body, {
       get isGone() {
         return webSocket.readyState !== webSocket.OPEN;
       },
       write: (chunk) => new Promise((resolve) => webSocket.send(encoded(chunk), () => resolve())),
-      end: () => webSocket.close(1000),
-      breakOff: () => webSocket.close(1011),
+      end: () => close(1000),
+      breakOff: () => close(1011),
     });
   });
 }
@@ -59,7 +61,7 @@ async function accept(
   request: HttpRequest,
   { socket, head }: UpgradingClient,
   protocol: string | undefined,
-  serve: (webSocket: WebSocket) => void,
+  serve: (webSocket: WebSocket, close: CloseWebSocket) => void,
 ): Promise<void> {
   const { WebSocketServer } = await import("ws");
   const handleProtocols = () => protocol ?? false;
@@ -72,6 +74,6 @@ async function accept(
   // Of the request it looks at no more than the method and the headers.
   server.handleUpgrade(request as unknown as IncomingMessage, socket, head, (webSocket) => {
     webSocket.on("error", () => webSocket.terminate());
-    serve(webSocket);
+    serve(webSocket, closerOf(webSocket, socket));
   });
 }
