@@ -123,7 +123,7 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
     let sent = atOnce;
     while (!(await Promise.all(Array.from({ length: atOnce }, post))).some((text) => text.includes(limited)))
       assert.ok((sent += atOnce) < 20 * eventRate.burst);
-    assert.ok(sent > eventRate.burst / 2, `refused after ${sent}`);
+    assert.ok(sent > eventRate.burst, `refused after ${sent}`);
   });
 
   await t.test("1.2.15, 1.3.2, 1.3.7, 1.4, 4.2.4, 4.3.1: no profiling, and no further port", async () => {

@@ -11,7 +11,9 @@ import { ownFiles, publicFiles, readProjects } from "./upstream/manifests/projec
 import { compareYaml } from "./upstream/manifests/yaml-bodies.ts";
 
 /** Many kinds and mistakes, and few large CRDs. */
-const sample = publicFiles().filter((file) => /(k8s-website-inline|ingress-nginx|cert-manager)\./.test(file));
+const sample = publicFiles().filter((file) =>
+  /(k8s-website-inline|ingress-nginx|cert-manager|karpenter)\./.test(file),
+);
 
 test("manifests get upstream's answers", { skip: !hasUpstream && needs.condaForge }, async (t) => {
   const both = await startBoth();

@@ -8,7 +8,7 @@ import type { RequestInfo } from "#auth/request-info.ts";
 import { badRequest, requestTimedOut } from "#base/status.ts";
 
 /** Upstream's limit for any request: a longer one, or none, is asked for in vain. */
-export const requestTimeoutMs = 60_000;
+export const longestRequestMs = 60_000;
 const lasting: ReadonlySet<string> = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
 /** Watches, and what goes on for as long as both ends want it. */
@@ -22,7 +22,7 @@ export function requestedTimeoutMs(info: RequestInfo, query: URLSearchParams): n
   if (text === "" || isLongRunning(info)) return undefined;
   try {
     const ms = parseDuration(text);
-    return ms > 0 && ms < requestTimeoutMs ? ms : undefined;
+    return ms > 0 && ms < longestRequestMs ? ms : undefined;
   } catch (error) {
     throw badRequest(`invalid timeout specified in the request URL - ${(error as Error).message}`);
   }

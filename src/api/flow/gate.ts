@@ -14,7 +14,7 @@ import { FlowControl, type Visit } from "#fairness/flow-control.ts";
 import type { Refusal } from "#fairness/level.ts";
 import { LongList } from "#wire/list-body.ts";
 import type { ApiCore, ApiRequest } from "../api-core.ts";
-import { isLongRunning, requestedTimeoutMs, requestTimeoutMs } from "../request-timeout.ts";
+import { isLongRunning, requestedTimeoutMs, longestRequestMs } from "../request-timeout.ts";
 import { FlowSettings } from "./flow-settings.ts";
 import { Pacer } from "./pacer.ts";
 
@@ -89,7 +89,7 @@ export class Gate {
 
   /** After how long a request ends whose client has set no limit. Undefined: it takes its time. */
   timeoutMs(info: RequestInfo, isRemote: boolean): number | undefined {
-    return isRemote && !isLongRunning(info) && this.#settings.refresh() ? requestTimeoutMs : undefined;
+    return isRemote && !isLongRunning(info) && this.#settings.refresh() ? longestRequestMs : undefined;
   }
 
   families(): Family[] {
@@ -240,7 +240,7 @@ function isLimitedEvent({ info: { group, resource, verb }, user }: ApiRequest): 
 
 /** Milliseconds. */
 function patienceOf({ info, query }: ApiRequest): number {
-  return (requestedTimeoutMs(info, query) ?? requestTimeoutMs) * waitedPart;
+  return (requestedTimeoutMs(info, query) ?? longestRequestMs) * waitedPart;
 }
 
 function refusal(): Error {
