@@ -1,6 +1,6 @@
 /** Warns of what a pod asks for in vain, or may lose, while some node of the cluster runs the last release's level. */
 import type { Node, PodSpec } from "kubernetes-types/core/v1.d.ts";
-import { kubernetesMin } from "#base/version.ts";
+import { kubernetesMin, releaseOf } from "#base/version.ts";
 import { skewedPodFields } from "#kinds/core/skewed-pod-fields.ts";
 import { CacheIndex } from "#resources/cache/cache-index.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
@@ -34,5 +34,6 @@ function skewedFieldsOf(request: AdmissionRequest): string[] {
 
 /** None for a node that is not Trivet's. */
 function levelsOf({ status }: Node): string[] {
-  return /^v(\d+\.\d+)\.\d+\+trivet\./.exec(status?.nodeInfo?.kubeletVersion ?? "")?.slice(1) ?? [];
+  const release = releaseOf(status?.nodeInfo?.kubeletVersion);
+  return release === undefined ? [] : [release.level];
 }

@@ -2,6 +2,7 @@
  * What a structural schema says about the values that a rule sees: their CEL types, and how large they can
  * get in a request (k8s.io/apiserver, pkg/cel/common/schemas.go). Costs are estimated from the sizes.
  */
+import { utf8 } from "#base/utf8.ts";
 import { own } from "#base/member.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { escapeName } from "./field-names.ts";
@@ -9,7 +10,6 @@ import type { Bounds } from "./language/estimate.ts";
 import { reservedWords } from "./language/parser.ts";
 import { dynType, optionalType, stringType, typeNamed } from "./language/types.ts";
 import type { Type } from "./language/types.ts";
-import { utf8 } from "./language/values.ts";
 
 export interface DeclaredType extends Bounds {
   type: Type;

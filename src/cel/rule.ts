@@ -1,4 +1,5 @@
 /** One of the x-kubernetes-validations of a stored schema: its evaluation, and upstream's words for how that ends. */
+import { utf8 } from "#base/utf8.ts";
 import type { Schema } from "#kinds/schema.ts";
 import { compileStored } from "./compile.ts";
 import { ruleVariables } from "./declared-type.ts";
@@ -8,7 +9,7 @@ import { tooExpensive } from "./language/program.ts";
 import type { Program } from "./language/program.ts";
 import type { Outcome, Variables } from "./language/steps.ts";
 import { mentions } from "./language/syntax-tree.ts";
-import { Failure, Optional, utf8 } from "./language/values.ts";
+import { Failure, Optional } from "./language/values.ts";
 
 export type SchemaRule = NonNullable<Schema["x-kubernetes-validations"]>[number];
 

@@ -3,7 +3,7 @@
  * what is served at once; this limits what a loop that reports without a pause leaves in the datastore.
  */
 
-/** A node that starts 110 pods writes about 600. */
+/** The burst has room for a node that starts 110 pods at once, at some six Events each. */
 export const eventRate = { perSecond: 100, burst: 2000 };
 const usersMax = 4096;
 

@@ -1,5 +1,6 @@
 /** How a cluster is, reduced to what an upgrade must not make worse. Pure. */
 import type { Node, Pod } from "kubernetes-types/core/v1.d.ts";
+import { releaseOf } from "#base/version.ts";
 import { isReady } from "#kinds/readiness.ts";
 
 export interface Health {
@@ -32,7 +33,7 @@ const caughtUpEntries = 1000;
 const shakyMs = 600_000;
 
 export function nodeHealth({ metadata, status }: Node): NodeHealth {
-  const version = status?.nodeInfo?.kubeletVersion.split("+trivet.")[1];
+  const version = releaseOf(status?.nodeInfo?.kubeletVersion)?.version;
   return { name: metadata?.name ?? "", isReady: isReady({ status }), version };
 }
 

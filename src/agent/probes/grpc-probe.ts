@@ -12,7 +12,8 @@ import { loadSync } from "@grpc/proto-loader";
 import type { MethodDefinition, ServiceDefinition } from "@grpc/proto-loader";
 import { errorText } from "#client/grpc.ts";
 import { goDuration } from "../plan/backoff.ts";
-import type { ProbeResult } from "./http-probe.ts";
+import { failed } from "./result.ts";
+import type { ProbeResult } from "./result.ts";
 import { hostAndPort } from "./target.ts";
 
 const { connect: openSession } = process.getBuiltinModule("node:http2");
@@ -38,7 +39,6 @@ export async function grpcProbe(target: GrpcTarget, timeoutMs: number): Promise<
   const { signal } = end;
   using _deadline = setTimeout(() => end.abort(), timeoutMs);
   const within = `within ${goDuration(timeoutMs)}`;
-  const failed = (message: string): ProbeResult => ({ outcome: "failed", message });
   try {
     const session = await dial(target, signal);
     if (session === undefined) {

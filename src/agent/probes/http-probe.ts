@@ -4,16 +4,11 @@ import type { IncomingMessage } from "node:http";
 import type { HTTPGetAction } from "kubernetes-types/core/v1.js";
 import { maxHeadBytes } from "#base/request-heads.ts";
 import type { AnyContainer } from "../types.ts";
+import { failed } from "./result.ts";
+import type { ProbeResult } from "./result.ts";
 import { connectionError, hostAndPort, portNumber } from "./target.ts";
 
 const { request: httpRequest } = process.getBuiltinModule("node:http");
-
-/** A warning counts as success. An error is the agent's or the runtime's, and says nothing about the container. */
-export interface ProbeResult {
-  outcome: "succeeded" | "warning" | "failed" | "errored";
-  /** Text for the event. */
-  message: string;
-}
 
 export interface HttpTarget {
   url: string;
@@ -59,12 +54,11 @@ export async function httpProbe(target: HttpTarget, timeoutMs: number): Promise<
       const late = "context deadline exceeded (Client.Timeout or context cancellation while reading body)";
       throw new Error(signal.aborted ? late : "unexpected EOF", { cause });
     });
-    if (status < 200 || status >= 400)
-      return { outcome: "failed", message: `HTTP probe failed with statuscode: ${status}` };
+    if (status < 200 || status >= 400) return failed(`HTTP probe failed with statuscode: ${status}`);
     if (status < 300) return { outcome: "succeeded", message: "" };
     return { outcome: "warning", message: `Probe terminated redirects, Response body: ${body}` };
   } catch (error) {
-    return { outcome: "failed", message: (error as Error).message };
+    return failed((error as Error).message);
   }
 }
 

@@ -8,7 +8,8 @@ import { expand } from "../plan/expansion.ts";
 import type { AnyContainer, Probe } from "../types.ts";
 import { grpcProbe } from "./grpc-probe.ts";
 import { httpProbe, httpTarget } from "./http-probe.ts";
-import type { ProbeResult } from "./http-probe.ts";
+import { failed } from "./result.ts";
+import type { ProbeResult } from "./result.ts";
 import { connectionError, hostAndPort, portNumber } from "./target.ts";
 
 export interface ProbeRun {
@@ -40,10 +41,6 @@ async function probeOnce(run: ProbeRun): Promise<ProbeResult> {
   if (probe.grpc)
     return grpcProbe({ host: podIp, port: probe.grpc.port, service: probe.grpc.service ?? "" }, timeoutMs);
   return succeeded;
-}
-
-function failed(message: string): ProbeResult {
-  return { outcome: "failed", message };
 }
 
 async function execProbe(run: ProbeRun, words: string[], timeoutSeconds: number): Promise<ProbeResult> {

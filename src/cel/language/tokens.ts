@@ -1,6 +1,7 @@
 /** The tokens of an expression, and the values of those that are literals (cel-spec, doc/langdef.md, "Syntax"). */
+import { utf8 } from "#base/utf8.ts";
 import type { Problem } from "./problems.ts";
-import { Uint, fitsInt, fitsUint, utf8 } from "./values.ts";
+import { Uint, fitsInt, fitsUint } from "./values.ts";
 import type { Value } from "./values.ts";
 
 export interface Token {

@@ -1,4 +1,5 @@
 /** The names of the language's types, and the functions of those names that convert to them. */
+import { fromUtf8, utf8 } from "#base/utf8.ts";
 import { doubleText, parseDouble, parseWhole } from "../go/texts.ts";
 import { durationText, millisecondsOf, parseDuration, parseTimestamp, timestampText } from "../go/times.ts";
 import { equal } from "../language/comparison.ts";
@@ -16,10 +17,8 @@ import {
   fail,
   fitsInt,
   fitsUint,
-  fromUtf8,
   secondNs,
   typeNameOf,
-  utf8,
 } from "../language/values.ts";
 import type { Duration, Value } from "../language/values.ts";
 import { orderedTypes } from "./operators.ts";

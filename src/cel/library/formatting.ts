@@ -1,4 +1,5 @@
 /** `'%s is %d'.format([…])`: the clauses of a template, when it runs and, where all is written out, before. */
+import { utf8 } from "#base/utf8.ts";
 import type { Library } from "../language/environment.ts";
 import { costing, overload, traversal } from "../language/functions.ts";
 import type { Problem } from "../language/problems.ts";
@@ -6,7 +7,7 @@ import { childrenOf } from "../language/syntax-tree.ts";
 import type { Call, Node } from "../language/syntax-tree.ts";
 import { fullName } from "../language/types.ts";
 import type { Type } from "../language/types.ts";
-import { Failure, attempt, fail, typeNameOf, utf8, wholeNumber } from "../language/values.ts";
+import { Failure, attempt, fail, typeNameOf, wholeNumber } from "../language/values.ts";
 import type { List, Value } from "../language/values.ts";
 import { defaultPrecision, groupedText, hexText, plainText, scientificText } from "./format-values.ts";
 import { orderedTypes } from "./operators.ts";

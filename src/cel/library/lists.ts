@@ -1,4 +1,5 @@
 /** Kubernetes' functions of lists (sums, extremes, order, positions), and cel-go's of lists as sets. */
+import { utf8 } from "#base/utf8.ts";
 import { equal, includes, orderOf } from "../language/comparison.ts";
 import type { Library } from "../language/environment.ts";
 import { costing, noSuchOverload, overload, traversal } from "../language/functions.ts";
@@ -12,7 +13,6 @@ import {
   isList,
   isMapping,
   typeNameOf,
-  utf8,
 } from "../language/values.ts";
 import type { List, Value } from "../language/values.ts";
 import { orderedTypes } from "./operators.ts";

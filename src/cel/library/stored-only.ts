@@ -1,8 +1,9 @@
 /** What no Kubernetes offers, but expressions that Trivet 0.1 stored may use. */
+import { fromUtf8 } from "#base/utf8.ts";
 import { fromJson } from "../json-values.ts";
 import type { Library } from "../language/environment.ts";
 import { costing, overload, traversal } from "../language/functions.ts";
-import { fail, fromUtf8 } from "../language/values.ts";
+import { fail } from "../language/values.ts";
 import type { Value } from "../language/values.ts";
 import { hexText } from "./format-values.ts";
 import { binding } from "./macros.ts";

@@ -173,9 +173,7 @@ function webhookUrlErrors(url: string, path: string): FieldError[] {
   const parsed = parseUrl(url);
   if (typeof parsed === "string")
     return tightened([required(path, `url must be a valid URL: ${parsed}; ${urlForm}`)]);
-  const { scheme, host, query } = parsed;
-  const user = /^[^/?#]*\/\/([^/?#]*)@/.exec(url)?.[1];
-  const fragment = /#(.*)/s.exec(url)?.[1] ?? "";
+  const { scheme, user, host, query, fragment } = parsed;
   const errors: FieldError[] = [];
   if (scheme !== "https")
     errors.push(invalid(path, scheme, `'https' is the only allowed URL scheme; ${urlForm}`));

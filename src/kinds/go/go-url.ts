@@ -1,8 +1,11 @@
 /** URLs as Go's net/url reads them. Unlike a browser it leaves hosts, ports and paths as they are written. */
+import { fromUtf8, utf8 } from "#base/utf8.ts";
 import { goQuote } from "./go-quote.ts";
 
 export interface Url {
   scheme: string;
+  /** As it is written, with the password. */
+  user?: string;
   /** With the port. */
   host: string;
   escapedPath: string;
@@ -16,8 +19,10 @@ export function requestUrlProblem(text: string): string | undefined {
 }
 
 /** It may be relative (Parse). As text, why it is none. */
-export function parseUrl(text: string): Url | string {
-  return attempt(cut(text, "#")[0], false);
+export function parseUrl(text: string): (Url & { fragment: string }) | string {
+  const [rest, fragment] = cut(text, "#");
+  const url = attempt(rest, false);
+  return typeof url === "string" ? url : { ...url, fragment };
 }
 
 /** Pairs that are malformed are left out. */
@@ -62,10 +67,10 @@ function read(text: string, isRequest: boolean): Url {
   }
   const mayHaveHost = scheme !== "" || (!isRequest && !rest.startsWith("///"));
   const [start = "", authority = ""] = (mayHaveHost && /^\/\/([^/]*)/.exec(rest)) || [];
-  return { ...url, host: hostOf(authority), escapedPath: escapedPath(rest.slice(start.length)) };
+  return { ...url, ...authorityOf(authority), escapedPath: escapedPath(rest.slice(start.length)) };
 }
 
-function hostOf(authority: string): string {
+function authorityOf(authority: string): Pick<Url, "user" | "host"> {
   const user = authority.slice(0, authority.lastIndexOf("@") + 1);
   const host = authority.slice(user.length);
   const isBracketed = host.startsWith("[");
@@ -83,7 +88,7 @@ function hostOf(authority: string): string {
     );
   if (/[^\w.:~!$&'()*+,;=%@-]/.test(user)) fail("net/url: invalid userinfo");
   checkEscapes(user.slice(0, -1));
-  return decoded(host);
+  return { ...(user === "" ? {} : { user: user.slice(0, -1) }), host: decoded(host) };
 }
 
 /** As it is written, unless something in it has to be escaped: then all of it is written anew. */
@@ -107,15 +112,12 @@ function unescaped(text: string): Uint8Array {
   return Uint8Array.from(
     text
       .split(/%(..)/)
-      .flatMap((part, index) =>
-        index % 2 === 0 ? [...new TextEncoder().encode(part)] : Number.parseInt(part, 16),
-      ),
+      .flatMap((part, index) => (index % 2 === 0 ? [...utf8(part)] : Number.parseInt(part, 16))),
   );
 }
 
-/** With U+FFFD for what is no UTF-8. */
 function decoded(text: string): string {
-  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(unescaped(text));
+  return fromUtf8(unescaped(text));
 }
 
 function cut(text: string, sign: string): [before: string, after: string] {
