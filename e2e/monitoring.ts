@@ -88,6 +88,7 @@ const wanted: Readonly<Record<string, readonly string[]>> = {
       ),
     ),
   ],
+  "NODE/metrics/slis": ['kubernetes_healthcheck name="syncloop" type="healthz"'],
   "NODE/metrics/proxy": [
     ...ofClient,
     "kubeproxy_sync_proxy_rules_duration_seconds_bucket le",
@@ -142,7 +143,8 @@ function isOf(series: string): (line: string) => boolean {
   };
 }
 
-function workload(path: string): object[] {
+/** The pod "watched", with a claim and a Service. */
+export function workload(path: string): object[] {
   const labels = { app: "watched" };
   const object = (kind: string, spec: object) => ({
     apiVersion: "v1",

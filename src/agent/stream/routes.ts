@@ -1,6 +1,7 @@
 /** What the agent's listener answers at each path, to a caller that has the right to it. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { StatusError } from "#base/errors.ts";
+import { gauge } from "#base/exposition.ts";
 import type { Family } from "#base/exposition.ts";
 import { own } from "#base/member.ts";
 import type { AgentContext } from "../context.ts";
@@ -28,6 +29,8 @@ const sessions = ["exec", "attach", "portForward"];
 /** The right that a request needs follows its method: what acts must not be had for the right to read. */
 const actions = ["run", "checkpoint"];
 const debugging = [...sessions, ...actions, "containerLogs", "logs", "runningpods", "configz"];
+/** The kubelet's checks. Where this process answers at all, its loop and its log work. */
+const checks = ["ping", "log", "syncloop"];
 
 export async function handle(
   context: AgentContext,
@@ -70,6 +73,7 @@ async function metrics(context: AgentContext, sources: Sources, path: string): P
   if (path === "/metrics") return [...(await agentFamilies(context, sources)), ...(page ?? [])];
   if (path === "/metrics/resource") return resourceFamilies(sources.usage);
   if (path === "/metrics/cadvisor") return cadvisorFamilies(context, sources.usage);
+  if (path === "/metrics/slis") return [healthFamily()];
   return path === "/metrics/probes" ? context.probes.families() : page;
 }
 
@@ -106,9 +110,12 @@ function runningPods({ cache }: AgentContext): object[] {
     }));
 }
 
-/** The kubelet's checks. Where this process answers at all, its loop and its log work. */
+function healthFamily(): Family {
+  const samples = checks.map((name) => ({ labels: { name, type: "healthz" }, value: 1 }));
+  return gauge("kubernetes_healthcheck", "Whether a check passes.", samples);
+}
+
 function health({ pathname, searchParams }: URL, response: ServerResponse): void {
-  const checks = ["ping", "log", "syncloop"];
   const [, , check = ""] = pathname.split("/");
   if (check !== "" && !checks.includes(check)) answer(response, 404, "404 page not found\n");
   else if (check !== "" || !searchParams.has("verbose")) answer(response, 200, "ok");

@@ -1,0 +1,144 @@
+/** A real Prometheus reads a node as kube-prometheus would, and evaluates the rules and alerts of kubernetes-mixin. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { demoImage } from "#cli/demo.ts";
+import { readKubeconfig } from "#client/kubeconfig.ts";
+import { clients } from "../scripts/clients.ts";
+import { startProgram } from "../scripts/programs.ts";
+import { skipUnlessLong, waitFor } from "./harness.ts";
+import { TestLab } from "./lab.ts";
+import { workload } from "./monitoring.ts";
+import { publicFiles, readProjects } from "./upstream/manifests/projects.ts";
+
+interface Rule {
+  record?: string;
+  alert?: string;
+  expr: string;
+}
+
+const files = publicFiles().filter((file) => file.includes("kube-prometheus"));
+const skip =
+  skipUnlessLong || (!clients.areThere && needs.condaForge) || (files.length === 0 && needs.golden);
+const address = "127.0.0.1:9090";
+
+/** Of kube-state-metrics and node-exporter, which no package source has. */
+const ofOthers = /\b(kube|node)_(?!pod_info\b)\w+\b(?!:)|\bnode:/;
+/** A healthy node has no such answers; docs/coverage.md has the reasons for the rest. */
+const absent =
+  /code=~"[35]\.\."|^aggregator_|^apiserver_request_terminations|^kubelet_evictions|^rest_client_.*"apiserver"/;
+
+test("the mixin's queries find their series, and none of its alerts is raised", { skip }, async (t) => {
+  const { kubectl, kubeconfig, nodes } = await TestLab.up(1);
+  t.after(() => TestLab.down());
+  const directory = mkdtempSync(join(tmpdir(), "trivet-mixin-"));
+  const write = (name: string, content: unknown): string => {
+    writeFileSync(join(directory, name), typeof content === "string" ? content : JSON.stringify(content));
+    return join(directory, name);
+  };
+  const { name: node, address: host } = nodes[0]!;
+  const { ca, cert, key } = readKubeconfig(kubeconfig).transport;
+  const tls = {
+    ca_file: write("ca", String(ca)),
+    cert_file: write("cert", String(cert)),
+    key_file: write("key", String(key)),
+  };
+  const job = (name: string, port: number, path: string) => ({
+    job_name: `${name} ${path}`,
+    scheme: "https",
+    tls_config: tls,
+    metrics_path: path,
+    honor_labels: true,
+    static_configs: [{ targets: [`${host}:${port}`], labels: { job: name, metrics_path: path } }],
+  });
+  const rules = mixinRules();
+  const labels = { job: "kube-state-metrics", namespace: "default", pod: "watched", node };
+  const podInfo = { record: "kube_pod_info", expr: "vector(1)", labels };
+  const config = write("config.json", {
+    global: { scrape_interval: "2s", evaluation_interval: "2s" },
+    rule_files: [write("rules.json", { groups: [{ name: "mixin", rules: [podInfo, ...rules] }] })],
+    scrape_configs: [
+      job("apiserver", 16443, "/metrics"),
+      job("kube-controller-manager", 16443, "/metrics/controllers"),
+      job("kube-scheduler", 16443, "/metrics/scheduler"),
+      ...["", "/cadvisor", "/probes", "/slis"].map((page) => job("kubelet", 10250, `/metrics${page}`)),
+    ],
+  });
+  const flags = { "config.file": config, "storage.tsdb.path": directory, "web.listen-address": address };
+  const prometheus = startProgram(clients.path("prometheus"), directory, flags);
+  t.after(async () => {
+    await prometheus.close();
+    rmSync(directory, { recursive: true });
+  });
+  await kubectl.apply(...workload("/var/lib"));
+
+  const recorded = new Set(rules.flatMap(({ record }) => record ?? []));
+  const wanted = [
+    ...rules.flatMap(({ expr }) => selectorsOf(expr)).filter((each) => !recorded.has(each.split("{")[0]!)),
+    ...rules.flatMap(({ record, expr }) => (record && !ofOthers.test(expr) ? [expr] : [])),
+  ];
+  let empty = [...new Set(wanted)].filter((each) => !ofOthers.test(each) && !absent.test(each));
+  t.diagnostic(`${rules.length} rules, ${empty.length} queries`);
+  await waitFor("an answer to each query", async () => {
+    await kubectl.ok(["create", "-f", "-"], JSON.stringify(shortPod));
+    const answers = await Promise.all(empty.map(query));
+    empty = empty.filter((_, index) => answers[index]!.length === 0);
+    return empty.length === 0;
+  }).catch((cause: unknown) => {
+    throw new Error(`empty:\n${empty.join("\n")}`, { cause });
+  });
+  assert.deepEqual(await query("up == 0"), []);
+  const { groups } = await ask<{ groups: { rules: { lastError?: string }[] }[] }>("rules");
+  assert.deepEqual(
+    groups[0]!.rules.filter(({ lastError }) => lastError),
+    [],
+  );
+  for (const { alert, expr } of rules.filter((each) => each.alert && !ofOthers.test(each.expr)))
+    assert.deepEqual(await query(expr), [], `${alert} is raised`);
+});
+
+/** Work for the scheduler. */
+const shortPod = {
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { generateName: "short-" },
+  spec: { restartPolicy: "Never", containers: [{ name: "main", image: demoImage, command: ["true"] }] },
+};
+
+function mixinRules(): Rule[] {
+  const found = readProjects(files)[0]!.objects.find(
+    ({ metadata }) => metadata?.name === "kubernetes-monitoring-rules",
+  );
+  return (found!.spec!["groups"] as unknown as { rules: Rule[] }[]).flatMap(({ rules }) => rules);
+}
+
+/** Each name of a metric, with its labels. */
+function selectorsOf(expression: string): string[] {
+  const text = expression.replaceAll(
+    /#.*|\b(by|on|without|ignoring|group_left|group_right)\s*\([^)]*\)/g,
+    "",
+  );
+  return [...text.matchAll(/"[^"]*"|\b(up|[\w:]+_[\w:]+)\b(?![\w:]|\s*\()\s*(\{[^}]*\})?/g)]
+    .filter(([, name]) => name !== undefined && !name.startsWith("group_"))
+    .map(([, name, labels = ""]) => name + labels.replaceAll(/\s+/g, ""));
+}
+
+/** The series that have a number. */
+async function query(expression: string): Promise<unknown[]> {
+  const { result } = await ask<{ result: { value: [number, string] }[] }>(
+    `query?query=${encodeURIComponent(expression)}`,
+  );
+  return result.filter(({ value }) => value[1] !== "NaN");
+}
+
+async function ask<T>(path: string): Promise<T> {
+  const { data, error } = (await (await fetch(`http://${address}/api/v1/${path}`)).json()) as {
+    data: T;
+    error?: string;
+  };
+  assert.equal(error, undefined);
+  return data;
+}
