@@ -48,6 +48,7 @@ export const service = defineKind<ServiceObject>({
   verbs: allVerbs,
   createOnUpdate: true,
   validateName: nameRule(dnsLabelErrors),
+  metadataChecks: ["change"],
   applyDefaults: defaultService,
   dropDisabledFields({ spec }) {
     if (spec.type === "ExternalName") delete spec.internalTrafficPolicy;
