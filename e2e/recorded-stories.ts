@@ -28,8 +28,9 @@ export function secondsOf(corpus: string, name: string): number {
 }
 
 /**
- * Bounds such as the fewest ready pods are measured over a watch, which lags on a loaded machine: what fails
- * among others is tried once more, alone.
+ * Stories pause for fixed times, and the runner takes 1.5 s without a change for the end. On a loaded machine a control plane
+ * with many stories at once is later than that, so what fails among others is told once more, alone. The first difference
+ * is printed all the same: one that comes again and again is a race in the story, or a fault.
  */
 export async function replay(
   kubeconfig: string,
@@ -39,11 +40,12 @@ export async function replay(
 ): Promise<Replay> {
   const first = await run(kubeconfig, corpus, names, parallel);
   if (first.failed.length === 0) return first;
+  console.log(`among other stories:\n${first.output}`);
   const second = await run(kubeconfig, corpus, first.failed, 1);
   return {
     passed: [...first.passed, ...second.passed],
     failed: second.failed,
-    output: second.output.slice(-20_000),
+    output: second.output,
   };
 }
 
@@ -73,5 +75,9 @@ async function run(
   await new Promise((resolve) => child.once("close", resolve));
   const namesOf = (verdict: string): string[] =>
     output.split("\n").flatMap((line) => (line.startsWith(`${verdict} `) ? [line.split(" ")[1]!] : []));
-  return { passed: namesOf("ok"), failed: namesOf("FAIL"), output };
+  return {
+    passed: namesOf("ok"),
+    failed: namesOf("FAIL"),
+    output: output.replaceAll(/^ok .*\n/gm, "").slice(-20_000),
+  };
 }

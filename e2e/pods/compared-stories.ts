@@ -52,12 +52,13 @@ export const comparedStories: Record<string, ComparedStory> = {
     spec: { initContainers: [container("first", "true", gpus(1))], ...main(idle, gpus(2)) },
     end: isHealthy,
   },
+  // The kubelet of 1.34 tells no health for a claim that the pod names itself.
+  "claimed-device": { spec: claiming("shared"), end: isReady, without: "allocatedResourcesStatus" },
+  // Last: when the kubelet clears this pod away, it may forget a claim that it has prepared for the next one.
   "claim-of-another": {
     spec: { ...claiming("shared"), nodeName },
     end: ({ containerStatuses }) => containerStatuses !== undefined,
     events: /FailedPrepareDynamicResources/,
     eventCount: 1,
   },
-  // The kubelet of 1.34 tells no health for a claim that the pod names itself.
-  "claimed-device": { spec: claiming("shared"), end: isReady, without: "allocatedResourcesStatus" },
 };
