@@ -8,7 +8,7 @@ import { after, test } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { startMirror } from "#release/tools/mirror.test-suite.ts";
 import { commandLines } from "../scripts/clients.ts";
-import { Kubectl, launcher, must, root, skipUnlessRoot, waitFor } from "./harness.ts";
+import { Kubectl, launcher, must, root, skipUnlessLong, waitFor } from "./harness.ts";
 import { TestLab } from "./lab.ts";
 import { serveApi } from "./serving.ts";
 
@@ -116,7 +116,7 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
 
 test(
   "the next leader repairs an add-on whose node and directory are gone",
-  { skip: skipUnlessRoot || skip },
+  { skip: skipUnlessLong || skip },
   async (context) => {
     context.after(() => TestLab.down());
     const lab = await TestLab.up(3);

@@ -5,6 +5,7 @@ import { findMachineFault, machineFaults } from "#sim/control-plane/machines/del
 import { outages } from "#sim/control-plane/machines/outages.ts";
 import { simulateMachines } from "#sim/control-plane/machines/simulation.ts";
 import { machineRegressions } from "#sim/regressions.ts";
+import { skipUnlessLong } from "./harness.ts";
 
 for (const [seed, outage] of Object.keys(outages).entries())
   test(`no pod runs twice or is evicted without cause: ${outage}`, async () => {
@@ -18,6 +19,6 @@ for (const { seed, story, ...options } of machineRegressions)
   test(`regression: ${story}`, () => assert.doesNotReject(simulateMachines(seed, options)));
 
 for (const [name, fault] of Object.entries(machineFaults))
-  test(`a deliberate fault is found: ${name}`, async () => {
+  test(`a deliberate fault is found: ${name}`, { skip: skipUnlessLong }, async () => {
     assert.notEqual(await findMachineFault(fault, 20), undefined);
   });

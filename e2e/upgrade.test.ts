@@ -11,7 +11,17 @@ import { version } from "#base/version.ts";
 import { labUp, trivetProgram } from "#lab/commands.ts";
 import { openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
-import { hasKubectl, Kubectl, launcher, must, patienceMs, run, skipUnlessRoot, waitFor } from "./harness.ts";
+import {
+  hasKubectl,
+  Kubectl,
+  launcher,
+  must,
+  patienceMs,
+  run,
+  skipUnlessLong,
+  skipUnlessRoot,
+  waitFor,
+} from "./harness.ts";
 import { TestLab } from "./lab.ts";
 import { bystanders, startBystanders, startKeeper } from "./upgrade/bystanders.ts";
 import {
@@ -146,7 +156,7 @@ describe("upgrades", { skip }, () => {
     );
   });
 
-  test("when a node does not come up, it and those before it go back", async () => {
+  test("when a node does not come up, it and those before it go back", { skip: skipUnlessLong }, async () => {
     const crash = 'if (process.argv[2] === "serve") throw new Error("a bug in witnesses");\n';
     const broken = await changedPackage(next, "src/main/witness.js", (text) => crash + text);
     await assert.rejects(

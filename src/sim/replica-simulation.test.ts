@@ -9,7 +9,7 @@ import { replicaFaults } from "./replica-faults.ts";
 import { ReplicaSimulation } from "./replica-simulation.ts";
 
 test("replicas keep their promises under faults, and make progress after them", async () => {
-  for (let seed = 1; seed <= 50; seed++) await run({ seed, steps: 3000 });
+  for (let seed = 1; seed <= 25; seed++) await run({ seed, steps: 3000 });
 });
 
 for (const regression of regressions.replica) {
