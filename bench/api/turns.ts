@@ -57,7 +57,9 @@ export async function takeTurns(
 
 export function medianOf({ rounds, unit }: Series): string {
   const value = median(rounds);
-  return unit === "ms" ? `${value.toPrecision(3)} ms` : `${value.toFixed(0)} /s`;
+  return unit === "ms"
+    ? `${value < 1000 ? value.toPrecision(3) : value.toFixed(0)} ms`
+    : `${value.toFixed(0)} /s`;
 }
 
 /** How many times as fast: the median of the rounds, with the lowest and the highest. */
