@@ -180,6 +180,8 @@ describe("upgrades", { skip }, () => {
     await Promise.all(
       ["n1", "n2"].map((node) => assert.rejects(trivet(node, ...words), /another upgrade is running/)),
     );
+    for (const node of names)
+      await waitFor(`the release on ${node}`, () => kept(node).some((name) => name.startsWith(nextVersion)));
     await waitFor("the witness's move", () => kept("n4").includes("previous"));
     process.kill(pid, "SIGINT");
     await waitFor("its end", () => !existsSync(`/proc/${pid}`));
