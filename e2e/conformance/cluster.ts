@@ -1,0 +1,72 @@
+/** The lab that the suite tests: three control-plane nodes behind the API's virtual IP. */
+import { writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { basename, join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import type { ImageOverview } from "#cli/image-texts.ts";
+import { labStatus } from "#lab/commands.ts";
+import { residentMb } from "../../bench/datastore/process-time.ts";
+import { launcher, must, waitFor } from "../harness.ts";
+import { TestLab } from "../lab.ts";
+
+const virtualIp = "10.66.0.100";
+/** `RestartSec` of Trivet's systemd unit. */
+const restartDelayMs = 1_000;
+const importTimeoutMs = 900_000;
+
+/** Resolves when every node has every image. The returned kubeconfig names the virtual IP. */
+export async function startCluster(
+  imageArchives: readonly string[],
+): Promise<{ lab: TestLab; kubeconfig: string }> {
+  console.log("starting a lab of three nodes");
+  const lab = await TestLab.up(3);
+  await trivet("api-address", virtualIp);
+  for (const archive of imageArchives) {
+    console.log(`importing ${basename(archive)}`);
+    // A shared image, unlike a local one, also serves pods with `imagePullPolicy: Always` without a registry.
+    await trivet("images", "import", archive);
+  }
+  await waitFor("every image on every node", areImagesShared);
+  const kubeconfig = join(homedir(), "kubeconfig");
+  await waitFor("the virtual IP in the kubeconfig", async () => {
+    const text = await trivet("config");
+    writeFileSync(kubeconfig, text, { mode: 0o600 });
+    return text.includes(virtualIp);
+  });
+  return { lab, kubeconfig };
+}
+
+/** Sends SIGKILL to the leader's process at each interval, and restarts it as systemd would. Resolves with the number of kills. */
+export async function killLeaders(lab: TestLab, intervalMs: number, signal: AbortSignal): Promise<number> {
+  const startedMs = performance.now();
+  for (let kills = 0; ; kills++) {
+    const dueMs = startedMs + (kills + 1) * intervalMs;
+    await delay(Math.max(0, dueMs - performance.now()), undefined, { signal }).catch(() => undefined);
+    if (signal.aborted) return kills;
+    const { name, pid } = await waitFor("a running leader", async () => {
+      const leader = await lab.leader();
+      return (await labStatus()).find((host) => host.name === leader && host.pid !== undefined);
+    });
+    process.kill(pid!, "SIGKILL");
+    console.log(`${new Date().toISOString()} killed the leader ${name}`);
+    await delay(restartDelayMs);
+    await lab.do("start", name);
+  }
+}
+
+export async function describeMemory(): Promise<string> {
+  return (await labStatus())
+    .map(
+      ({ name, pid }) => `${name} ${pid === undefined ? "not running" : `${Math.round(residentMb(pid))} MB`}`,
+    )
+    .join(", ");
+}
+
+async function areImagesShared(): Promise<boolean> {
+  const { images } = JSON.parse(await trivet("images", "status", "--format", "json")) as ImageOverview;
+  return images.every(({ missing }) => missing.length === 0);
+}
+
+function trivet(...args: string[]): Promise<string> {
+  return must(launcher, ["lab", "exec", "n1", "--", launcher, ...args], { timeoutMs: importTimeoutMs });
+}

@@ -1,0 +1,13 @@
+/** Reads `known-failures.yaml`. */
+import { readFileSync } from "node:fs";
+import { parse } from "yaml";
+
+export interface KnownFailure {
+  reason: string;
+  /** Each entry matches the tests whose names contain it. */
+  tests: string[];
+}
+
+export function readKnownFailures(): KnownFailure[] {
+  return parse(readFileSync(new URL("known-failures.yaml", import.meta.url), "utf8")) as KnownFailure[];
+}

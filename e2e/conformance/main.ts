@@ -1,0 +1,23 @@
+/** Entry point of `npm run conformance`: validates the arguments, then runs the suite on an isolated test host. */
+import { installPackages, missingPackages } from "#cli/system.ts";
+import { runOnTestHost } from "../../scripts/test-host.ts";
+import { isRoot, launcher, must } from "../harness.ts";
+import { parseOptions } from "./options.ts";
+
+const options = parseOptions(process.argv.slice(2));
+if (!isRoot) {
+  console.error("error: the lab needs root. Run the command with sudo.");
+  process.exit(2);
+}
+// Nothing can be downloaded on the test host. The launcher updates the npm packages if the lock file has changed.
+await must(launcher, ["version"]);
+const missing = missingPackages();
+if (missing.length > 0) {
+  console.log(`installing ${missing.join(", ")}`);
+  await installPackages(missing);
+}
+process.exitCode = await runOnTestHost([
+  process.execPath,
+  `${import.meta.dirname}/run.ts`,
+  JSON.stringify(options),
+]);

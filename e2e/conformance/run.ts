@@ -1,0 +1,50 @@
+/** Runs on the test host: starts the lab, runs the suite and reports. The lab is removed with the host. */
+import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { defaultLabDir } from "#lab/lab.ts";
+import { describeMemory, killLeaders, startCluster } from "./cluster.ts";
+import { countTests, runTests } from "./ginkgo.ts";
+import { readKnownFailures } from "./known-failures.ts";
+import type { Options } from "./options.ts";
+import { listResults, summarize } from "./report.ts";
+
+try {
+  process.exitCode = (await runSuite(JSON.parse(process.argv[2]!) as Options)) ? 0 : 1;
+} catch (error) {
+  console.error(`error: ${(error as Error).message}`);
+  process.exitCode = 2;
+}
+
+async function runSuite(options: Options): Promise<boolean> {
+  const knownFailures = readKnownFailures();
+  const count = await countTests(options);
+  if (count === 0)
+    throw new Error(`no test of the set "${options.set}" matches. Check --set, --focus and --skip.`);
+  const directory = mkdtempSync(join(options.output, "trivet-conformance-"));
+  const { lab, kubeconfig } = await startCluster(options.suite.imageArchives);
+  try {
+    console.log(`running ${count} tests; follow them with: tail -f ${directory}/e2e.log`);
+    const finished = new AbortController();
+    const [report, kills] = await Promise.all([
+      runTests(options, kubeconfig, directory).finally(() => finished.abort()),
+      options.killIntervalMs === undefined
+        ? undefined
+        : killLeaders(lab, options.killIntervalMs, finished.signal),
+    ]);
+    const { text, passed } = summarize(report, knownFailures);
+    const results = `${listResults(report)}\n\n${text}\n`;
+    writeFileSync(join(directory, "results.txt"), results);
+    console.log(results);
+    if (kills !== undefined) console.log(`leader kills: ${kills}`);
+    console.log(`resident memory after the tests: ${await describeMemory()}`);
+    if (options.idleMs !== undefined) {
+      await delay(options.idleMs);
+      console.log(`resident memory ${options.idleMs / 1000} s later: ${await describeMemory()}`);
+    }
+    return passed;
+  } finally {
+    cpSync(join(defaultLabDir, "logs"), join(directory, "nodes"), { recursive: true });
+    console.log(`results and logs are in ${directory}`);
+  }
+}

@@ -1,0 +1,23 @@
+/** The sets of upstream's tests that `--set` selects. */
+
+interface Selection {
+  /** A Ginkgo label filter. */
+  labels: string;
+  /** Regular expressions for the names of tests that no label excludes. */
+  skip: string[];
+}
+
+export const testSets = {
+  conformance: { labels: "Conformance", skip: [] },
+  parallel: { labels: "Conformance && !Serial", skip: [] },
+  extended: {
+    // A `Feature` label marks a test that needs special setup, such as a cloud or a feature gate that is off by default.
+    labels:
+      "!Conformance && Feature: isEmpty && !Alpha && !Serial && !Slow && !Disruptive && !Flaky && !sig-windows",
+    // The storage driver matrix has thousands of tests, and the CSI mock needs the images of the CSI sidecars.
+    skip: ["\\[Driver:", "CSI Mock", "MutableCSINodeAllocatableCount"],
+  },
+  all: { labels: "", skip: [] },
+} satisfies Record<string, Selection>;
+
+export type TestSet = keyof typeof testSets;
