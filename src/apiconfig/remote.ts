@@ -1,8 +1,8 @@
 /** Calls a server that an administrator has named: a webhook or an issuer. Bounded in time, size and connections. */
 import type { Agent, IncomingMessage } from "node:http";
-import https from "node:https";
-import tls from "node:tls";
+import type https from "node:https";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
+import { VerifyingAgent } from "#trust/agent.ts";
 import { goNetworkError } from "./network-errors.ts";
 import { readAll, wasClosedWhileIdle, WebhookError } from "./webhook-answer.ts";
 
@@ -32,11 +32,8 @@ export class Remote {
   #plain: Agent | undefined;
   #calls = 0;
 
-  /** It trusts as Go does: the host's CAs unless others are given, and those also where they are not roots. */
-  constructor({ ca, cert, key, ...rest }: RemoteTls) {
-    ca ??= [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
-    const secureContext = tls.createSecureContext({ ca, cert, key, allowPartialTrustChain: true });
-    this.#secure = new https.Agent({ ...pool, ...rest, secureContext });
+  constructor(tls: RemoteTls) {
+    this.#secure = new VerifyingAgent({ ...pool, ...tls });
   }
 
   /** Throws WebhookError where no whole answer comes. */

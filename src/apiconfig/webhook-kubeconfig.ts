@@ -1,9 +1,9 @@
 /** What a kubeconfig file says about a webhook: its URL, its CA, and how the API server identifies itself there. */
-import { X509Certificate } from "node:crypto";
 import { dirname, resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { forbidden, invalid, notFound, omittedValue, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
+import { parseBundle } from "#trust/certificate.ts";
 import { openDocument } from "./config-file.ts";
 import { readConfigFile } from "./input-file.ts";
 import type { Decoded } from "./layout.ts";
@@ -87,7 +87,7 @@ export function readWebhookAccess(path: string): WebhookAccess {
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== "" || url.password !== "")
     errors.push(required(`${clusterField}.server`, "an https:// or http:// URL without a login"));
   const ca = pem(cluster, clusterField, "certificate-authority");
-  if (ca !== undefined && !hasCertificate(ca))
+  if (ca !== undefined && parseBundle(ca).length === 0)
     errors.push(invalid(clusterField, omittedValue, "the certificate authority is not a PEM certificate"));
   const cert = pem(user, userField, "client-certificate");
   const key = pem(user, userField, "client-key");
@@ -106,14 +106,6 @@ export function readWebhookAccess(path: string): WebhookAccess {
     tls: { ca, cert, key, rejectUnauthorized, ...(servername && { servername }) },
     authorization,
   };
-}
-
-export function hasCertificate(pem: string): boolean {
-  try {
-    return new X509Certificate(pem).raw.length > 0;
-  } catch {
-    return false;
-  }
 }
 
 /** Without a current context, the cluster and the user that have no name count, as in client-go. */

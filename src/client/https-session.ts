@@ -5,6 +5,7 @@ import type { Socket } from "node:net";
 import { StatusError } from "#base/errors.ts";
 import { unbracketed } from "#base/host-port.ts";
 import type { HttpRequest, HttpResponse } from "#base/http.ts";
+import { connectVerified } from "#trust/connect.ts";
 
 /** Error codes of RFC 9113, section 7. */
 const refusedStream = 7;
@@ -70,7 +71,7 @@ export function connect(endpoint: string, options: SessionOptions, signal: Abort
 function openSocket({ protocol, hostname, port }: URL, options: SessionOptions): Socket {
   const host = unbracketed(hostname);
   if (protocol === "http:") return connectTcp({ host, port: Number(port || 80) });
-  return process.getBuiltinModule("node:tls").connect({
+  return connectVerified({
     host,
     port: Number(port || 443),
     ALPNProtocols: ["h2"],

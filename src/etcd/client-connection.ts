@@ -3,10 +3,10 @@
  * deadline, and their number is bounded. It knows messages as data only.
  */
 import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
-import type { PeerCertificate } from "node:tls";
+import type { Socket } from "node:net";
 import * as grpc from "@grpc/grpc-js";
 import { StatusError } from "#base/errors.ts";
+import { connectVerified } from "#trust/connect.ts";
 import { clientError, failureReason, isNotSent, unreachableError } from "./client-errors.ts";
 import { loadServices } from "./definitions.ts";
 
@@ -23,8 +23,6 @@ type Services = ReturnType<typeof loadServices>;
 
 const timeoutMs = 10_000;
 const maxCalls = 8192;
-/** Sent in the handshake to a server that is known by its address only. */
-const nameOfAddresses = "etcd";
 
 export class EtcdConnection {
   /** http(s)://HOST:PORT, as its owner named them. */
@@ -154,20 +152,50 @@ function openClient(endpoint: string, tls: ClientTls): grpc.Client {
     "grpc.keepalive_timeout_ms": 4000,
     "grpc.max_receive_message_length": -1,
     "grpc.max_send_message_length": -1,
-    ...(isIP(hostOf(url)) === 0 ? {} : { "grpc.ssl_target_name_override": nameOfAddresses }),
     "grpc.initial_reconnect_backoff_ms": 100,
     "grpc.max_reconnect_backoff_ms": 2000,
   });
 }
 
-/** The library sends the host as the name that it expects, which an address can't be: the check is made here then. */
 function credentials(url: URL, tls: ClientTls): grpc.ChannelCredentials {
-  if (url.protocol === "http:") return grpc.credentials.createInsecure();
-  const pem = (text: string | undefined): Buffer | null => (text === undefined ? null : Buffer.from(text));
-  const host = hostOf(url);
-  return grpc.credentials.createSsl(pem(tls.ca), pem(tls.key), pem(tls.cert), {
-    checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate as PeerCertificate),
-  });
+  return url.protocol === "http:"
+    ? grpc.credentials.createInsecure()
+    : new VerifyingCredentials(hostOf(url), tls);
+}
+
+/** Replaces the library's TLS handshake, which leaves verification to OpenSSL. */
+class VerifyingCredentials extends grpc.ChannelCredentials {
+  readonly #host: string;
+  readonly #tls: ClientTls;
+
+  constructor(host: string, tls: ClientTls) {
+    super();
+    this.#host = host;
+    this.#tls = tls;
+  }
+
+  _isSecure(): boolean {
+    return true;
+  }
+
+  _equals(other: grpc.ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  _createSecureConnector(): grpc.experimental.SecureConnector {
+    const host = this.#host;
+    const options = { ...this.#tls, host, servername: isIP(host) === 0 ? host : "", ALPNProtocols: ["h2"] };
+    return {
+      connect: (plain: Socket) =>
+        new Promise((resolve, reject) => {
+          const socket = connectVerified({ ...options, socket: plain });
+          socket.on("error", reject).once("secureConnect", () => resolve({ socket, secure: true }));
+        }),
+      waitForReady: () => Promise.resolve(),
+      getCallCredentials: () => grpc.credentials.createEmpty(),
+      destroy() {},
+    };
+  }
 }
 
 function hostOf(url: URL): string {

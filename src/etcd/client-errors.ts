@@ -72,13 +72,13 @@ const knownReasons: readonly [RegExp, string][] = [
     /alert (?:bad certificate|unknown ca|certificate required|certificate expired|certificate unknown|handshake failure)/,
     "it does not take this node's certificate (--datastore-cert, --datastore-key)",
   ],
-  [/certificate has expired/, "its certificate has expired"],
-  [/certificate is not yet valid/, "its certificate is not valid yet by this machine's clock"],
+  [/current time \S+ is after/, "its certificate has expired"],
+  [/current time \S+ is before/, "its certificate is not valid yet by this machine's clock"],
   [
-    /self.signed certificate|unable to (?:verify|get)[\w ]*certificate/,
+    /signed by unknown authority/,
     "its certificate is not of the authority that was given for it (--datastore-ca)",
   ],
-  [/(does not match certificate's altnames: .*?)\.? *(?:Resolution note.*)?$/, "its address "],
+  [/x509: (.*?)\.? *(?:Resolution note.*)?$/, "failed to verify its certificate: "],
   [
     /wrong version number|packet length too long|EPROTO/,
     "it does not speak TLS: http:// instead of https://?",

@@ -67,15 +67,15 @@ test("reasons say what to look at, one per reason", () => {
   );
   assert.match(
     failureReason(
-      "No connection established. Last error: Error: unable to verify the first certificate; if the root CA is installed locally",
+      "No connection established. Last error: Error: tls: failed to verify certificate: x509: certificate signed by unknown authority",
     ),
     /--datastore-ca/,
   );
   assert.match(
     failureReason(
-      "Last error: Error: Hostname/IP does not match certificate's altnames: IP: 10.0.0.9 is not in the cert's list: 10.0.0.1. Resolution note: ",
+      "Last error: Error: tls: failed to verify certificate: x509: certificate is valid for 10.0.0.1, not 10.0.0.9. Resolution note: ",
     ),
-    /its address does not match certificate's altnames: IP: 10\.0\.0\.9 is not in the cert's list: 10\.0\.0\.1$/,
+    /failed to verify its certificate: certificate is valid for 10\.0\.0\.1, not 10\.0\.0\.9$/,
   );
   assert.equal(failureReason("something else. Resolution note: "), "something else.");
   const reasons = new Map([

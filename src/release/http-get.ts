@@ -1,7 +1,7 @@
 /** The body of a URL: through the machine's proxy, trusting the machine's CAs, and never waiting for ever. */
 import type { AgentOptions, IncomingMessage } from "node:http";
 import https from "node:https";
-import { getCACertificates } from "node:tls";
+import { VerifyingAgent } from "#trust/agent.ts";
 import { machineEnvironment } from "./machine-environment.ts";
 
 export interface GetOptions {
@@ -100,9 +100,7 @@ async function follow(first: URL, agent: AgentOptions, signal: AbortSignal): Pro
 function ask(url: URL, options: AgentOptions, signal: AbortSignal): Promise<IncomingMessage> {
   if (!/^https?:$/.test(url.protocol)) throw new Error("it begins with neither https:// nor http://");
   const isTls = url.protocol === "https:";
-  const agent = isTls
-    ? new https.Agent({ ...options, ca: [...getCACertificates("default"), ...getCACertificates("system")] })
-    : new http.Agent(options);
+  const agent = isTls ? new VerifyingAgent(options) : new http.Agent(options);
   return new Promise((resolve, reject) => {
     // A request that still waits for its proxy's tunnel does not hear the signal.
     signal.addEventListener("abort", () => reject(signal.reason), { once: true });

@@ -44,7 +44,8 @@ export async function startReviewServer<Review extends { apiVersion: string; kin
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   return {
     port: (server.address() as AddressInfo).port,
-    caBundle: Buffer.from(authority.certificate).toString("base64"),
+    // Many operators publish their serving certificate instead of its CA.
+    caBundle: Buffer.from(identity.certificate).toString("base64"),
     closeIdle: () => server.closeIdleConnections(),
     close() {
       server.closeAllConnections();

@@ -21,6 +21,7 @@ import {
 } from "#apiconfig/webhook-answer.ts";
 import { goNetworkError } from "#apiconfig/network-errors.ts";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
+import { VerifyingAgent } from "#trust/agent.ts";
 
 const usualAnswerMaxBytes = 64 * 1024 * 1024;
 const idleSocketsMax = 8;
@@ -28,7 +29,7 @@ const idleSocketsMax = 8;
 export class WebhookClient {
   readonly #registry: ResourceRegistry;
   readonly #balancer: Balancer;
-  readonly #agent = new https.Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
+  readonly #agent = new VerifyingAgent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
 
   constructor(registry: ResourceRegistry, balancer: Balancer) {
     this.#balancer = balancer;
@@ -80,7 +81,7 @@ export class WebhookClient {
           accept: "application/json",
           "content-length": Buffer.byteLength(body),
         },
-        ...(target.caBundle === undefined ? {} : { ca: Buffer.from(target.caBundle, "base64") }),
+        ...(target.caBundle ? { ca: Buffer.from(target.caBundle, "base64") } : {}),
         signal,
         maxHeaderSize: maxHeadBytes,
       });

@@ -4,7 +4,7 @@
  */
 import https from "node:https";
 import type { IncomingMessage } from "node:http";
-import tls from "node:tls";
+import type { TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
 import { maxHeadBytes } from "#base/request-heads.ts";
 import { framingOf, headerBytes } from "../listener/relayed-headers.ts";
@@ -14,6 +14,8 @@ import type { Balancer } from "#resources/services/balancer.ts";
 import { locateService } from "#resources/services/endpoints.ts";
 import type { RemoteService } from "./remote-services.ts";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
+import { VerifyingAgent } from "#trust/agent.ts";
+import { connectVerified } from "#trust/connect.ts";
 
 export interface RemoteRequest {
   method: string;
@@ -31,7 +33,7 @@ export class RemoteCaller {
   readonly #registry: ResourceRegistry;
   readonly #frontProxy: FrontProxy | undefined;
   readonly #balancer: Balancer;
-  readonly #agent = new https.Agent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
+  readonly #agent = new VerifyingAgent({ keepAlive: true, maxFreeSockets: idleSocketsMax });
 
   constructor(registry: ResourceRegistry, frontProxy: FrontProxy | undefined, balancer: Balancer) {
     this.#balancer = balancer;
@@ -67,11 +69,11 @@ export class RemoteCaller {
   }
 
   /** A connection for a request that leaves HTTP, and the host to name in it. */
-  async connect(service: RemoteService): Promise<{ socket: tls.TLSSocket; host: string }> {
+  async connect(service: RemoteService): Promise<{ socket: TLSSocket; host: string }> {
     const options = await this.#connection(service);
     const endpoints = locateService(this.#registry, service.spec.service);
     return this.#balancer.call(endpoints, { repeatable: true }, async (endpoint, guard) => {
-      const socket = tls.connect({ ...options, ...endpoint, ALPNProtocols: ["http/1.1"] });
+      const socket = connectVerified({ ...options, ...endpoint, ALPNProtocols: ["http/1.1"] });
       guard(socket);
       await new Promise<void>((resolve, reject) => {
         socket.once("secureConnect", resolve);

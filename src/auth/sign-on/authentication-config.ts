@@ -2,7 +2,7 @@
 import { parseConfig } from "#apiconfig/config-file.ts";
 import type { ConfigFile } from "#apiconfig/input-file.ts";
 import type { Decoded } from "#apiconfig/layout.ts";
-import { hasCertificate } from "#apiconfig/webhook-kubeconfig.ts";
+import { parseBundle } from "#trust/certificate.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import { invalid, notSupported, required, tooMany } from "#kinds/field-error.ts";
 import { domainPathErrors } from "#kinds/paths.ts";
@@ -109,7 +109,7 @@ function* issuerErrors(field: string, issuer: IssuerConfig): Generator<FieldErro
       audiences.length > 1 ? "MatchAny for multiple audiences" : "empty or MatchAny for single audience";
     yield invalid(`${field}.audienceMatchPolicy`, policy, `audienceMatchPolicy must be ${expected}`);
   }
-  if (issuer.certificateAuthority && !hasCertificate(issuer.certificateAuthority))
+  if (issuer.certificateAuthority && parseBundle(issuer.certificateAuthority).length === 0)
     yield invalid(
       `${field}.certificateAuthority`,
       "<omitted>",

@@ -2,8 +2,8 @@
 import type { Agent, IncomingMessage } from "node:http";
 import https from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
-import { getCACertificates } from "node:tls";
 import { machineEnvironment } from "#release/machine-environment.ts";
+import { VerifyingAgent } from "#trust/agent.ts";
 import type { Bucket } from "../policy.ts";
 import { isLoopback } from "./bucket-settings.ts";
 import { refusal, S3Error, unreachable } from "./errors.ts";
@@ -43,10 +43,7 @@ export class S3Connection {
     this.#agent =
       endpoint.protocol === "http:"
         ? new http.Agent(options)
-        : new https.Agent({
-            ...options,
-            ca: bucket.ca ?? [...getCACertificates("default"), ...getCACertificates("system")],
-          });
+        : new VerifyingAgent({ ...options, ca: bucket.ca });
   }
 
   /** For short answers. Tried again where S3 asks for that, since one of a thousand parts will fail. Throws S3Error. */

@@ -14,7 +14,6 @@ export class S3Error extends Error {
   }
 }
 
-const untrusted = "its certificate is not signed by a known CA (see --s3-ca-file)";
 const reasons = new Map(
   Object.entries({
     NoSuchBucket: "the bucket does not exist",
@@ -24,10 +23,7 @@ const reasons = new Map(
     ECONNREFUSED: "the connection was refused",
     ECONNRESET: "the connection broke off",
     EPROTO: "the server does not speak TLS",
-    UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
-    UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
-    DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
-    SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+    UNABLE_TO_VERIFY_LEAF_SIGNATURE: "its certificate is not signed by a known CA (see --s3-ca-file)",
   }),
 );
 

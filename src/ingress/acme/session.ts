@@ -3,6 +3,7 @@ import { sign } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { version } from "#base/version.ts";
+import { VerifyingAgent } from "#trust/agent.ts";
 import { publicJwkOf } from "./account.ts";
 
 export interface AcmeServer {
@@ -77,7 +78,8 @@ export class AcmeSession {
       "user-agent": `trivet/${version}`,
       ...(body && { "content-type": "application/jose+json" }),
     };
-    const options = { method, headers, ca: this.#server.authorities, signal: this.#signal, agent: false };
+    const agent = new VerifyingAgent({ ca: this.#server.authorities || undefined });
+    const options = { method, headers, signal: this.#signal, agent };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(url, options, resolve).on("error", reject).end(body);
     });
