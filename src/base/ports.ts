@@ -5,6 +5,8 @@
 
 export interface Timer {
   cancel(): void;
+  /** Lets the process exit while the timer is pending. Only real timers have it. */
+  unref?(): void;
 }
 
 /** Time. `nowMs` is wall time; `monotonicMs` never goes back and is what timeouts are measured with. */

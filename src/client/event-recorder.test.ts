@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { StatusError } from "#base/errors.ts";
 import type { Clock } from "#base/ports.ts";
 import { createClient } from "./client.ts";
-import { createEventRecorder } from "./event-recorder.ts";
+import { createEventRecorder, eventName } from "./event-recorder.ts";
 import type { EventRecorder, EventTarget } from "./event-recorder.ts";
 import { createFakeApi } from "./fake-api.ts";
 import type { FakeApi } from "./fake-api.ts";
@@ -16,6 +16,8 @@ interface Stage {
   api: FakeApi;
   recorder: EventRecorder;
   time: { nowMs: number };
+  /** Callbacks of the timers that were set. */
+  timers: (() => void)[];
   /** Of the stored events: "count message". */
   stored(): Promise<string[]>;
 }
@@ -23,13 +25,22 @@ interface Stage {
 function stage(): Stage {
   const api = createFakeApi();
   const time = { nowMs: Date.parse("2026-01-01T00:00:00Z") };
-  const clock: Clock = { ...systemClock, nowMs: () => time.nowMs };
+  const timers: (() => void)[] = [];
+  const clock: Clock = {
+    ...systemClock,
+    nowMs: () => time.nowMs,
+    setTimer(_delayMs, callback) {
+      timers.push(callback);
+      return { cancel() {} };
+    },
+  };
   const client = createClient({ transport: api.handler, userAgent: "test" });
   const recorder = createEventRecorder({ client, clock, logger: quiet, component: "test" });
   return {
     api,
     recorder,
     time,
+    timers,
     async stored() {
       await recorder.flush();
       const { items } = await client.list({ group: "", version: "v1", plural: "events" });
@@ -122,9 +133,48 @@ test("a flood that waits for a slow server becomes one write", async () => {
 });
 
 test("what the server refuses is forgotten", async () => {
-  const { recorder, stored, api } = stage();
+  const { timers, recorder, stored, api } = stage();
   api.fault = (request) =>
     request.method === "POST" ? new StatusError("Forbidden", "the namespace goes") : undefined;
   recorder.event(pod, "Normal", "Pulled", "image");
   assert.deepEqual(await stored(), []);
+  assert.equal(timers.length, 0);
+});
+
+test("Normal events do not use up the limit of Warning events", async () => {
+  const { recorder, stored } = stage();
+  for (let index = 0; index < 30; index++) recorder.event(pod, "Normal", "Started", "started");
+  recorder.event(pod, "Warning", "BackOff", "back-off");
+  assert.deepEqual(await stored(), ["30 started", "1 back-off"]);
+});
+
+test("setting the clock back does not suppress events", async () => {
+  const { recorder, stored, time } = stage();
+  recorder.event(pod, "Normal", "Pulled", "before");
+  time.nowMs -= 86_400_000;
+  recorder.event(pod, "Normal", "Pulled", "after");
+  assert.deepEqual((await stored()).sort(), ["1 after", "1 before"]);
+});
+
+test("an event is attempted twelve times while the server is unreachable", async () => {
+  for (const [outages, expected] of [
+    [11, ["1 image"]],
+    [12, []],
+  ] as const) {
+    const { recorder, stored, api, timers } = stage();
+    let attempts = 0;
+    api.fault = ({ method }) =>
+      method === "POST" && ++attempts <= outages ? new StatusError("ServiceUnavailable", "down") : undefined;
+    recorder.event(pod, "Normal", "Pulled", "image");
+    do {
+      timers.pop()?.();
+      await recorder.flush();
+    } while (timers.length > 0);
+    assert.deepEqual(await stored(), expected);
+  }
+});
+
+test("event names are valid whatever the object is called", () => {
+  const names = ["web", "a".repeat(253), "system:web"].map((name) => eventName({ ...pod, name }, 0, 255));
+  assert.deepEqual(names, ["web.ff", "pod.ff", "pod.ff"]);
 });

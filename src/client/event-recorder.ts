@@ -1,12 +1,14 @@
 /**
  * Records Kubernetes events (core/v1) the way client-go correlates them: the same event again raises the
  * count of the stored one; many similar ones (same object and reason, different messages) within ten
- * minutes become one combined event; a source that floods one object is limited to 25 and then one in five
- * minutes, but what is not sent is counted. Events are best effort: a failure is logged and forgotten.
+ * minutes become one combined event; each object is limited to 25 events of each type and then one in five
+ * minutes. Suppressed events still raise the count.
  */
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { dnsSubdomainErrors } from "#kinds/names.ts";
+import { EventSender } from "./event-sender.ts";
 import type { Client } from "./types.ts";
 
 export interface EventRecorderOptions {
@@ -40,7 +42,6 @@ const similarWindowMs = 600_000;
 const burst = 25;
 const refillPerSecond = 1 / 300;
 const cacheLimit = 4096;
-const sendLimit = 1000;
 
 const events = { group: "", version: "v1", plural: "events" };
 
@@ -57,9 +58,8 @@ interface Observed {
   count: number;
   firstMs: number;
   lastMs: number;
-  isStored: boolean;
-  /** A send waits; it will tell of what comes until then. */
-  isWaiting: boolean;
+  /** A create was attempted. It may have succeeded even if its response was lost. */
+  mayBeStored: boolean;
 }
 
 interface Similar {
@@ -88,12 +88,12 @@ class CorrelatingRecorder implements EventRecorder {
   readonly #observed = new Map<string, Observed>();
   readonly #similar = new Map<string, Similar>();
   readonly #tokens = new Map<string, { left: number; atMs: number }>();
-  #sending: Promise<void> = Promise.resolve();
-  #pending = 0;
+  readonly #sender: EventSender<Observed>;
   #sequence = 0;
 
   constructor(options: EventRecorderOptions) {
     this.#options = options;
+    this.#sender = new EventSender(options, (observed) => this.#store(observed));
   }
 
   event(target: EventTarget, type: "Normal" | "Warning", reason: string, message: string): void {
@@ -104,22 +104,11 @@ class CorrelatingRecorder implements EventRecorder {
     const text = combined ? `(combined from similar events): ${message}` : message;
     const key = combined ? similar : `${similar}/${target.fieldPath ?? ""}/${message}`;
     const observed = this.#observe(key, { target, type, reason, message: text, combined }, nowMs);
-    if (!this.#allow(who, nowMs) || observed.isWaiting) return;
-    if (this.#pending >= sendLimit) {
-      this.#options.logger.warn("an event is dropped: too many wait", { reason, name: target.name });
-      return;
-    }
-    this.#pending++;
-    observed.isWaiting = true;
-    this.#sending = this.#sending
-      .then(() => this.#send(observed))
-      .finally(() => {
-        this.#pending--;
-      });
+    if (this.#allow(`${who}/${type}`, nowMs)) this.#sender.send(observed);
   }
 
   flush(): Promise<void> {
-    return this.#sending;
+    return this.#sender.flush();
   }
 
   /** True when so many different messages came within the window that this one joins the combined event. */
@@ -139,7 +128,7 @@ class CorrelatingRecorder implements EventRecorder {
 
   #allow(who: string, nowMs: number): boolean {
     const bucket = this.#tokens.get(who) ?? { left: burst, atMs: nowMs };
-    bucket.left = Math.min(burst, bucket.left + ((nowMs - bucket.atMs) / 1000) * refillPerSecond);
+    bucket.left = Math.min(burst, bucket.left + (Math.max(0, nowMs - bucket.atMs) / 1000) * refillPerSecond);
     bucket.atMs = nowMs;
     remember(this.#tokens, who, bucket);
     if (bucket.left < 1) return false;
@@ -159,26 +148,20 @@ class CorrelatingRecorder implements EventRecorder {
       count: 0,
       firstMs: nowMs,
       lastMs: nowMs,
-      isStored: false,
-      isWaiting: false,
+      mayBeStored: false,
     };
     observed.count++;
     observed.lastMs = nowMs;
+    observed.target = event.target;
     observed.message = event.message;
     remember(this.#observed, key, observed);
     return observed;
   }
 
-  async #send(observed: Observed): Promise<void> {
-    observed.isWaiting = false;
-    try {
-      if (observed.isStored && (await this.#raise(observed))) return;
-      await this.#create(observed);
-      observed.isStored = true;
-    } catch (error) {
-      const { reason } = observed;
-      this.#options.logger.debug("an event was not recorded", { reason, error: (error as Error).message });
-    }
+  async #store(observed: Observed): Promise<void> {
+    if (observed.mayBeStored && (await this.#raise(observed))) return;
+    observed.mayBeStored = true;
+    await this.#create(observed);
   }
 
   /** False when the stored event is gone. */
@@ -209,9 +192,9 @@ class CorrelatingRecorder implements EventRecorder {
       count,
       type,
       eventTime: null,
-      // Upstream leaves it out there.
+      // client-go omits both from combined events.
       reportingComponent: combined ? "" : component,
-      reportingInstance: host ?? "",
+      reportingInstance: combined ? "" : (host ?? ""),
     };
     await client.create(events, event);
   }
@@ -219,11 +202,14 @@ class CorrelatingRecorder implements EventRecorder {
 
 /** `sequence`: tells events of the same millisecond apart. */
 export function eventName(target: EventTarget, nowMs: number, sequence: number): string {
-  return `${target.name}.${(BigInt(nowMs) * 1_000_000n + BigInt(sequence % 1_000_000)).toString(16)}`;
+  const suffix = (BigInt(nowMs) * 1_000_000n + BigInt(sequence % 1_000_000)).toString(16);
+  const name = `${target.name}.${suffix}`;
+  // The object's name may be too long, or contain characters that an event's name must not.
+  return dnsSubdomainErrors(name).length === 0 ? name : `${target.kind.toLowerCase()}.${suffix}`;
 }
 
 export function namespaceOf(target: EventTarget): string {
-  return target.namespace ?? "default";
+  return target.namespace || "default";
 }
 
 function timestamp(nowMs: number): string {

@@ -1,12 +1,13 @@
 /**
  * Records Kubernetes events of events.k8s.io/v1, as the scheduler does: what happens once is an event, what
  * happens again is a series. A series is written when it begins, every half hour, and when it has ended;
- * in between it is only counted. Events are best effort: a failure is logged and forgotten.
+ * in between it is only counted.
  */
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { eventName, namespaceOf, remember } from "./event-recorder.ts";
 import type { EventTarget } from "./event-recorder.ts";
+import { EventSender } from "./event-sender.ts";
 import type { Client, WriteOptions } from "./types.ts";
 
 export interface SeriesRecorderOptions {
@@ -39,7 +40,6 @@ interface Known {
 
 const endsAfterMs = 360_000;
 const refreshMs = 1_800_000;
-const sendLimit = 1000;
 
 const events = { group: "events.k8s.io", version: "v1", plural: "events" };
 
@@ -47,13 +47,13 @@ export class SeriesRecorder {
   readonly #options: SeriesRecorderOptions;
   readonly #write: WriteOptions;
   readonly #known = new Map<string, Known>();
-  #sending: Promise<void> = Promise.resolve();
-  #pending = 0;
+  readonly #sender: EventSender<Known>;
   #sequence = 0;
   #timer: Timer | undefined;
 
   constructor(options: SeriesRecorderOptions) {
     this.#options = options;
+    this.#sender = new EventSender(options, (known) => this.#store(known));
     this.#write = { fieldManager: options.fieldManager };
   }
 
@@ -77,7 +77,7 @@ export class SeriesRecorder {
 
   /** Resolves when everything that was to be written so far has been sent. */
   flush(): Promise<void> {
-    return this.#sending;
+    return this.#sender.flush();
   }
 
   close(): void {
@@ -96,22 +96,8 @@ export class SeriesRecorder {
   }
 
   #send(known: Known): void {
-    const { logger, clock } = this.#options;
-    const { reason, regarding } = known.happening;
-    if (this.#pending >= sendLimit) {
-      logger.warn("an event is dropped: too many wait", { reason, name: regarding.name });
-      return;
-    }
-    known.writtenMs = clock.nowMs();
-    this.#pending++;
-    this.#sending = this.#sending
-      .then(() => this.#store(known))
-      .catch((error: unknown) => {
-        logger.debug("an event was not recorded", { reason, error: (error as Error).message });
-      })
-      .finally(() => {
-        this.#pending--;
-      });
+    known.writtenMs = this.#options.clock.nowMs();
+    this.#sender.send(known);
   }
 
   async #store({ happening, name, firstMs, lastMs, count }: Known): Promise<void> {
