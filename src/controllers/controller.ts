@@ -71,7 +71,7 @@ export type Action =
   /** Connects to TCP ports, all at once: answered with a `PortAnswer` for each. */
   | { type: "probePorts"; targets: readonly PortTarget[] }
   | { type: "event"; object: KubeObject; eventType: "Normal" | "Warning"; reason: string; message: string }
-  | { type: "requeueAfter"; delayMs: number };
+  | { type: "requeueAfter"; delayMs: number; isRetry?: true };
 
 export interface PortTarget {
   address: string;
@@ -146,8 +146,11 @@ export interface Controller {
       view: View,
     ): Iterable<string>;
   };
-  /** How many keys may be planned at a time. Default 1. */
-  concurrency?: number;
+  /**
+   * Workers for each lane of the work queue; default 1. Plans of different keys can therefore always overlap.
+   * "serial" runs one plan at a time, for controllers whose keys compete for a shared resource.
+   */
+  concurrency?: number | "serial";
   /**
    * A key is planned at most once in this time, milliseconds: for plans that look at many objects, of which
    * hundreds may change at once. Default 0.
@@ -290,6 +293,11 @@ export function* probePorts(targets: readonly PortTarget[]): Plan<PortAnswer[]> 
 
 export function* requeueAfter(delayMs: number): Plan {
   yield { type: "requeueAfter", delayMs: Math.max(delayMs, 1) };
+}
+
+/** Like `requeueAfter`, for a key that is stuck. It waits with the failing keys and delays no others. */
+export function* retryAfter(delayMs: number): Plan {
+  yield { type: "requeueAfter", delayMs: Math.max(delayMs, 1), isRetry: true };
 }
 
 /** For what may change unseen: the older the object, the longer the pause, as upstream's queues have it. */

@@ -6,6 +6,7 @@ import { StatusError } from "#base/errors.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { list, on, remove, requeueAfter } from "./controller.ts";
 import type { Controller, Plan, View } from "./controller.ts";
+import { forEachIndependently } from "./independently.ts";
 import { events, namespaces } from "./kubernetes.ts";
 
 /** The API server's --event-ttl. */
@@ -33,20 +34,14 @@ export const eventExpiryController: Controller = {
 
 export function* planExpiry(_view: View, _key: string, nowMs: number): Plan {
   let nextMs = nowMs + lifeMs;
-  let deleted = 0;
+  const expired: KubeObject[] = [];
   for (const event of yield* list(events, undefined)) {
     const endMs = lastWrittenMs(event) + lifeMs;
-    if (endMs > nowMs) {
-      nextMs = Math.min(nextMs, endMs);
-    } else if (deleted === batchSize) {
-      yield* requeueAfter(batchPauseMs);
-      return;
-    } else {
-      deleted++;
-      yield* removeIfThere(event);
-    }
+    if (endMs > nowMs) nextMs = Math.min(nextMs, endMs);
+    else expired.push(event);
   }
-  yield* requeueAfter(nextMs - nowMs + slackMs);
+  yield* forEachIndependently(expired.slice(0, batchSize), removeIfThere);
+  yield* requeueAfter(expired.length > batchSize ? batchPauseMs : nextMs - nowMs + slackMs);
 }
 
 function* removeIfThere(event: KubeObject): Plan {

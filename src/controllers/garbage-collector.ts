@@ -6,6 +6,7 @@ import { StatusError } from "#base/errors.ts";
 import type { KubeObject, OwnerReference } from "#kinds/object.ts";
 import { get, keyOf, lookAgain, patch, record, remove, splitKey } from "./controller.ts";
 import type { Controller, Plan, View } from "./controller.ts";
+import { forEachIndependently } from "./independently.ts";
 import type { Resource } from "./kubernetes.ts";
 
 const foreground = "foregroundDeletion";
@@ -153,7 +154,7 @@ function* deleteDependents(view: View, resource: Resource, object: KubeObject): 
     yield* dropFinalizer(resource, object, foreground);
     return;
   }
-  for (const each of dependents) yield* collect(view, each.resource, each.object);
+  yield* forEachIndependently(dependents, (each) => collect(view, each.resource, each.object));
 }
 
 function* releaseDependents(view: View, resource: Resource, object: KubeObject): Plan {

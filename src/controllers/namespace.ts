@@ -1,6 +1,6 @@
 /** Deletion of namespaces: removes all content, says what holds it up, then lets the namespace go. */
 import { StatusError } from "#base/errors.ts";
-import { discover, list, on, requeueAfter, self, updateStatus } from "./controller.ts";
+import { discover, list, on, requeueAfter, retryAfter, self, updateStatus } from "./controller.ts";
 import type { Controller, DiscoveredResource, Discovery, Plan, View } from "./controller.ts";
 import { setCondition } from "./conditions.ts";
 import type { Condition } from "./conditions.ts";
@@ -13,6 +13,8 @@ import { messageOf } from "./workloads/pod-control.ts";
 const recheckShare = 0.1;
 const recheckFirstMs = 1000;
 const recheckMostMs = 15_000;
+/** Content other than pods that outlasts this time is probably held by a finalizer that nobody removes. */
+const stuckAfterMs = 60_000;
 
 interface Remains {
   /** Instances by "plural.group". */
@@ -53,9 +55,11 @@ export function* planNamespace(view: View, key: string, nowMs: number): Plan {
     namespace = yield* updateStatus(namespaces, { ...namespace, status } as Namespace);
   }
   const { resources, failures } = remains;
-  if (discoveryFailure !== undefined || failures.length > 0 || resources.size > 0) {
-    yield* requeueAfter(Math.min(Math.max(takenMs * recheckShare, recheckFirstMs), recheckMostMs));
-    return;
+  const hasFailed = discoveryFailure !== undefined || failures.length > 0;
+  if (hasFailed || resources.size > 0) {
+    const delayMs = Math.min(Math.max(takenMs * recheckShare, recheckFirstMs), recheckMostMs);
+    const isStuck = !resources.has(podsKey) && (hasFailed || takenMs > stuckAfterMs);
+    return yield* isStuck ? retryAfter(delayMs) : requeueAfter(delayMs);
   }
   const finalizers = (namespace.spec.finalizers ?? []).filter((each) => each !== "kubernetes");
   yield {

@@ -1,15 +1,19 @@
 /**
  * Runs one controller: changes become keys in a work queue, each key is planned and carried out, and a
  * plan that fails is tried again after a pause that grows per key, unless it wanted to make something in a
- * namespace that is being deleted. Nothing else in Trivet retries.
+ * namespace that is being deleted.
+ *
+ * Failing and hanging keys must not delay others. Each lane of the queue has its own workers, and a worker whose
+ * request stalls is replaced. Workers of the retry lane are not replaced, which bounds the load of retries.
  */
 import type { Sample } from "#base/exposition.ts";
 import { stopwatch } from "#base/metrics.ts";
 import type { Metrics } from "#base/metrics.ts";
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
-import { WorkQueue } from "#client/work-queue.ts";
-import type { Controller } from "#controllers/controller.ts";
+import { lanes, WorkQueue } from "#client/work-queue.ts";
+import type { Lane } from "#client/work-queue.ts";
+import type { Action, Controller } from "#controllers/controller.ts";
 import { isNamespaceTerminating } from "#controllers/workloads/pod-control.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Executor } from "./executor.ts";
@@ -27,13 +31,25 @@ export interface ControlLoopOptions {
   metrics?: Metrics | undefined;
 }
 
+/** One run of a plan. */
+interface Attempt {
+  key: string;
+  /** Undefined for the only worker of a serial controller. */
+  lane: Lane | undefined;
+  hasStalled: boolean;
+  isWorkerReplaced: boolean;
+}
+
 const turnLimitMs = 5;
+const stallAfterMs = 1000;
+const maxReplacedWorkers = 64;
 
 export class ControlLoop {
   readonly #options: ControlLoopOptions;
   readonly #queue: WorkQueue;
   readonly #meter: LoopMeter | undefined;
   readonly #unsubscribe: (() => void) | undefined;
+  #replacedWorkers = 0;
   #isStopped = false;
 
   constructor(options: ControlLoopOptions) {
@@ -49,7 +65,9 @@ export class ControlLoop {
   start(): void {
     const { controller } = this.#options;
     for (const key of controller.firstKeys ?? []) this.add(key);
-    for (let worker = 0; worker < (controller.concurrency ?? 1); worker++) void this.#work();
+    const { concurrency = 1 } = controller;
+    if (concurrency === "serial") return void this.#work(undefined);
+    for (const lane of lanes) for (let worker = 0; worker < concurrency; worker++) void this.#work(lane);
   }
 
   get depth(): Sample {
@@ -73,7 +91,8 @@ export class ControlLoop {
       view.ensure(trigger.resource);
       const enqueue = (object: KubeObject | undefined): void => {
         if (object === undefined) return;
-        for (const key of trigger.keys(object, view)) this.#queue.addAfter(key, trigger.delayMs ?? 0);
+        for (const key of trigger.keys(object, view))
+          this.#queue.addAfter(key, trigger.delayMs ?? 0, "changed");
       };
       view.onChange(trigger.resource, (_resource, object, old) => {
         if (trigger.when?.(object, old) === false) return;
@@ -90,36 +109,40 @@ export class ControlLoop {
     }
   }
 
-  async #work(): Promise<void> {
+  async #work(lane: Lane | undefined): Promise<void> {
     for (;;) {
-      const key = await this.#queue.take();
+      const key = await this.#queue.take(lane);
       if (key === undefined) return;
+      const attempt = { key, lane, hasStalled: false, isWorkerReplaced: false };
       const seconds = stopwatch(this.#options.clock);
       try {
-        await this.#run(key);
+        await this.#run(attempt);
         this.#queue.forget(key);
       } catch (error) {
         if (isNamespaceTerminating(error)) {
           this.#queue.forget(key);
         } else {
           this.#log(key, error as Error);
-          this.#queue.addRateLimited(key);
+          this.#queue.addRateLimited(key, attempt.hasStalled ? "retry" : undefined);
           this.#meter?.retried();
         }
       } finally {
         this.#queue.done(key);
         this.#meter?.worked(seconds());
       }
+      if (attempt.isWorkerReplaced) {
+        this.#replacedWorkers--;
+        return;
+      }
       // In-process answers come without a turn of the event loop: let everybody else have theirs.
       await nextTurn();
     }
   }
 
-  async #run(key: string): Promise<void> {
+  async #run(attempt: Attempt): Promise<void> {
     if (this.#isStopped) return;
-    const { controller, view, executor, clock } = this.#options;
-    const plan = controller.plan(view, key, clock.nowMs(), clock.monotonicMs());
-    const requeue = (delayMs: number): void => this.#queue.addAfter(key, delayMs);
+    const { controller, view, clock } = this.#options;
+    const plan = controller.plan(view, attempt.key, clock.nowMs(), clock.monotonicMs());
     let turnMs = clock.monotonicMs();
     let step = plan.next();
     while (step.done !== true) {
@@ -131,7 +154,7 @@ export class ControlLoop {
       }
       let answer: unknown;
       try {
-        answer = await executor.execute(step.value, controller, requeue);
+        answer = await this.#execute(step.value, attempt);
       } catch (error) {
         if (this.#isStopped) return;
         step = plan.throw(error);
@@ -140,6 +163,27 @@ export class ControlLoop {
       if (this.#isStopped) return;
       step = plan.next(answer);
     }
+  }
+
+  async #execute(action: Action, attempt: Attempt): Promise<unknown> {
+    const { controller, executor, clock } = this.#options;
+    const timer = clock.setTimer(stallAfterMs, () => this.#onStall(attempt));
+    try {
+      return await executor.execute(action, controller, (delayMs, isRetry) =>
+        this.#queue.addAfter(attempt.key, delayMs, isRetry || attempt.hasStalled ? "retry" : "timed"),
+      );
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #onStall(attempt: Attempt): void {
+    attempt.hasStalled = true;
+    if (attempt.lane === undefined || attempt.lane === "retry") return;
+    if (attempt.isWorkerReplaced || this.#replacedWorkers >= maxReplacedWorkers) return;
+    attempt.isWorkerReplaced = true;
+    this.#replacedWorkers++;
+    void this.#work(attempt.lane);
   }
 
   #log(key: string, error: Error): void {

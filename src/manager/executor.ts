@@ -47,7 +47,7 @@ export class Executor {
   async execute(
     action: Action,
     { name: controllerName, eventSource = controllerName }: Pick<Controller, "name" | "eventSource">,
-    requeue: (delayMs: number) => void,
+    requeue: (delayMs: number, isRetry: boolean) => void,
   ): Promise<unknown> {
     const { client, fenceTerm } = this.#options;
     // Who applies says who it is; all else is the controller manager's, as its client's name says.
@@ -125,7 +125,7 @@ export class Executor {
         return undefined;
       }
       case "requeueAfter":
-        requeue(action.delayMs);
+        requeue(action.delayMs, action.isRetry === true);
         return undefined;
       default:
         return action satisfies never;

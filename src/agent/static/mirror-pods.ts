@@ -45,18 +45,16 @@ export class MirrorPods {
     const review = (pod: Pod | undefined) => pod && this.review(keyOf(pod));
     informer.onChange((pod, old) => review(pod ?? old));
     for (const pod of informer.list()) review(pod);
-    for (let key = await this.#queue.take(); key !== undefined; key = await this.#queue.take())
+    await this.#queue.serve(async (key) => {
       try {
         await this.#settle(key);
-        this.#queue.forget(key);
       } catch (error) {
         // The first refusals are those of a node that is not registered yet, or of an informer that lags.
         if (error instanceof StatusError && this.#queue.failures(key) === 3)
           this.#options.onProblem(`Failed creating a mirror pod for ${key}: ${error.message}`);
-        this.#queue.addRateLimited(key);
-      } finally {
-        this.#queue.done(key);
+        throw error;
       }
+    });
   }
 
   async #settle(key: string): Promise<void> {

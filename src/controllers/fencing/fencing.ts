@@ -15,6 +15,7 @@ import {
 import type { FencingPromise } from "#kinds/coordination/fencing.ts";
 import { on, record, requeueAfter, self, update, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
+import { forEachIndependently } from "../independently.ts";
 import { configMaps, leases, nodes, persistentVolumeClaims, persistentVolumes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
 import { lostNodes, readiness } from "../nodes/node-conditions.ts";
@@ -73,7 +74,7 @@ export function fencingController(signs?: Pick<NodeSigns, "isAwaited" | "onChang
         );
       }
       if (promise.state !== "clean") yield* addTaint(view, node, promise, nowMs);
-      for (const pod of podsToMove(view, key, promise)) yield* deleteEnded(pod, nowMs);
+      yield* forEachIndependently(podsToMove(view, key, promise), (pod) => deleteEnded(pod, nowMs));
       if (promise.state !== "clean") return;
       yield* removeTaint(view, key);
       yield* update(leases, withPromise(lease, { ...promise, state: "promised" }));

@@ -31,7 +31,7 @@ export function nodeIpamController(clusterCidr: string): Controller {
     ],
     reads: [pods],
     writes: [nodes],
-    concurrency: 1,
+    concurrency: "serial",
     plan: (view, key) => planBlocks(view, key, ranges),
   };
 }

@@ -6,6 +6,7 @@ import { StatusError } from "#base/errors.ts";
 import { isFencingTaint } from "#kinds/coordination/fencing.ts";
 import { comesOrGoes, get, keyOf, on, patch, remove, requeueAfter, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
+import { forEachIndependently } from "../independently.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Node, Pod } from "../kubernetes.ts";
 import { disruptionTarget, isPodFinished } from "../pod.ts";
@@ -111,7 +112,7 @@ function* removeOldest(finished: Pod[], count: number): Plan {
   const order = ({ status, metadata }: Pod): string =>
     `${status.reason === "Evicted" ? 0 : 1} ${metadata.creationTimestamp} ${metadata.name}`;
   finished.sort((a, b) => (order(a) < order(b) ? -1 : 1));
-  for (const pod of finished.slice(0, count)) yield* force(pod);
+  yield* forEachIndependently(finished.slice(0, count), force);
 }
 
 /** Somebody has said that the machine is off: nobody will end its pods. Fencing says less: some of them may still run. */

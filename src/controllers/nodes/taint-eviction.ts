@@ -6,6 +6,7 @@
 import { StatusError } from "#base/errors.ts";
 import { on, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
+import { forEachIndependently } from "../independently.ts";
 import { equal } from "../equality.ts";
 import { nodes, pods } from "../kubernetes.ts";
 import type { Pod, Taint, Toleration } from "../kubernetes.ts";
@@ -39,40 +40,51 @@ export function taintEvictionController(): Controller {
     ],
     writes: [pods],
     *plan(view, key, nowMs, monotonicMs) {
-      const waiting = yield* planEvictions(view, key, nowMs, monotonicMs, waitingOn.get(key) ?? nobody);
-      if (waiting.size === 0) waitingOn.delete(key);
-      else waitingOn.set(key, waiting);
+      const { waiting, due } = yield* planEvictions(view, key, monotonicMs, waitingOn.get(key) ?? nobody);
+      // Deadlines are stored first, so that a failed eviction restarts no toleration.
+      waitingOn.set(key, waiting);
+      try {
+        yield* forEachIndependently(due, function* (pod) {
+          yield* evict(pod, nowMs);
+          waiting.delete(pod.metadata.uid ?? "");
+        });
+      } finally {
+        if (waiting.size === 0) waitingOn.delete(key);
+        const delaysMs = [...waiting.values()]
+          .map(({ dueMs }) => dueMs - monotonicMs)
+          .filter((each) => each > 0);
+        if (delaysMs.length > 0) yield* requeueAfter(Math.min(...delaysMs));
+      }
     },
   };
 }
 
 /**
- * Who waits from now on. Once a pod waits, other taints or longer tolerations don't give it more time: a node that
+ * Returns the deadlines of the node's pods, and the pods that are due.
+ * Once a pod waits, other taints or longer tolerations don't give it more time: a node that
  * is not ready and then unreachable loses its pods as soon as one that was unreachable from the start. Completed
  * pods go as well. Both as upstream has it.
  */
 function* planEvictions(
   view: View,
   key: string,
-  nowMs: number,
   monotonicMs: number,
   before: Waiting,
-): Plan<Waiting> {
+): Plan<{ waiting: Map<string, Wait>; due: Pod[] }> {
   const taints = evictingTaints(view, key);
-  if (taints.length === 0 && before.size === 0) return nobody;
   const waiting = new Map<string, Wait>();
+  const due: Pod[] = [];
+  if (taints.length === 0 && before.size === 0) return { waiting, due };
   for (const pod of view.byIndex(pods, "node", key)) {
     const { uid = "", namespace, name, deletionTimestamp } = pod.metadata;
     if (deletionTimestamp !== undefined) continue;
     const wait = waitOf(pod, taints, before.get(uid), monotonicMs);
-    if (wait.dueMs <= monotonicMs) yield* evict(pod, nowMs);
-    else if (wait.dueMs < Infinity) waiting.set(uid, wait);
+    if (wait.dueMs <= monotonicMs) due.push(pod);
+    if (wait.dueMs < Infinity) waiting.set(uid, wait);
     else if (before.has(uid))
       yield* record(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
   }
-  if (waiting.size > 0)
-    yield* requeueAfter(Math.min(...[...waiting.values()].map(({ dueMs }) => dueMs)) - monotonicMs);
-  return waiting;
+  return { waiting, due };
 }
 
 function waitOf(pod: Pod, taints: readonly Taint[], before: Wait | undefined, monotonicMs: number): Wait {

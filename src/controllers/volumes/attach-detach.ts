@@ -8,6 +8,7 @@ import { StatusError } from "#base/errors.ts";
 import { fencingTaint } from "#kinds/coordination/fencing.ts";
 import { create, digest, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
+import { collectErrors, forEachIndependently } from "../independently.ts";
 import { equal } from "../equality.ts";
 import { nodes, persistentVolumes, volumeAttachments } from "../kubernetes.ts";
 import type { Node, VolumeAttachment } from "../kubernetes.ts";
@@ -38,7 +39,7 @@ export function attachDetachController(): Controller {
     triggers: attachmentTriggers,
     writes: [volumeAttachments, nodes],
     // Two nodes must not take the same volume: one after the other, each sees what the one before did.
-    concurrency: 1,
+    concurrency: "serial",
     plan: (view, key, nowMs, monotonicMs) => planNode(view, key, { nowMs, monotonicMs }, idleSince),
   };
 }
@@ -52,10 +53,11 @@ function* planNode(
   const node = view.get(nodes, undefined, key);
   if (node !== undefined && node.metadata.annotations?.[managedAnnotation] !== "true") return;
   const [wishes, held] = [wishesOf(view, key), yield* heldBy(view, key, node)];
-  for (const [name, wish] of node === undefined ? [] : wishes) {
+  // A volume that fails to attach must not keep the node's other volumes from being reported or detached.
+  const errors = yield* collectErrors(node === undefined ? [] : wishes, function* ([name, wish]) {
     if (!held.has(name)) yield* attach(view, key, name, wish, held);
     if (held.has(name) && !attachedTo(node).includes(name)) yield* tell(held.get(name), wish, time.nowMs);
-  }
+  });
   const [before, idle] = [idleSince.get(key), new Map<string, number>()];
   const leaving: VolumeAttachment[] = [];
   for (const [name, attachment] of held) {
@@ -70,7 +72,8 @@ function* planNode(
   else idleSince.delete(key);
   // The node must know that a volume goes before it does.
   if (node !== undefined) yield* report(node, held);
-  for (const attachment of leaving) yield* remove(volumeAttachments, attachment);
+  yield* forEachIndependently(leaving, (attachment) => remove(volumeAttachments, attachment));
+  if (errors.length > 0) throw errors[0];
 }
 
 function* heldBy(view: View, nodeName: string, node: Node | undefined): Plan<Held> {

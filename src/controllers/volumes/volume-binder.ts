@@ -45,7 +45,7 @@ export const volumeBinderController: Controller = {
   ],
   writes: [persistentVolumeClaims, persistentVolumes],
   // Two claims must not take the same volume: one after the other, each sees what the one before did.
-  concurrency: 1,
+  concurrency: "serial",
   plan: planKey,
 };
 
