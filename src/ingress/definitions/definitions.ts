@@ -7,7 +7,7 @@ import { object } from "./schema.ts";
 import type { Schema } from "./schema.ts";
 
 /** Raise it with each change, or clusters keep what they have. */
-export const definitionsRevision = 2;
+export const definitionsRevision = 3;
 export const revisionAnnotation = "trivet.dev/definitions-revision";
 
 interface Described {

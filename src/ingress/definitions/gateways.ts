@@ -12,7 +12,7 @@ import {
   integer,
 } from "./schema.ts";
 import { keyedBy, kind, list, localReference, name, namespace, object, oneOf, port } from "./schema.ts";
-import { reference, rules, statusBy, text, textMap } from "./schema.ts";
+import { hostnamePattern, prefixedPath, reference, rules, statusBy, text, textMap } from "./schema.ts";
 import type { Schema } from "./schema.ts";
 
 /** A status with these fields, whose conditions are pending until a controller has spoken. */
@@ -29,7 +29,7 @@ export const gatewayClass = {
   "spec!": object({
     "controllerName!": about("Who serves the Gateways of this class.", {
       ...controller,
-      ...rules({ "field is immutable": "self == oldSelf" }),
+      ...rules({ "Value is immutable": "self == oldSelf" }),
     }),
     description: text(0, 64),
     parametersRef: object({ ...localReference, namespace }),
@@ -100,14 +100,41 @@ const listenerRules = rules({
   "Combination of port, protocol and hostname must be unique for each listener": `self.all(a, self.exists_one(b, a.port == b.port && a.protocol == b.protocol && ${agreeIn("hostname")}))`,
 });
 
-const addressType = { ...text(1, 253), default: "IPAddress" };
-const address = object(
-  { type: addressType, value: text(0, 253) },
-  rules({
-    "IPAddress values must be IP addresses":
-      "self.type != 'IPAddress' || !has(self.value) || isIP(self.value)",
-  }),
-);
+const addressType = {
+  ...text(1, 253, `^Hostname|IPAddress|NamedAddress|${prefixedPath}$`),
+  default: "IPAddress",
+};
+
+/** An address whose value must match its type. `requirement` is the part of the message that differs in status. */
+function address(valueField: Record<string, Schema>, requirement: string): Schema {
+  const isIp = { enum: ["IPAddress"] };
+  return object(
+    { type: addressType, ...valueField },
+    {
+      oneOf: [
+        { properties: { type: isIp, value: { anyOf: [{ format: "ipv4" }, { format: "ipv6" }] } } },
+        { properties: { type: { not: isIp } } },
+      ],
+      ...rules({
+        [`Hostname value must ${requirement} valid characters (matching ${hostnamePattern})`]: `self.type != 'Hostname' || !has(self.value) || self.value.matches(r"${hostnamePattern}")`,
+      }),
+    },
+  );
+}
+
+const nameSegment = "([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]";
+
+function withQualifiedKeys(noun: "Label" | "Annotation", map: Schema): Schema {
+  return {
+    ...map,
+    ...rules({
+      [`${noun} keys must be in the form of an optional DNS subdomain prefix followed by a required name segment of up to 63 characters.`]: `self.all(a, a.matches(r"^(${domain}/)?${nameSegment}$"))`,
+      [`If specified, the ${noun.toLowerCase()} key's prefix must be a DNS subdomain not longer than 253 characters in total.`]:
+        "self.all(a, size(a.split('/')[0]) < 253)",
+    }),
+  };
+}
+
 const clientChecks = object({
   validation: object({
     "caCertificateRefs!": list(object({ ...localReference, namespace }), 16, { minItems: 1 }),
@@ -119,7 +146,7 @@ export const gateway = {
   "spec!": object({
     "gatewayClassName!": name,
     "listeners!": list(listener, 64, { minItems: 1, ...keyedBy("name"), ...listenerRules }),
-    addresses: list(address, 16, {
+    addresses: list(address({ value: text(0, 253) }, "be empty or contain only"), 16, {
       description: "Where it is to be reached. Without them, the controller chooses.",
       ...rules(
         Object.fromEntries(
@@ -137,20 +164,29 @@ export const gateway = {
       ),
     }),
     infrastructure: object({
-      labels: textMap(8, text(0, 63, "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$")),
-      annotations: options,
+      labels: withQualifiedKeys(
+        "Label",
+        textMap(8, text(0, 63, "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$")),
+      ),
+      annotations: withQualifiedKeys("Annotation", options),
       parametersRef: object(localReference),
     }),
     tls: object({
       backend: object({ clientCertificateRef: secretReference }),
       frontend: object({
         "default!": clientChecks,
-        perPort: list(object({ "port!": port, "tls!": clientChecks }), 64, keyedBy("port")),
+        perPort: list(object({ "port!": port, "tls!": clientChecks }), 64, {
+          ...keyedBy("port"),
+          ...rules({
+            "Port for TLS configuration must be unique within the Gateway":
+              "self.all(a, self.exists_one(b, a.port == b.port))",
+          }),
+        }),
       }),
     }),
   }),
   status: pendingStatus(["Accepted", "Programmed"], {
-    addresses: list(object({ type: addressType, "value!": name }), 16),
+    addresses: list(address({ "value!": name }, "only contain"), 16),
     attachedListenerSets: integer(),
     listeners: list(
       object({
@@ -209,7 +245,7 @@ export const backendTlsPolicy = {
       {
         "hostname!": about("Sent as the server name, and demanded of the certificate.", domainName),
         caCertificateRefs: list(object(localReference), 8),
-        wellKnownCACertificates: text(1, 253, `^(System|${domain}/[A-Za-z0-9][-A-Za-z0-9_.]*)$`),
+        wellKnownCACertificates: text(1, 253, `^(System|${domain}/${nameSegment})$`),
         subjectAltNames: list(subjectAltName, 5),
       },
       rules({

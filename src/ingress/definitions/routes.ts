@@ -42,6 +42,7 @@ const sessionPersistence = object(
     ...rules({
       "AbsoluteTimeout must be specified when cookie lifetimeType is Permanent":
         "has(self.absoluteTimeout) || !(has(self.cookie) && self.cookie.lifetimeType == 'Permanent' || has(self.cookieConfig) && self.cookieConfig.lifetimeType == 'Permanent')",
+      "cookieConfig can only be set with type Cookie": "self.type == 'Cookie' || !has(self.cookieConfig)",
     }),
   },
 );
@@ -98,7 +99,7 @@ const prefixRules = Object.entries({ RequestRedirect: "requestRedirect", URLRewr
     return [
       [`When ${message}`, `!(${replaces("self")}) || ${hasOnePrefix}`],
       [
-        `Within backendRefs, when ${message}`,
+        `Within backendRefs, ${type === "URLRewrite" ? "When" : "when"} ${message}`,
         `!(has(self.backendRefs) && self.backendRefs.exists(b, ${replaces("b")})) || ${hasOnePrefix}`,
       ],
     ];
@@ -136,7 +137,7 @@ const httpRule = object(
           "!has(self.request) || !has(self.backendRequest) || duration(self.request) == duration('0s') || duration(self.backendRequest) <= duration(self.request)",
       }),
     ),
-    retry: object({ attempts: integer(0), backoff: duration, codes: list(integer(400, 599), 200, asSet) }),
+    retry: object({ attempts: integer(1), backoff: duration, codes: list(integer(400, 599), 200, asSet) }),
     sessionPersistence,
   },
   rules({

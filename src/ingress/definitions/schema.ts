@@ -63,9 +63,11 @@ export const namespace = text(1, 63, `^${label}$`);
 export const group = text(0, 253, `^$|^${domain}$`);
 export const kind = text(1, 63, "^[a-zA-Z]([-a-zA-Z0-9]*[a-zA-Z0-9])?$");
 export const domainName = text(1, 253, `^${domain}$`);
-export const hostname = text(1, 253, String.raw`^(\*\.)?${domain}$`);
+export const hostnamePattern = String.raw`^(\*\.)?${domain}$`;
+export const hostname = text(1, 253, hostnamePattern);
 export const port = integer(1, 65535);
-export const controller = text(1, 253, String.raw`^${domain}\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$`);
+export const prefixedPath = String.raw`${domain}\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+`;
+export const controller = text(1, 253, `^${prefixedPath}$`);
 export const localReference = { "group!": group, "kind!": kind, "name!": name };
 
 export function reference(usualGroup: string, usualKind: string): Record<string, Schema> {
