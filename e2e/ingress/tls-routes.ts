@@ -2,7 +2,8 @@
 import { text } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { createAuthority } from "#cluster/certificates.ts";
-import { eventually, expectAnswers, startTlsPod } from "./clients.ts";
+import { chainCases } from "#trust/chains.test-suite.ts";
+import { eventually, expectAnswers, startPod, startTlsPod } from "./clients.ts";
 import type { Case } from "./clients.ts";
 import { ingress } from "./ingresses.ts";
 import {
@@ -153,5 +154,29 @@ export const tlsRouteScenarios: Scenarios = {
     await expectConditions(stage, "BackendTLSPolicy", "default/later", "Accepted=True/Accepted");
     await stage.apply(named("ConfigMap", "missing", { data: { "ca.crt": stage.authority.certificate } }));
     await expectAnswers(["/name", { serverName: "abc.test" }], ["/missing", "secure"]);
+  },
+
+  async "a BackendTLSPolicy trusts an intermediate CA, but not a leaf that acts as a CA"(stage) {
+    const cases = (await chainCases()).filter(({ title }) =>
+      /intermediate in|self-signed|corrupt block before|acting as/.test(title),
+    );
+    const names = cases.map((_, index) => `chain-${index}`);
+    for (const [index, { server, ca, host }] of cases.entries()) {
+      const name = names[index]!;
+      const { port } = await startPod(name, { tls: server });
+      await stage.apply(
+        ...service(name, [port]),
+        named("ConfigMap", name, { data: { "ca.crt": ca } }),
+        policy(name, name, host, name),
+      );
+    }
+    await stage.apply(
+      gateway("gw"),
+      route(
+        "r",
+        names.map((name) => rule(`/${name}`, name)),
+      ),
+    );
+    await expectAnswers(...names.map((name, index): Case => [`/${name}`, cases[index]!.error ? 502 : name]));
   },
 };

@@ -2,6 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import type { KeyObject } from "node:crypto";
 import { createSecureContext } from "node:tls";
+import { parseBundle } from "#trust/certificate.ts";
 import type { KeyPair, Objects } from "../plan/view.ts";
 
 const known = new WeakMap<Objects["Secret"], KeyPair | string>();
@@ -28,7 +29,22 @@ export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
   });
 }
 
-export function certificatesIn(text: string): string | undefined {
+/** The DER of OpenSSL's trust settings that make a certificate an anchor for server authentication. */
+const trustedForServers = Buffer.from("300c300a06082b06010505070301", "hex");
+
+/** Converts a CA bundle for nginx, whose chains end at an intermediate CA only if that is marked as trusted. */
+export function trustAnchorsIn(text: string): string | undefined {
+  const blocks = parseBundle(text).map(({ x509, isCa, subject, issuer }) => {
+    if (isCa !== true || subject.equals(issuer)) return x509.toString();
+    const lines = Buffer.concat([x509.raw, trustedForServers])
+      .toString("base64")
+      .replaceAll(/.{1,64}/g, "$&\n");
+    return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----\n`;
+  });
+  return blocks.join("") || undefined;
+}
+
+function certificatesIn(text: string): string | undefined {
   try {
     return (
       blocksIn(text)

@@ -6,13 +6,13 @@ import type { KubeObject } from "#kinds/object.ts";
 import { accountKey, thumbprintOf } from "../acme/account.ts";
 import { keyOf, oldestFirst } from "../plan/view.ts";
 import type { Kind, Objects, View } from "../plan/view.ts";
-import { certificatesIn, keyPairOf } from "./certificates.ts";
+import { trustAnchorsIn, keyPairOf } from "./certificates.ts";
 import { serviceOf } from "./watched.ts";
 import type { Watched } from "./watched.ts";
 
 export class Reading implements View {
   readonly keyPairOf = keyPairOf;
-  readonly certificatesIn = certificatesIn;
+  readonly trustAnchorsIn = trustAnchorsIn;
   readonly isReserved: View["isReserved"];
   readonly #watched: Watched;
   readonly #lists = new Map<Kind, KubeObject[]>();

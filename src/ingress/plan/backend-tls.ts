@@ -98,7 +98,7 @@ export class BackendPolicies {
     const { view } = this.#draft;
     const key = `${namespace}/${name}`;
     return (
-      view.certificatesIn(view.get(kind, key)?.data?.["ca.crt"] ?? "") ??
+      view.trustAnchorsIn(view.get(kind, key)?.data?.["ca.crt"] ?? "") ??
       new Problem("InvalidCACertificateRef", `there is no ${kind} ${key} with certificates in ca.crt`)
     );
   }

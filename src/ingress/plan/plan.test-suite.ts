@@ -21,7 +21,7 @@ export function planOf(...objects: KubeObject[]): Plan {
     get: (kind, key) => list(kind).find((each) => keyOf(each) === key),
     slicesOf: () => list("EndpointSlice"),
     keyPairOf: () => ({ chain: "chain", key: "key", hostnames: [] }),
-    certificatesIn: (text) => text || undefined,
+    trustAnchorsIn: (text) => text || undefined,
     publicAuthorities: () => "",
     digest: (text) => hash("sha256", text).slice(0, 8),
     isReserved: () => false,

@@ -43,8 +43,8 @@ export interface View {
   slicesOf(serviceKey: string): Objects["EndpointSlice"][];
   /** What a Secret holds, or what is wrong with it. */
   keyPairOf(secret: Objects["Secret"]): KeyPair | string;
-  /** The certificates in a text, as PEM; undefined if there is none, or a broken one. */
-  certificatesIn(text: string): string | undefined;
+  /** The readable certificates of a CA bundle, as PEM for nginx; undefined if there is none. */
+  trustAnchorsIn(text: string): string | undefined;
   publicAuthorities(): string;
   /** Short, and fit for a name in nginx's configuration. */
   digest(text: string): string;
