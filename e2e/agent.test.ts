@@ -28,7 +28,7 @@ import { sendSignal } from "#client/host-processes.ts";
 import { webSocketFrames } from "./websocket-frames.ts";
 import { missingContainers, quiet, startContainers } from "./containers.ts";
 import type { ScratchContainers } from "./containers.ts";
-import { patienceMs } from "./harness.ts";
+import { waitFor } from "./harness.ts";
 
 describe("the agent runs pods", { skip: missingContainers }, () => {
   let dir: string;
@@ -670,11 +670,9 @@ async function eventually(
   check: () => Promise<boolean | undefined>,
   detail: () => string = () => "",
 ): Promise<void> {
-  const end = Date.now() + patienceMs;
-  while (!(await check().catch(() => false))) {
-    if (Date.now() > end) throw new Error(`not in time: ${what} ${detail()}`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+  await waitFor(what, check).catch((cause: Error) => {
+    throw new Error(`${cause.message} ${detail()}`, { cause });
+  });
 }
 
 /** containerd, its shims, and everything in the pods' cgroups. */

@@ -9,7 +9,7 @@ import type { KubeObject } from "#kinds/object.ts";
 import { convertedDefinition, startConversionServer } from "#api/custom/conversion-server.test-suite.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import type { ApiOnly } from "../scripts/serve-api.ts";
-import { skipUnlessCurrentKubectl, patienceMs } from "./harness.ts";
+import { skipUnlessCurrentKubectl, waitFor } from "./harness.ts";
 import { certificateDefinition, certificateSpecWith, group, largeDefinitions } from "./large-definitions.ts";
 
 const skip = skipUnlessCurrentKubectl;
@@ -41,14 +41,6 @@ function file(name: string, content: unknown): string {
   const path = join(directory, name);
   writeFileSync(path, JSON.stringify(content));
   return path;
-}
-
-async function until(isTrue: () => Promise<boolean>): Promise<void> {
-  const end = Date.now() + patienceMs;
-  while (!(await isTrue())) {
-    assert.ok(Date.now() < end, "the condition became true in time");
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
 }
 
 const web: KubeObject = {
@@ -196,9 +188,9 @@ test("a watch follows, and a definition that changes takes its objects along", {
   const watch = spawn("kubectl", ["get", "cert", "--watch", "-o", "name"], { env });
   let seen = "";
   watch.stdout.on("data", (chunk: Buffer) => (seen += chunk.toString("utf8")));
-  await until(() => Promise.resolve(seen.length > 0));
+  await waitFor("the first watch event", () => Promise.resolve(seen.length > 0));
   assert.equal((await patch({ spec: { replicas: 5 } })).code, 0);
-  await until(() => Promise.resolve(seen.split("\n").length > 2));
+  await waitFor("the second watch event", () => Promise.resolve(seen.split("\n").length > 2));
   watch.kill();
   const changed = certificateSpecWith({
     secretName: { type: "string", pattern: "^[0-9]+$" },
@@ -213,7 +205,10 @@ test("a watch follows, and a definition that changes takes its objects along", {
     "-f",
     file("changed.json", certificateDefinition(changed)),
   );
-  await until(async () => (await succeeds("get", "cert", "web", "-o", "jsonpath={.spec.tier}")) === "gold");
+  await waitFor(
+    "the new default",
+    async () => (await succeeds("get", "cert", "web", "-o", "jsonpath={.spec.tier}")) === "gold",
+  );
   assert.equal(
     await succeeds("get", "cert", "web", "-o", "jsonpath={.spec.keystores}"),
     "",
@@ -258,7 +253,7 @@ test("names that are taken are not accepted until they are free", { skip }, asyn
       "-o",
       `jsonpath={.status.conditions[?(@.type=="${type}")].status} {.status.conditions[?(@.type=="${type}")].message}`,
     );
-  await until(async () => (await condition("NamesAccepted")).startsWith("False"));
+  await waitFor("the name conflict", async () => (await condition("NamesAccepted")).startsWith("False"));
   assert.equal(await condition("NamesAccepted"), 'False "cert" is already in use');
   assert.match(await condition("Established"), /^False not all names are accepted/);
   await succeeds("delete", "crd", `certs.${group}`);
@@ -269,13 +264,14 @@ test("a definition goes with its objects, and waits for their finalizers", { ski
   const name = `certificates.${group}`;
   await succeeds("delete", "crd", name, "--wait=false");
   const reason = `jsonpath={.status.conditions[?(@.type=="Terminating")].reason}`;
-  await until(
+  await waitFor(
+    "the deletion of instances",
     async () => (await succeeds("get", "crd", name, "-o", reason)) === "InstanceDeletionInProgress",
   );
   const created = await kubectl("create", "-f", file("late.json", { ...web, metadata: { name: "late" } }));
   assert.match(created.err, /create not allowed while custom resource definition is terminating/);
   assert.equal((await patch({ metadata: { finalizers: null } })).code, 0);
-  await until(async () => (await kubectl("get", "crd", name)).code !== 0);
+  await waitFor("the CRD's removal", async () => (await kubectl("get", "crd", name)).code !== 0);
   assert.match((await kubectl("get", "cert")).err, /could not find the requested resource/);
   await succeeds("delete", "crd", "--all", "--timeout=180s");
 });

@@ -8,7 +8,6 @@ import * as https from "node:https";
 import type { AddressInfo, Server } from "node:net";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
-import { isDeepStrictEqual } from "node:util";
 import { WebSocket, WebSocketServer } from "ws";
 import { until } from "#base/until.test-suite.ts";
 import { commandLineOf } from "#client/host-processes.ts";
@@ -174,13 +173,12 @@ function acceptingWorkers(): number {
   return readdirSync("/proc").map(Number).filter(isOne).length;
 }
 
-/** Fails with the difference. */
+/** Retries until `look` returns the wanted value. At the deadline it fails with the last difference or error. */
 export async function eventually(wanted: unknown, look: () => unknown): Promise<void> {
-  let seen: unknown;
-  await until(async () => isDeepStrictEqual((seen = await look()), wanted), "").catch((error: unknown) => {
-    assert.deepEqual(seen, wanted);
-    throw error;
-  });
+  await until(async () => {
+    assert.deepEqual(await look(), wanted);
+    return true;
+  }, "the expected value");
 }
 
 /** How often each pod, or else each status, answers. */

@@ -171,7 +171,7 @@ export const lifeScenarios: Scenarios = {
     await eventually([false, {}], async () => [existsSync(stage.dir), await stage.portStates()]);
     await expectConditions(stage, "Gateway", "default/gw", "Programmed=False/Pending");
     await expectConditions(stage, "HTTPRoute", "default/r", "Accepted=True/Accepted");
-    assert.deepEqual((await stage.get("Ingress", "default/web"))["status"], { loadBalancer: {} });
+    await eventually({ loadBalancer: {} }, async () => (await stage.get("Ingress", "default/web"))["status"]);
   },
 };
 
@@ -184,7 +184,7 @@ export async function enableBesideAnotherServer(stage: Stage): Promise<void> {
     await stage.enable();
     await stage.apply(ingress("early", ["early.test/*=missing"]));
     const taken = (port: number): string => `port ${port} is taken by another program`;
-    assert.deepEqual(await stage.portStates(), { 80: taken(80), 443: taken(443) });
+    await eventually({ 80: taken(80), 443: taken(443) }, () => stage.portStates());
     await stage.warning("early", "PortUnavailable", `node one: ${taken(80)}`);
     await stage.warning("one", "IngressNotServed", taken(443));
     assert.deepEqual((await stage.get("Ingress", "default/early"))["status"], { loadBalancer: {} });

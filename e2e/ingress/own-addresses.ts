@@ -117,7 +117,7 @@ export const ownAddressScenarios: Scenarios = {
     for (const name of ["gw", "empty", longest])
       await expectConditions(stage, "Gateway", `default/${name}`, "Programmed=True/Programmed");
     await expectAddresses(stage, "empty", addresses.node);
-    const { labels, annotations } = (await serviceOf(stage, "gw"))!.metadata;
+    const { labels, annotations } = (await until(() => serviceOf(stage, "gw"), "the Service of gw")).metadata;
     assert.deepEqual(
       [labels, annotations],
       [{ a: "b", "gateway.networking.k8s.io/gateway-name": "gw" }, { c: "d" }],

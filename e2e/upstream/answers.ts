@@ -7,6 +7,7 @@ import type { Server } from "./server.ts";
 import { applyEdits } from "./steps.ts";
 import type { Step, Subject, Topic } from "./steps.ts";
 import { describeMessage } from "./wire.ts";
+import { until } from "#base/until.test-suite.ts";
 
 type JsonObject = { [key: string]: Json };
 
@@ -48,7 +49,10 @@ export class Speaker {
     const accounts = `/api/v1/namespaces/${this.#namespace}/serviceaccounts`;
     const account = { apiVersion: "v1", kind: "ServiceAccount", metadata: { name: "default" } };
     // Upstream's admission sees a new namespace a moment later.
-    while ((await this.#server.ask("POST", accounts, account)).status === 404);
+    await until(
+      async () => (await this.#server.ask("POST", accounts, account)).status !== 404,
+      "the namespace",
+    );
     const list = await this.#server.ask("GET", `/api/v1/namespaces/${this.#namespace}/secrets`);
     this.#since = (list.body as { metadata: { resourceVersion: string } }).metadata.resourceVersion;
   }

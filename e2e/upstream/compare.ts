@@ -17,6 +17,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual, parseArgs } from "node:util";
 import { parseAllDocuments } from "yaml";
 import { SeededRandom } from "#sim/seeded-random.ts";
+import { until } from "#base/until.test-suite.ts";
 import { startBoth } from "./both.ts";
 import { backgroundWriters, comparable, differing, sortOf } from "./differences.ts";
 import { isKnown, knownQuestions } from "./known-differences.ts";
@@ -229,7 +230,7 @@ async function define(servers: readonly Server[], definition: KubeObject): Promi
     await server.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition);
     for (const { name } of versions.filter(({ served }) => served))
       for (const path of [`/apis/${group}/${name}`, `/openapi/v3/apis/${group}/${name}`])
-        while ((await server.ask("GET", path)).status !== 200) await sleep(100);
+        await until(async () => (await server.ask("GET", path)).status === 200, path);
   }
 }
 
@@ -260,7 +261,7 @@ async function remove(
     if (verbs.includes("finalize"))
       await server.ask("PUT", `${place}/finalize`, { ...(body as KubeObject), spec: { finalizers: [] } });
     // Definitions go after their objects.
-    while ((await server.ask("GET", place)).status === 200) await sleep(100);
+    await until(async () => (await server.ask("GET", place)).status !== 200, `the removal of ${place}`);
   }
 }
 

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { parseAllDocuments } from "yaml";
 import { SeededRandom } from "#sim/seeded-random.ts";
+import { until } from "#base/until.test-suite.ts";
 import { Speaker } from "./answers.ts";
 import { startBoth } from "./both.ts";
 import { readObjects } from "./compare.ts";
@@ -228,9 +229,10 @@ async function prepare(server: Server): Promise<void> {
   });
   const path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
   for (const definition of definitions) await server.ask("POST", path, definition.toJS() as Json);
-  const giveUpAt = Date.now() + 20_000;
-  while ((await server.ask("GET", "/apis/conversations.example/v1/widgets")).status !== 200)
-    if (Date.now() > giveUpAt) throw new Error("the definition is not served within 20 s");
+  await until(
+    async () => (await server.ask("GET", "/apis/conversations.example/v1/widgets")).status === 200,
+    "the CRD to be served",
+  );
 }
 
 function describeStep({ method, apiVersion, path, query, headers, body, edits }: Step): string {
