@@ -1,6 +1,7 @@
 /** The conditions that the control plane writes in the place of a kubelet that is silent. */
 import { patch, record } from "../controller.ts";
 import type { Plan, View } from "../controller.ts";
+import { forEachIndependently } from "../independently.ts";
 import { findCondition } from "../conditions.ts";
 import type { Condition } from "../conditions.ts";
 import { nodes, pods } from "../kubernetes.ts";
@@ -56,8 +57,8 @@ export function* loseContact(node: Node, nowMs: number): Plan<Node> {
 
 /** So that services stop sending traffic there, before the pods are evicted. */
 export function* markNotReady(gone: readonly Pod[], nowMs: number): Plan {
-  for (const pod of gone) {
-    if (podCondition(pod, "Ready")?.status !== "True") continue;
+  yield* forEachIndependently(gone, function* (pod) {
+    if (podCondition(pod, "Ready")?.status !== "True") return;
     yield* patch(
       pods,
       pod,
@@ -69,5 +70,5 @@ export function* markNotReady(gone: readonly Pod[], nowMs: number): Plan {
       "status",
     );
     yield* record(pod, "Warning", "NodeNotReady", "Node is not ready");
-  }
+  });
 }
