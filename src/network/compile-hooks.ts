@@ -9,6 +9,7 @@
 import type { IpFamily } from "#kinds/ip-families.ts";
 import { overlay } from "./compile-overlay.ts";
 import { dialects } from "./dialects.ts";
+import { dropRefusals } from "./drop-refusals.ts";
 import { emptyRuleset } from "./ruleset.ts";
 import type { Chain, Collection, Ruleset } from "./ruleset.ts";
 import type { NodeView } from "./service-port.ts";
@@ -19,6 +20,8 @@ export interface ProxyNode extends NodeView {
   /** Pod addresses of the whole cluster. */
   clusterCidr: string;
   serviceCidr: string;
+  /** The cluster IP of the `kubernetes` Service, which exists in the primary family only. */
+  apiServiceIP?: string | undefined;
   /** Further ranges of Services. */
   addedRanges?: readonly string[] | undefined;
   /** Service addresses that this node itself answers (the DNS server listens on its Service's address): never rewritten. */
@@ -34,6 +37,8 @@ export function serviceTable(family: IpFamily): string {
 /** Set on packets whose source is to be hidden; cleared in postrouting. The bit is kube-proxy's. */
 export const masqueradeMark = "0x4000";
 export const setMark = `meta mark set meta mark or ${masqueradeMark}`;
+
+const apiServicePort = 443;
 
 const lookups = [
   "service-ips",
@@ -91,6 +96,7 @@ function filteringChains(node: ProxyNode): Record<string, Chain> {
   const dropInvalid = (end: string) => `${ip} ${end} ${node.clusterCidr} ct state invalid drop`;
   const guard = `ct state new ${ip} daddr . meta l4proto . th dport vmap @guarded-ips`;
   const refusals = ["ct state new jump refusals", `ct state new ${toNodePort(node)} @refused-node-ports`];
+  const awaitApi = awaitApiServer(node);
   return {
     refuse: { rules: ["meta l4proto tcp reject with tcp reset", `reject with ${icmp} port-unreachable`] },
     discard: { rules: ["drop"] },
@@ -103,14 +109,24 @@ function filteringChains(node: ProxyNode): Record<string, Chain> {
     },
     "guard-prerouting": hooked("filter", "prerouting", -110, [...shieldLoopback(node), guard]),
     "guard-output": hooked("filter", "output", -110, [guard]),
-    "filter-input": hooked("filter", "input", 0, [dropInvalid("saddr"), ...refusals]),
+    "filter-input": hooked("filter", "input", 0, [dropInvalid("saddr"), ...awaitApi, ...refusals]),
     "filter-forward": hooked("filter", "forward", 0, [
       dropInvalid("saddr"),
       dropInvalid("daddr"),
+      ...awaitApi,
       refusals[0]!,
     ]),
-    "filter-output": hooked("filter", "output", 0, refusals),
+    "filter-output": hooked("filter", "output", 0, [...awaitApi, ...refusals]),
   };
+}
+
+/** The `kubernetes` Service never refuses a connection, whether its endpoint is down or it has none. */
+function awaitApiServer({ family, apiServiceIP }: ProxyNode): string[] {
+  if (apiServiceIP === undefined) return [];
+  return [
+    ...dropRefusals(apiServiceIP, apiServicePort),
+    `${dialects[family].ip} daddr ${apiServiceIP} tcp dport ${apiServicePort} tcp flags & syn == syn drop`,
+  ];
 }
 
 /**

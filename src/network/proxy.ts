@@ -8,7 +8,7 @@ import { createInformer } from "#client/informer.ts";
 import { objectKey } from "#client/object-store.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
-import { anyAddress, blocksIn, familiesIn, ofFamily } from "#kinds/ip-families.ts";
+import { addressInBlock, anyAddress, blocksIn, familiesIn, ofFamily } from "#kinds/ip-families.ts";
 import type { IpFamily } from "#kinds/ip-families.ts";
 import type { AddedRanges } from "./added-ranges.ts";
 import { attemptAll } from "./command.ts";
@@ -185,6 +185,7 @@ export function viewOf(node: ProxiedNode, family: IpFamily, addedRanges: readonl
     nodeIP: ofFamily(family, node.nodeIPs)[0],
     clusterCidr: ofFamily(family, blocksIn(node.clusterCidr))[0]!,
     serviceCidr: ofFamily(family, blocksIn(node.serviceCidr))[0]!,
+    apiServiceIP: ofFamily(family, [addressInBlock(node.serviceCidr, 1)])[0],
     addedRanges: ofFamily(family, addedRanges),
   };
 }

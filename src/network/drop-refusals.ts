@@ -1,0 +1,26 @@
+/**
+ * Rules that make a new TCP connection wait instead of failing while its server is down. Pure.
+ *
+ * They drop the refusal, not the SYN, so they need not know whether a server listens, and they keep working after the
+ * process that wrote them has died. Connection tracking sees a reset before any filter chain does, and deletes the
+ * unanswered flow. The retransmitted SYN is therefore a new flow, for which a Service picks an endpoint again.
+ */
+import { familyOf } from "#kinds/ip-families.ts";
+import { dialects } from "./dialects.ts";
+
+const unreachable = {
+  // Path MTU discovery shares this ICMP type in IPv4.
+  IPv4: "icmp type destination-unreachable icmp code != frag-needed",
+  IPv6: "icmpv6 type destination-unreachable",
+};
+
+/** For filter chains. `address` and `port` are the destination that the client used, before any DNAT. */
+export function dropRefusals(address: string, port: number): string[] {
+  const family = familyOf(address);
+  const connection = `ct direction reply ct original ${dialects[family].ip} daddr ${address}`;
+  return [
+    // A reset in response to a SYN has sequence number 0 (RFC 9293, 3.10.7.1). Resets of open connections must pass.
+    `tcp flags & rst == rst tcp sequence 0 ${connection} ct original proto-dst ${port} drop`,
+    `${unreachable[family]} ${connection} ct original protocol 6 drop`,
+  ];
+}
