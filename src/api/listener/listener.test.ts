@@ -13,6 +13,7 @@ import { createAuthority, issue } from "#cluster/certificates.ts";
 import { frameBytes, headBytes, headerFrames } from "#http2/frames.ts";
 import { encodeHeaders } from "#http2/header-encoder.ts";
 import { listen } from "./listener.ts";
+import type { Listener } from "./listener.ts";
 import type { RequestHandlers } from "./exchange.ts";
 import { RequestBodies } from "./request-bodies.ts";
 import type { BodyLimits } from "./request-bodies.ts";
@@ -39,7 +40,7 @@ async function start(
   t: TestContext,
   handle: RequestHandlers["handle"],
   limits: Partial<BodyLimits> = {},
-): Promise<{ url: string; port: number; ca: string; bodies: RequestBodies }> {
+): Promise<{ url: string; port: number; ca: string; bodies: RequestBodies; listener: Listener }> {
   const authority = await createAuthority("test", 1);
   const { certificate, key } = await issue(authority, {
     commonName: "server",
@@ -57,8 +58,35 @@ async function start(
   );
   t.after(() => listener.close());
   const { port } = listener.address;
-  return { url: `https://127.0.0.1:${port}`, port, ca: authority.certificate, bodies };
+  return { url: `https://127.0.0.1:${port}`, port, ca: authority.certificate, bodies, listener };
 }
+
+test("draining sends GOAWAY and completes a write in flight", async (t) => {
+  const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const { url, ca, listener } = await start(t, async () => {
+    arrived.resolve();
+    await released.promise;
+    return { status: 201, headers: {}, body: Buffer.from("created") };
+  });
+  const session = http2.connect(url, { ca });
+  t.after(() => session.destroy());
+  const response = textOf(session.request({ ":method": "POST", ":path": "/" }).end("{}"));
+  await arrived.promise;
+  const drained = listener.drain(Infinity);
+  await once(session, "goaway");
+  released.resolve();
+  assert.equal(await response, "created");
+  await drained;
+});
+
+test("draining gives up on a request that outlasts the timeout", async (t) => {
+  const arrived = Promise.withResolvers<void>();
+  const { url, ca, listener } = await start(t, () => new Promise(() => arrived.resolve()));
+  const failed = assert.rejects(once(https.get(url, { ca }), "response"), { code: "ECONNRESET" });
+  await arrived.promise;
+  await listener.drain(1);
+  await failed;
+});
 
 test("a streamed answer ends at its source when the client goes away", { timeout: 60_000 }, async (t) => {
   const sources: Promise<void>[] = [];

@@ -7,10 +7,12 @@ import type { AddressInfo, Socket } from "node:net";
 import { strongTls } from "#base/tls.ts";
 import { FatalError } from "#base/errors.ts";
 import { HeadMemory, maxHeadBytes } from "#base/request-heads.ts";
+import type { Http2Connection } from "#http2/connection.ts";
 import type { Headers } from "#http2/header-decoder.ts";
 import { serveSocket } from "#http2/serve-socket.ts";
 import type { Http2Stream } from "#http2/stream.ts";
 import type { ListenOptions } from "../options.ts";
+import { InFlightRequests } from "./drain.ts";
 import { http1Server } from "./http1-requests.ts";
 import type { Http1Handlers } from "./http1-requests.ts";
 import { Http2Exchange } from "./http2-requests.ts";
@@ -21,6 +23,8 @@ export interface Listener {
   address: { host: string; port: number };
   /** Uses a renewed certificate for connections from now on. */
   setCertificate(cert: string, key: string): void;
+  /** Stops accepting connections, sends GOAWAY, waits for the requests in flight, and closes. Idempotent. */
+  drain(timeoutMs: number): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -29,11 +33,14 @@ const http2Limits = { maxStreams: 1000, streamWindowBytes: 1 << 20, maxHeadersBy
 
 export async function listen(
   options: ListenOptions,
-  handlers: Http1Handlers,
+  uncounted: Http1Handlers,
   bodies: RequestBodies,
   headerMemory = new HeadMemory(),
 ): Promise<Listener> {
   const limits = { ...http2Limits, headerMemory };
+  const inFlight = new InFlightRequests();
+  const handlers = inFlight.counting(uncounted);
+  const http2Connections = new WeakMap<Socket, Http2Connection>();
   const oldServer = http1Server(handlers, bodies, headerMemory);
   const sockets = new Set<Socket>();
   const server = tls.createServer({
@@ -62,7 +69,9 @@ export async function listen(
     const peer = peerOf(socket);
     const accept = (stream: Http2Stream, headers: Headers) =>
       new Http2Exchange(stream, headers, peer, handlers, bodies);
-    serveSocket(socket, accept, limits);
+    const connection = serveSocket(socket, accept, limits);
+    http2Connections.set(socket, connection);
+    if (!server.listening) connection.shutDown();
   });
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {
@@ -83,18 +92,27 @@ export async function listen(
     server.listen(options.port, options.host, resolve);
   });
   const address = server.address() as AddressInfo;
+  const closed = new Promise<void>((resolve) => server.once("close", resolve));
+  const close = (): Promise<void> => {
+    server.close();
+    bodies.close();
+    oldServer.close();
+    for (const socket of [...sockets].reverse()) socket.destroy();
+    oldServer.closeAllConnections();
+    return closed;
+  };
   return {
     address: { host: address.address, port: address.port },
     setCertificate(cert, key) {
       server.setSecureContext({ ...strongTls, cert, key, ca: options.clientCa });
     },
-    async close() {
-      const closed = new Promise<void>((resolve) => server.close(() => resolve()));
-      bodies.close();
-      oldServer.close();
-      for (const socket of [...sockets].reverse()) socket.destroy();
-      oldServer.closeAllConnections();
-      await closed;
+    async drain(timeoutMs) {
+      if (!server.listening) return closed;
+      server.close();
+      for (const socket of sockets) http2Connections.get(socket)?.shutDown();
+      await inFlight.whenIdle(timeoutMs);
+      return close();
     },
+    close,
   };
 }
