@@ -79,6 +79,14 @@ export class AddonHost {
     this.#work = this.#run();
   }
 
+  /** Resolves once every enabled built-in add-on has started on this node, or has failed to. Never rejects. */
+  async whenStarted(): Promise<void> {
+    // The informer gives up only when the host is closed.
+    await this.#informer.whenSynced().catch(() => undefined);
+    const starting = this.#builtIn().filter(({ enabled, running }) => enabled && !running);
+    await Promise.all(starting.map(({ name }) => this.#lookedAfter(name)));
+  }
+
   list(): AddonState[] {
     return [...this.#builtIn(), ...(this.#custom?.list() ?? [])];
   }

@@ -56,8 +56,8 @@ export interface DispatcherOptions {
   discovery: DiscoveryPages;
   special: SpecialHandlers;
   aggregator: Aggregator;
-  /** Requests over the network wait for it, but for `extraRoutes` and health. */
-  whenStarted: () => Promise<void>;
+  /** Requests over the network wait for it, but for `extraRoutes` and administrators' health checks. */
+  whenStarted: (info: RequestInfo) => Promise<void>;
   gate: Gate;
 }
 
@@ -167,7 +167,9 @@ export class Dispatcher {
 
   async #authorize(asked: Omit<ApiRequest, "user">, peer: Peer | undefined): Promise<ApiRequest> {
     const { http, info } = asked;
-    if (peer !== undefined && !isHealthPath(http.path)) await this.#options.whenStarted();
+    // Any other caller would get 401 or 403 from the empty caches.
+    const needsNoCaches = isHealthPath(http.path) && peer?.certificateUser?.groups.includes("system:masters");
+    if (peer !== undefined && !needsNoCaches) await this.#options.whenStarted(info);
     const realUser = await this.#authenticate(asked, peer, false);
     const wanted = wantedUser(http);
     const acting = wanted && (await this.#options.impersonator.actAs(wanted, attributesOf(realUser, info)));

@@ -28,6 +28,8 @@ export interface FrontProxy {
 }
 
 export interface ApiServerOptions {
+  /** Resolves after the initial calls of `addResources`. Network requests for discovery and unknown resources wait for it. */
+  resourcesAdded?: Promise<void>;
   backend: Backend;
   kinds: readonly AnyKind[];
   clock: Clock;

@@ -186,7 +186,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     discovery,
     aggregator,
     special: specialHandlers({ tokens, authenticator, rbac, agents }),
-    whenStarted: () => startUp.whenDone(),
+    async whenStarted({ path, group, version, resource }) {
+      if (!startUp.isDone) await startUp.whenDone();
+      if (path.startsWith("/apis") && registry.find(group, version, resource) === undefined)
+        await options.resourcesAdded;
+    },
     gate,
   });
   for (const route of [gate.dumps, ...(options.extraRoutes ?? [])]) dispatcher.addRoute(route);
