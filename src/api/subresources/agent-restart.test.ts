@@ -16,10 +16,10 @@ async function outcome(code: string, backAtMs: number, signal = new AbortControl
   return ended;
 }
 
-test("an agent that restarts is waited for, ten seconds at most", async () => {
+test("an agent that restarts is waited for, twenty seconds at most", async () => {
   assert.equal(await outcome("ECONNREFUSED", 3000), "answered at 3000");
   assert.equal(await outcome("ECONNRESET", 3000), "answered at 3000");
-  assert.equal(await outcome("ECONNREFUSED", Infinity), "failed at 10000");
+  assert.equal(await outcome("ECONNREFUSED", Infinity), "failed at 20000");
 });
 
 test("no wait for a dead machine or a wrong certificate, nor for a caller that has left", async () => {

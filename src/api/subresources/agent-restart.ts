@@ -1,7 +1,8 @@
 /** Bridges the restart of a node's agent. A machine that is gone refuses nothing, and so is not waited for. */
 import type { Clock } from "#base/ports.ts";
 
-const patienceMs = 10_000;
+/** A busy node can need more than ten seconds from a crash until its kubelet port listens again. */
+const patienceMs = 20_000;
 const pauseMs = 200;
 /** What a kernel says for a process that is not there, or has just ended. */
 const absenceCodes: ReadonlySet<unknown> = new Set(["ECONNREFUSED", "ECONNRESET", "EPIPE"]);
