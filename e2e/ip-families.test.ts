@@ -9,6 +9,7 @@ import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { openLab } from "#lab/lab.ts";
 import type { EndpointSlice, Node, Pod, Service } from "#network/objects.ts";
 import { run, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
+import { assertAllConnect, clientsOn } from "./addresses/connections.ts";
 import { TestLab } from "./lab.ts";
 import { firewallsOfBothFamilies } from "./network/firewalls.ts";
 
@@ -188,6 +189,32 @@ for (const { families, nodes, workers, skip } of clusters)
         await onNode(name, "ip neigh flush dev trivet0; ip -6 neigh flush dev trivet0");
       await expectEveryWayOpen();
     });
+
+    if (nodes === 1)
+      test("connections to the virtual IP and the kubernetes Service wait while the only API server restarts", async () => {
+        const address = families[0] === "IPv6" ? "fd00:10:66::100" : "10.66.0.100";
+        const trivet = async (...args: string[]): Promise<void> => {
+          const { code, stderr } = await lab.exec("n1", ...args);
+          assert.equal(code, 0, stderr);
+        };
+        await trivet("api-address", address);
+        const { spec } = await lab.kubectl.json<Service>(["get", "service", "kubernetes"]);
+        const targets = [joinHostPort(address, 16_443), joinHostPort(spec!.clusterIP!, 443)];
+        const clients = [...(await clientsOn("n1", targets)), ...(await clientsOn("n2", targets))];
+        await assertAllConnect(clients, async () => {
+          for (const fault of [
+            ["kill", "n1", "--keep-pods"],
+            ["stop", "n1"],
+          ]) {
+            await lab.do(...fault);
+            assert.ok((await onNode("n1", "ip address")).includes(`${address}/`));
+            await lab.do("start", "n1");
+            await trivet("status", "--wait-ready");
+          }
+        });
+        await trivet("reset", "--yes");
+        assert.doesNotMatch(await onNode("n1", "ip address; nft list tables"), /[.:]100\/|trivet-api/);
+      });
 
     if (nodes < 3) return;
     test("traffic leaves a dead machine, and the other replicas go on", async () => {

@@ -5,6 +5,8 @@ import { after, before, describe, test } from "node:test";
 import type { Service } from "kubernetes-types/core/v1.d.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import { openLab } from "#lab/lab.ts";
+import { connectionError } from "./addresses/connecting-client.ts";
+import { assertAllConnect, clientsOn } from "./addresses/connections.ts";
 import { outageOf } from "./addresses/outage.ts";
 import { apiReader, balanced, page, webPod, who } from "./addresses/web.ts";
 import {
@@ -138,6 +140,32 @@ describe("addresses in a cluster of three", { skip }, () => {
     assert.equal((await lab.status("n2")).node, "n2");
   });
 
+  for (const [fault, ...flags] of [["kill", "--keep-pods"], ["stop"]] as const)
+    test(`connections to the virtual IP and the kubernetes Service wait during lab ${fault} and start`, async (t) => {
+      const holder = await lab.leader();
+      t.after(() => lab.do("start", holder));
+      const other = holder === "n1" ? "n2" : "n1";
+      const virtual = `${apiAddress}:16443`;
+      const targets = [virtual, "10.43.0.1:443"];
+      const clients = [
+        { name: "outside", pid: process.pid, targets: [virtual] },
+        ...(await clientsOn(holder, targets)),
+        ...(await clientsOn(other, targets)),
+      ];
+      // The node stays down until every connection is established, so its stale rules must lead to another node.
+      await assertAllConnect(clients, async () => {
+        await lab.do(fault, holder, ...flags);
+        await waitFor("a refusal at the node's own address", async () =>
+          (await connectionError(`${lab.node(holder).address}:16443`))?.startsWith("ECONNREFUSED"),
+        );
+        assert.equal(await connectionError(virtual), undefined);
+      });
+      await assertAllConnect(clients, async () => {
+        await lab.do("start", holder);
+        await trivet(holder, "status", "--wait-ready");
+      });
+    });
+
   test("a Service's address moves when its machine loses power", async (t) => {
     const dead = await bearerOf("10.66.0.200");
     const ask = (signal: AbortSignal) => page("10.66.0.200", 80, signal);
@@ -196,7 +224,7 @@ describe("addresses in a cluster of three", { skip }, () => {
             "-c",
             "ip addr show dev eth0; nft list tables",
           );
-          return !/10\.66\.0\.[12]\d\d|trivet-balancer/.test(shown);
+          return !/10\.66\.0\.[12]\d\d|trivet-(balancer|api)/.test(shown);
         });
       await lab.do("stop", "n1");
       assert.match(await trivet("n1", "kubectl", "get", "pods"), /on-n2/);

@@ -1,13 +1,14 @@
 /** A control-plane node's part in the API's address: it bears it for as long as it is elected and can serve. */
 import type { Clock, Logger } from "#base/ports.ts";
 import { Reconciler } from "#client/reconciler.ts";
+import { ApiRefusalFilter, removeApiRefusalFilter } from "./api-refusal-filter.ts";
+import type { VirtualEndpoint } from "./api-refusal-filter.ts";
 import { apiBearer, apiCandidates } from "./election.ts";
 import type { Member } from "./election.ts";
 import { Holder } from "./holder.ts";
 import { linkOf, metrics, readLinks } from "./link/devices.ts";
 
-export interface ApiView {
-  address: string;
+export interface ApiView extends VirtualEndpoint {
   /** This node is in touch with a majority. */
   isReady: boolean;
   members: readonly Member[];
@@ -23,6 +24,8 @@ export interface ApiBearerOptions {
 
 /** Short: after a crash the kernel would go on answering for an API that is not there. */
 const lifetimeSeconds = 3;
+/** For an address that cannot move. It outlasts a restart, since clients give up when nothing answers ARP or NDP. */
+const soleLifetimeSeconds = 60;
 const renewalMs = 1000;
 /** A thread that stands still for longer loses the address to another node, before the kernel lets it lapse. */
 const standingMs = 2500;
@@ -33,6 +36,7 @@ export class ApiBearer {
   readonly #options: ApiBearerOptions;
   readonly #startedMs: number;
   readonly #holder: Holder;
+  readonly #filter: ApiRefusalFilter;
   readonly #reconciler: Reconciler;
   #view: ApiView | undefined;
   #haveMembersChanged = false;
@@ -42,6 +46,7 @@ export class ApiBearer {
     this.#options = options;
     this.#startedMs = clock.monotonicMs();
     this.#holder = new Holder(metrics.api, clock, logger);
+    this.#filter = new ApiRefusalFilter(clock, logger);
     this.#reconciler = new Reconciler(
       { name: "answering for the API's address", clock, logger, gatherMs: 0, resyncMs: renewalMs },
       async () => this.#reconcile(),
@@ -52,6 +57,12 @@ export class ApiBearer {
     this.#haveMembersChanged ||= presenceIn(view) !== presenceIn(this.#view);
     this.#view = view;
     this.#reconciler.trigger();
+    this.#filter.follow(view);
+  }
+
+  /** This node holds the address, and another node will take it over when this one stops. */
+  get isHandingOverAtStop(): boolean {
+    return this.#view?.canMove === true && this.#holder.held().length > 0;
   }
 
   /** For `trivet status`. */
@@ -65,12 +76,23 @@ export class ApiBearer {
     ];
   }
 
-  /** Gives the address up. */
-  async close(): Promise<void> {
+  /** For a node that stops: releases the address if another node can take it over. */
+  close(): Promise<void> {
+    return this.#stop({ keepsAddress: this.#view?.canMove === false });
+  }
+
+  /** For a virtual IP that is switched off: removes the address and its rules. */
+  async remove(): Promise<void> {
+    await this.#stop({ keepsAddress: false });
+    await removeApiRefusalFilter();
+  }
+
+  async #stop({ keepsAddress }: { keepsAddress: boolean }): Promise<void> {
     await this.#reconciler.close();
     this.#stand(0);
     using holder = this.#holder;
-    holder.hold([]);
+    if (!keepsAddress) holder.hold([]);
+    await this.#filter.close();
   }
 
   #stand(durationMs: number): void {
@@ -86,11 +108,12 @@ export class ApiBearer {
   }
 
   #reconcile(): void {
-    const { address, isReady, members } = this.#view!;
+    const { address, canMove, isReady, members } = this.#view!;
     const { self, clock } = this.#options;
     const bearer = this.#elect();
     const isElected = isReady && bearer === self.name;
-    const hasNews = this.#holder.hold(isElected ? [{ address, lifetimeSeconds }] : []);
+    const claim = { address, lifetimeSeconds: canMove ? lifetimeSeconds : soleLifetimeSeconds };
+    const hasNews = this.#holder.hold(isElected ? [claim] : []);
     // A member that comes back may have answered for the address meanwhile.
     if (hasNews || (isElected && this.#haveMembersChanged)) this.#holder.announce({ insists: true });
     this.#haveMembersChanged = false;

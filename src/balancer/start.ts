@@ -18,6 +18,7 @@ import { resources } from "#network/objects.ts";
 import type { EndpointSlice, Node, Service } from "#network/objects.ts";
 import { removeTable } from "#network/ruleset-applier.ts";
 import { serviceKeysOf } from "#network/service-port.ts";
+import { removeApiRefusalFilter } from "./api-refusal-filter.ts";
 import { isBorrowed, readAddresses, readLinks, returnAddress } from "./link/devices.ts";
 import { Listeners } from "./listeners.ts";
 import { PoolBearer } from "./pool-bearer.ts";
@@ -139,6 +140,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
 export async function removeBalancer(): Promise<void> {
   for (const address of readAddresses().filter(isBorrowed)) returnAddress(address);
   await removeTable(runCommand, shieldTable);
+  await removeApiRefusalFilter();
 }
 
 async function makeOffer(

@@ -16,17 +16,19 @@ export interface Detour extends Disposable {
 const headStartMs = 500;
 const answerMs = 3000;
 
-/** Undefined where the kubeconfig's own server works, or none does: then the tool says what is wrong. */
+/** Undefined where the kubeconfig's own server is to be used. If no server works, the tool reports a node's error. */
 export async function findDetour(path: string): Promise<Detour | undefined> {
   const text = readFileSync(path, "utf8");
   const { transport, server, cluster, servers } = parseKubeconfig(text, join(path, ".."));
   const others = Object.entries(servers).flatMap(([name, each]) => (name.startsWith("trivet-") ? each : []));
   if (cluster !== "trivet" || transport.ca === undefined) return undefined;
+  // The virtual IP never refuses a connection, so the tool would wait for minutes to report that the cluster is down.
+  const fallback = others.includes(server) ? server : (others[0] ?? server);
   const working = await firstToSucceed([...new Set([server, ...others])], {
     headStartMs,
     attempt: (each, signal) => tryServer({ ...transport, endpoints: [each] }, signal).then(() => each),
     discard: () => undefined,
-  }).catch(() => server);
+  }).catch(() => fallback);
   if (working === server) return undefined;
   // Of two files that name a cluster the first counts. All else, and each change, stays with the second.
   const directory = mkdtempSync(join(tmpdir(), "trivet-"));

@@ -25,6 +25,8 @@ export interface ApiAddressOptions {
   replica: Pick<ReplicaHandle, "onStatus" | "standForApi">;
   /** Brings certificate and kubeconfig in line with `api-servers.json`. */
   renew(): Promise<unknown>;
+  /** Closes the API's connections gracefully. */
+  drain(): Promise<void>;
   /** Never rejects. */
   giveUpLead(): Promise<void>;
   logger: Logger;
@@ -58,8 +60,9 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
         applied = wanted;
       }
       if (address === undefined) {
-        await bearer?.close();
+        const obsolete = bearer;
         bearer = undefined;
+        await obsolete?.remove();
       } else if (bearer === undefined) {
         const { ApiBearer } = await import("#balancer/api-bearer.ts");
         const stand = (durationMs: number) => options.replica.standForApi(durationMs);
@@ -72,7 +75,17 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
   function tellBearer(): void {
     if (status === undefined || applied.address === undefined) return;
     const members = status.members.map((each) => ({ ...each, address: splitHostPort(each.apiAddress).host }));
-    bearer?.follow({ address: applied.address, isReady: status.ready, members });
+    // With an external datastore, another node can start while this one is down.
+    const canMove =
+      identity.settings.datastore !== undefined ||
+      members.some(({ name, apiAddress }) => name !== identity.name && apiAddress !== "");
+    bearer?.follow({
+      address: applied.address,
+      port: identity.ports.api,
+      canMove,
+      isReady: status.ready,
+      members,
+    });
   }
 
   settings.onChange(() => reconciler.trigger());
@@ -88,6 +101,8 @@ export function followApiAddress(options: ApiAddressOptions): Running & { notes(
   return {
     notes: () => bearer?.notes() ?? [],
     async close() {
+      // Once the address has moved, this node can neither respond to its clients nor tell them to reconnect.
+      if (bearer?.isHandingOverAtStop) await options.drain();
       // The replica would hand over last of all, and the address would move a second time.
       if (bearer !== undefined) await options.giveUpLead();
       unsubscribe();

@@ -2,6 +2,7 @@
  * A control-plane node over its datastore: the API server, and (unless it is the API
  * alone) the manager and what every node has. The rooms find each other here and nowhere else.
  */
+import { setTimeout as delay } from "node:timers/promises";
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { exposition } from "#base/exposition.ts";
 import { joinHostPort } from "#base/host-port.ts";
@@ -64,12 +65,19 @@ import { followApiAddress } from "./api-address.ts";
 
 const masters: HttpUser = { name: "system:trivet", groups: ["system:masters", "system:authenticated"] };
 
+/** Short, because new connections to the virtual IP wait meanwhile. */
+const drainTimeoutMs = 500;
+/** An add-on that hangs in its start must not block discovery. */
+const addonsTimeoutMs = 3000;
+
 /** The API server behind its port. */
 interface ServingApi extends ApiServer {
   port: number;
   management: HttpHandler;
   /** What new connections are shown. */
   setCertificate(cert: string, key: string): void;
+  /** Closes the port gracefully. In-process callers are still served. */
+  drain(): Promise<void>;
 }
 
 export interface ControlPlaneOptions {
@@ -98,12 +106,13 @@ export async function startControlPlane(
     running.push({ close: async () => files.reloader.close() });
     const encryption = await nodeEncryption(dataDir, identity, { pki, replica, files }, logger);
     running.push(encryption);
+    const addonsStarted = Promise.withResolvers<void>();
     const api = await startApi(
       identity,
       present,
       replica,
       logger,
-      { ...options, dataDir, machines, files, encryption },
+      { ...options, dataDir, machines, files, encryption, addonsStarted: addonsStarted.promise },
       serving,
     );
     running.push({ close: () => api.close() });
@@ -174,7 +183,11 @@ export async function startControlPlane(
     });
     serving.addons = addons;
     serving.client = as(masters);
-    running.push(addons);
+    void Promise.race([addons.whenStarted(), delay(addonsTimeoutMs, undefined, { ref: false })]).then(
+      addonsStarted.resolve,
+    );
+    // The port closes before the add-ons, whose resources would be "not found" in between.
+    running.push(addons, { close: () => api.drain() });
     if (!options.apiOnly) {
       running.push(
         await startControllers(identity, pki, replica, api, handlerFor(masters), { machines, logger }),
@@ -204,6 +217,7 @@ export async function startControlPlane(
         client: as(masters),
         replica,
         renew: renewBoth,
+        drain: () => api.drain(),
         giveUpLead: () => giveUpLead(replica, logger),
         logger,
       });
@@ -240,6 +254,7 @@ async function startApi(
     machines: KnownMachines;
     files: ApiFiles;
     encryption: Encryption;
+    addonsStarted: Promise<void>;
   },
   serving: ServingNode,
 ): Promise<ServingApi> {
@@ -266,6 +281,7 @@ async function startApi(
     // A whole node asks the settings, which say "on" in new clusters only.
     enforcesFlowControl: options.apiOnly === true,
     advertise: { address, port: options.apiPort ?? ports.api },
+    resourcesAdded: options.addonsStarted,
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },
       {
@@ -305,6 +321,7 @@ async function startApi(
     port: listening.address.port,
     management,
     setCertificate: (cert, key) => listening.setCertificate(cert, key),
+    drain: () => listening.drain(drainTimeoutMs),
     close: () => server.close().finally(() => audit.auditor.close()),
   };
 }

@@ -52,6 +52,11 @@ export function routeLocalnet(isWanted: boolean): void {
   writeNote(others);
 }
 
+/** Lets an IPv4 socket that is still connecting select another source address when the machine loses the first one. */
+export function reselectLostSources(): void {
+  switchOn("/proc/sys/net/ipv4/ip_dynaddr");
+}
+
 /** Strict filtering drops what arrives by another device than the answer would take. The highest mode counts, and 2 is the loose one. */
 export function loosenReversePaths(): void {
   const pathOf = (device: string) => `/proc/sys/net/ipv4/conf/${device}/rp_filter`;

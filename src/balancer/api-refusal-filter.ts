@@ -1,0 +1,66 @@
+/**
+ * Keeps this machine from refusing connections to the API's virtual IP. After a crash the address stays for a few
+ * seconds with nothing listening, and clients keep sending here until the next holder announces it. The table outlives
+ * the process. The node's own address is not affected: local commands and peers rely on its prompt refusal.
+ */
+import type { Clock, Logger } from "#base/ports.ts";
+import { Reconciler } from "#client/reconciler.ts";
+import { familyOf } from "#kinds/ip-families.ts";
+import { runCommand } from "#network/command.ts";
+import { dropRefusals } from "#network/drop-refusals.ts";
+import { RulesetApplier, removeTable } from "#network/ruleset-applier.ts";
+import { emptyRuleset } from "#network/ruleset.ts";
+import type { Ruleset } from "#network/ruleset.ts";
+import { reselectLostSources } from "#network/sysctls.ts";
+
+export interface VirtualEndpoint {
+  address: string;
+  port: number;
+  /** Another node can take the address over. */
+  canMove: boolean;
+}
+
+const table = "inet trivet-api";
+/** A firewall reload can flush the table. The check starts no process. */
+const resyncMs = 2000;
+
+export class ApiRefusalFilter {
+  readonly #reconciler: Reconciler;
+  #endpoint: VirtualEndpoint | undefined;
+
+  constructor(clock: Clock, logger: Logger) {
+    const applier = new RulesetApplier(runCommand, logger);
+    this.#reconciler = new Reconciler(
+      { name: "writing the rules for the API's virtual IP", clock, logger, gatherMs: 0, resyncMs },
+      async () => {
+        const endpoint = this.#endpoint!;
+        await applier.apply(compileFilter(endpoint));
+        if (familyOf(endpoint.address) === "IPv4") reselectLostSources();
+      },
+    );
+  }
+
+  follow(endpoint: VirtualEndpoint): void {
+    this.#endpoint = endpoint;
+    this.#reconciler.trigger();
+  }
+
+  /** The rules stay in the kernel. */
+  close(): Promise<void> {
+    return this.#reconciler.close();
+  }
+}
+
+export function removeApiRefusalFilter(): Promise<void> {
+  return removeTable(runCommand, table);
+}
+
+function compileFilter({ address, port, canMove }: VirtualEndpoint): Ruleset {
+  const rules = dropRefusals(address, port);
+  // A process on the holder connects from the virtual IP itself. Once the address has moved, IPv4 selects another
+  // source. IPv6 cannot, so such a client would only wait for its timeout.
+  if (canMove && familyOf(address) === "IPv6") rules.unshift(`ip6 daddr ${address} accept`);
+  const ruleset = emptyRuleset(table);
+  ruleset.chains.set("output", { hook: "type filter hook output priority 0; policy accept;", rules });
+  return ruleset;
+}
