@@ -8,10 +8,11 @@
 import { familyOf } from "#kinds/ip-families.ts";
 import { dialects } from "./dialects.ts";
 
-const unreachable = {
-  // Path MTU discovery shares this ICMP type in IPv4.
-  IPv4: "icmp type destination-unreachable icmp code != frag-needed",
-  IPv6: "icmpv6 type destination-unreachable",
+/** "Time exceeded" occurs when two former holders of a virtual IP forward a packet to each other. */
+const icmpErrors = {
+  // Path MTU discovery uses "destination unreachable" in IPv4.
+  IPv4: "icmp type { destination-unreachable, time-exceeded } icmp code != frag-needed",
+  IPv6: "icmpv6 type { destination-unreachable, time-exceeded }",
 };
 
 /** For filter chains. `address` and `port` are the destination that the client used, before any DNAT. */
@@ -21,6 +22,6 @@ export function dropRefusals(address: string, port: number): string[] {
   return [
     // A reset in response to a SYN has sequence number 0 (RFC 9293, 3.10.7.1). Resets of open connections must pass.
     `tcp flags & rst == rst tcp sequence 0 ${connection} ct original proto-dst ${port} drop`,
-    `${unreachable[family]} ${connection} ct original protocol 6 drop`,
+    `${icmpErrors[family]} ${connection} ct original protocol 6 drop`,
   ];
 }
