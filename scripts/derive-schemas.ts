@@ -24,12 +24,12 @@ const structs = new Map(
 
 const folder = join(recordings, "facts/openapi-v3");
 const definitions = new Map<string, Json>();
-for (const file of readdirSync(folder)) {
+for (const file of readdirSync(folder).sort()) {
   const document = JSON.parse(readFileSync(join(folder, file), "utf8")) as {
     components?: { schemas?: Record<string, Json> };
   };
   for (const [name, schema] of Object.entries(document.components?.schemas ?? {}))
-    definitions.set(name, inGoOrder(name, flatten(schema) as Json));
+    definitions.set(name, withKindsOf(definitions.get(name), inGoOrder(name, flatten(schema) as Json)));
 }
 
 /** Sent as protobuf, though the recorded OpenAPI does not have them. */
@@ -41,6 +41,14 @@ const facts = [...messages.keys()].map((name) => [name, factsOf(structs, name)] 
 write("definitions.json", definitions);
 write("protobuf.json", messages);
 write("go-types.json", new Map(facts.filter(([, each]) => Object.keys(each).length > 0)));
+
+/** Each document lists a shared type, such as DeleteOptions, under its own group version only, so the lists are merged. */
+function withKindsOf(earlier: Json | undefined, schema: Json): Json {
+  const key = "x-kubernetes-group-version-kind";
+  const kinds = [earlier?.[key] ?? [], schema[key] ?? []].flat();
+  const distinct = new Map(kinds.map((kind) => [JSON.stringify(kind), kind]));
+  return distinct.size === 0 ? schema : { ...schema, [key]: [...distinct.values()] };
+}
 
 /** With those that it refers to. */
 function addMessage(name: string): void {

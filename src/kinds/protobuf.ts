@@ -23,6 +23,8 @@ const magic = [0x6b, 0x38, 0x73, 0x00];
 
 /** The definition of a kind ("apps/v1", "Deployment"), or undefined. */
 export function schemaNameOfKind(apiVersion: string, kind: string): string | undefined {
+  // Upstream registers DeleteOptions as unversioned, so clients may send it under any group version.
+  if (kind === "DeleteOptions") return "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions";
   if (byKind.size === 0) {
     for (const name of schemaNames)
       for (const each of findSchema(name)?.["x-kubernetes-group-version-kind"] ?? []) {
