@@ -264,6 +264,21 @@ describe("API server over the memory backend", () => {
     );
   });
 
+  test("a continue token expires on compaction even if the listed resource has not changed", async () => {
+    const { metadata } = (await json(send(api, "GET", "/api/v1/namespaces?limit=1"))).body;
+    const next = `/api/v1/namespaces?limit=1&continue=${metadata.continue}`;
+    await send(api, "POST", configMaps, configMap("unrelated"));
+    assert.equal((await send(api, "GET", next)).status, 200);
+    await backend.compact((await backend.status()).revision);
+    const expired = await json(send(api, "GET", next));
+    assert.equal(expired.body.reason, "Expired");
+    const rest = await json(
+      send(api, "GET", `/api/v1/namespaces?continue=${expired.body.metadata.continue}`),
+    );
+    assert.equal(rest.body.items.length, metadata.remainingItemCount);
+    assert.notEqual(rest.body.metadata.resourceVersion, metadata.resourceVersion);
+  });
+
   test("a watch shows what came after a version, and ends when its reader leaves", async () => {
     const list = await json(send(api, "GET", configMaps));
     const abort = new AbortController();

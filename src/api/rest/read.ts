@@ -3,6 +3,7 @@
  * store, in pages with continue tokens.
  */
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
+import type { RangeRequest, RangeResult } from "#base/backend.ts";
 import { Entry } from "#resources/cache/entry.ts";
 import { objectKey } from "#resources/registry.ts";
 import type { StoredResource } from "#resources/registry.ts";
@@ -127,6 +128,8 @@ async function exactPage(
   if (stored.cache.lastChange <= revision && core.hub.revision >= revision) {
     const all = cachedEntries(request, options, stored);
     const rest = only === undefined ? all.filter((entry) => entry.key >= startKey) : all;
+    // The cache knows nothing of compaction, so an empty read checks that the revision has not expired.
+    if (revision < core.hub.revision) await readHistory(core, { key: stored.keyPrefix, revision });
     return pageOf(core, request, options, stored, rest, revision);
   }
   const newest = await core.hub.waitForNewest();
@@ -136,13 +139,17 @@ async function exactPage(
     only === undefined
       ? { key: startKey === "" ? prefix : startKey, end: `${prefix.slice(0, -1)}0`, revision }
       : { key: only, end: `${only}\0`, revision };
-  const result = await core.backend.range(range).catch((error: unknown) => {
+  const result = await readHistory(core, range);
+  const all = result.kvs.map((kv) => Entry.fromKeyValue(stored.codec, stored.keyPrefix, kv));
+  return pageOf(core, request, options, stored, all, revision);
+}
+
+function readHistory(core: ApiCore, range: RangeRequest): Promise<RangeResult> {
+  return core.backend.range(range).catch((error: unknown) => {
     throw (error as { reason?: string }).reason === "Expired"
       ? expiredError("The resourceVersion for the provided list is too old.")
       : error;
   });
-  const all = result.kvs.map((kv) => Entry.fromKeyValue(stored.codec, stored.keyPrefix, kv));
-  return pageOf(core, request, options, stored, all, revision);
 }
 
 async function continuePage(
