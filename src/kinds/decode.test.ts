@@ -80,7 +80,7 @@ test("unknown and repeated fields come in the order of the document", () => {
 });
 
 test("repeated objects are merged, other repeated values replaced", () => {
-  assert.deepEqual(parseMerging('{"data":{"k":"1","k":"2"},"data":{"z":"3"},"n":[1],"n":[2,3]}'), {
+  assert.deepEqual(parseMerging('{"data":{"k":"1","k":"2"},"data":{"z":"3"},"n":[1],"n":[2,3]}').value, {
     data: { k: "2", z: "3" },
     n: [2, 3],
   });

@@ -21,6 +21,7 @@ import {
 } from "./special-definitions.ts";
 import { normalizeTime } from "./time.ts";
 import { isOptionalName, zeroItem, zeroesOf } from "./go/zero-values.ts";
+import type { NumberLiterals } from "./json-document.ts";
 
 export interface Decoded {
   object: Record<string, unknown>;
@@ -54,8 +55,8 @@ export function forget<T extends object>(owner: T | undefined, ...keys: readonly
 }
 
 /** Decodes a value as the definition `schemaName`. Never throws; the input is not changed. */
-export function decode(schemaName: string, value: unknown): Decoded {
-  return decodeWith(new Decoder(false), schemaName, value);
+export function decode(schemaName: string, value: unknown, numbers?: NumberLiterals): Decoded {
+  return decodeWith(new Decoder(false, numbers), schemaName, value);
 }
 
 function decodeWith(decoder: Decoder, schemaName: string, value: unknown): Decoded {
@@ -141,8 +142,10 @@ class Decoder {
   #endings = 0;
   /** Whether the value is brought into the form in which upstream stores it. */
   readonly #stores: boolean;
+  readonly #numbers: NumberLiterals | undefined;
 
-  constructor(stores: boolean) {
+  constructor(stores: boolean, numbers?: NumberLiterals) {
+    this.#numbers = numbers?.size === 0 ? undefined : numbers;
     this.#stores = stores;
   }
 
@@ -257,10 +260,19 @@ class Decoder {
   #integer(value: unknown, schema: Schema, place: Place): unknown {
     const type = schema.format === "int64" ? "int64" : "int32";
     if (typeof value !== "number") return this.#mismatch(value, place, type);
-    const limit = type === "int64" ? 2 ** 63 : 2 ** 31;
-    if (Number.isInteger(value) && value >= -limit && value < limit) return value;
-    this.errors.push(mismatch(`number ${numberText(value)}`, place, type));
+    const problem = this.#integerProblem(value, type, place);
+    if (problem === undefined) return value;
+    this.errors.push(problem);
     return undefined;
+  }
+
+  /** Go parses the source text, so `1.0` and `1e2` are not integers. */
+  #integerProblem(value: number, type: "int32" | "int64", place: Place): string | undefined {
+    const literal = this.#numbers?.get(pathOf(place));
+    const limit = type === "int64" ? 2 ** 63 : 2 ** 31;
+    const isInteger = literal === undefined ? Number.isInteger(value) : /^-?\d+$/.test(literal);
+    if (isInteger && value >= -limit && value < limit) return undefined;
+    return mismatch(`number ${literal ?? numberText(value)}`, place, type);
   }
 
   #bytes(value: unknown, place: Place): unknown {
@@ -301,9 +313,9 @@ class Decoder {
 
   #intOrString(value: unknown, place: Place): unknown {
     if (typeof value === "string") return value;
-    if (typeof value === "number" && Number.isInteger(value) && Math.abs(value) <= 2 ** 31 - 1) return value;
-    const what = typeof value === "number" ? `number ${numberText(value)}` : kindOf(value);
-    return this.#end(mismatch(what, place, "int32"));
+    if (typeof value !== "number") return this.#end(mismatch(kindOf(value), place, "int32"));
+    const problem = this.#integerProblem(value, "int32", place);
+    return problem === undefined ? value : this.#end(problem);
   }
 
   #schemaUnion(value: unknown, name: string, place: Place): unknown {

@@ -16,7 +16,7 @@ test("a text as clients write it repeats nothing", () => {
 });
 
 test("repeated objects are merged, of repeated values the last one counts", () => {
-  assert.deepEqual(parseMerging('{"m":{"a":1,"b":1},"m":{"b":2},"l":[1],"l":[2]}'), {
+  assert.deepEqual(parseMerging('{"m":{"a":1,"b":1},"m":{"b":2},"l":[1],"l":[2]}').value, {
     m: { a: 1, b: 2 },
     l: [2],
   });

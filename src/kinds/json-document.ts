@@ -37,18 +37,28 @@ export function fieldsInOrder(text: string, unknown: readonly string[]): Documen
   });
 }
 
-/** The value with objects of repeated keys merged, as Go decodes them into maps and structs; else the last counts. */
-export function parseMerging(text: string): unknown {
-  return scan(text, () => false).value;
+/** The source text of numbers that JavaScript would print differently, such as `1.0`, by field path. */
+export type NumberLiterals = ReadonlyMap<string, string>;
+
+interface ScannedDocument {
+  value: unknown;
+  fields: DocumentField[];
+  numbers: NumberLiterals;
 }
 
-function scan(
-  text: string,
-  isUnknown: (path: string) => boolean,
-): { value: unknown; fields: DocumentField[] } {
+/**
+ * Parses as Go does: objects under a repeated key are merged, the last of other repeated values wins, and unpaired
+ * surrogates become U+FFFD. `fields` lists the repeated keys.
+ */
+export function parseMerging(text: string): ScannedDocument {
+  return scan(text, () => false);
+}
+
+function scan(text: string, isUnknown: (path: string) => boolean): ScannedDocument {
   const fields: DocumentField[] = [];
+  const numbers = new Map<string, string>();
   let at = 0;
-  return { value: visit("", undefined, true), fields };
+  return { value: visit("", undefined, true), fields, numbers };
 
   function visit(path: string, before: unknown, isKnown: boolean): unknown {
     skipBlank();
@@ -60,7 +70,10 @@ function scan(
     else {
       const start = at;
       while (at < text.length && !/[\s,\]}]/.test(text[at] ?? "")) at += 1;
-      value = JSON.parse(text.slice(start, at));
+      const literal = text.slice(start, at);
+      value = JSON.parse(literal);
+      if (String(value) !== literal) numbers.set(path, literal);
+      else if (before !== undefined) numbers.delete(path);
     }
     skipBlank();
     return value;
@@ -106,7 +119,7 @@ function scan(
     at += 1;
     while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
     at += 1;
-    return JSON.parse(text.slice(start, at)) as string;
+    return (JSON.parse(text.slice(start, at)) as string).toWellFormed();
   }
   function skipBlank(): void {
     while (" \t\r\n".includes(text[at] ?? "x")) at += 1;

@@ -2,15 +2,20 @@
  * Says what is wrong with a JSON text in the words of Go's decoder, which clients and people know.
  * Only called for a text that JSON.parse has refused.
  */
+import { goQuote } from "./go/go-quote.ts";
 
+/** Go scans bytes, so `text` must have one character per byte (Latin-1). */
 export function describeJsonError(text: string): string {
   let at = 0;
 
   class Problem extends Error {}
   function fail(context: string): never {
     if (at >= text.length) throw new Problem("unexpected end of JSON input");
-    const char = String.fromCodePoint(text.codePointAt(at) ?? 0);
-    throw new Problem(`invalid character ${quoteChar(char)} ${context}`);
+    return failInToken(context);
+  }
+  /** Go ends the input with a space, which is invalid inside a literal, a number or an escape sequence. */
+  function failInToken(context: string): never {
+    throw new Problem(`invalid character ${quoteChar(text[at] ?? " ")} ${context}`);
   }
   function blanks(): void {
     while (at < text.length && " \t\r\n".includes(text[at] ?? "")) at++;
@@ -19,7 +24,7 @@ export function describeJsonError(text: string): string {
     for (const [index, expected] of Array.from(word).entries()) {
       if (text[at] !== expected) {
         if (index === 0) fail("looking for beginning of value");
-        fail(`in literal ${word} (expecting ${quoteChar(expected)})`);
+        failInToken(`in literal ${word} (expecting ${quoteChar(expected)})`);
       }
       at++;
     }
@@ -30,11 +35,12 @@ export function describeJsonError(text: string): string {
       if (at >= text.length) fail("in string literal");
       if (text[at] === "\\") {
         at++;
-        if (!'"\\/bfnrtu'.includes(text[at] ?? "\0") || at >= text.length) fail("in string escape code");
+        if (!'"\\/bfnrtu'.includes(text[at] ?? "\0") || at >= text.length)
+          failInToken("in string escape code");
         if (text[at] === "u") {
           for (let digit = 0; digit < 4; digit++) {
             at++;
-            if (!/[0-9a-fA-F]/.test(text[at] ?? "")) fail("in \\u hexadecimal character escape");
+            if (!/[0-9a-fA-F]/.test(text[at] ?? "")) failInToken("in \\u hexadecimal character escape");
           }
         }
       } else if ((text.codePointAt(at) ?? 32) < 32) fail("in string literal");
@@ -45,19 +51,19 @@ export function describeJsonError(text: string): string {
   function number(): void {
     if (text[at] === "-") {
       at++;
-      if (!/\d/.test(text[at] ?? "")) fail("in numeric literal");
+      if (!/\d/.test(text[at] ?? "")) failInToken("in numeric literal");
     }
     if (text[at] === "0") at++;
     else while (/\d/.test(text[at] ?? "")) at++;
     if (text[at] === ".") {
       at++;
-      if (!/\d/.test(text[at] ?? "")) fail("after decimal point in numeric literal");
+      if (!/\d/.test(text[at] ?? "")) failInToken("after decimal point in numeric literal");
       while (/\d/.test(text[at] ?? "")) at++;
     }
     if (text[at] === "e" || text[at] === "E") {
       at++;
       if (text[at] === "+" || text[at] === "-") at++;
-      if (!/\d/.test(text[at] ?? "")) fail("in exponent of numeric literal");
+      if (!/\d/.test(text[at] ?? "")) failInToken("in exponent of numeric literal");
       while (/\d/.test(text[at] ?? "")) at++;
     }
   }
@@ -124,8 +130,7 @@ export function describeJsonError(text: string): string {
 function quoteChar(char: string): string {
   if (char === "'") return "'\\''";
   if (char === '"') return "'\"'";
-  const unseen = /[\x80-\xa0\xad]/.test(char);
-  return unseen ? `'\\u00${char.charCodeAt(0).toString(16)}'` : `'${JSON.stringify(char).slice(1, -1)}'`;
+  return `'${goQuote(char).slice(1, -1)}'`;
 }
 
 /** What Go's decoder calls a value that does not fit. */

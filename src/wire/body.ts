@@ -4,29 +4,35 @@
  */
 import type { HttpRequest } from "#base/http.ts";
 import { StatusError } from "#base/errors.ts";
-import { isObject } from "#base/json.ts";
+import { deeplySorted, isObject } from "#base/json.ts";
 import { decode } from "#kinds/decode.ts";
 import type { Decoded } from "#kinds/decode.ts";
 import { invalid, invalidError } from "#kinds/field-error.ts";
-import { fieldsInOrder, findDuplicateFields, isWithoutRepeats, parseMerging } from "#kinds/json-document.ts";
-import type { DocumentField } from "#kinds/json-document.ts";
+import { fieldsInOrder, isWithoutRepeats, parseMerging } from "#kinds/json-document.ts";
+import type { DocumentField, NumberLiterals } from "#kinds/json-document.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { isProtobufEnvelope, schemaNameOfKind } from "#kinds/protobuf.ts";
 import { findSchema } from "#kinds/schemas.ts";
 import type { Resource } from "#resources/registry.ts";
-import { badRequest } from "#base/status.ts";
-import { isTextTooDeep, isValueTooDeep, tooDeep } from "./depth.ts";
+import { badRequest, internalError } from "#base/status.ts";
+import { depthError, isValueTooDeep, tooDeep } from "./depth.ts";
 import { describeJsonError, jsonTypeOf } from "#kinds/json-error.ts";
 import { bodyFormat } from "./negotiate.ts";
 import { decodeProtobufBody, notProtobuf } from "./protobuf.ts";
 import { parseYaml } from "./yaml/read.ts";
 import { YamlError } from "./yaml/source.ts";
+import {
+  apiVersionOf,
+  readTypeMeta,
+  typeMismatch,
+  unreadableType,
+  withDefaultType,
+  wrongVersion,
+} from "./type-meta.ts";
+import type { TypeMeta } from "./type-meta.ts";
 
 /** What a body is expected to be. */
-export interface ExpectedKind {
-  group: string;
-  version: string;
-  kind: string;
+export interface ExpectedKind extends TypeMeta {
   /** An older apiVersion with the same fields, which clients may still write. */
   olderVersion?: string;
   schemaName: string;
@@ -57,6 +63,7 @@ export function checkBodySize(http: HttpRequest): void {
 export interface ParsedBody<Value = Record<string, unknown>> {
   value: Value;
   strictProblems: StrictProblems;
+  numbers?: NumberLiterals | undefined;
 }
 
 /** What strict decoding has to say of a document, given the fields that its kind does not know. */
@@ -96,16 +103,23 @@ type Refusal = (why: string) => StatusError;
  * Parses a body in the format of its Content-Type; null is an empty object. `isTyped` is false for custom resources, of
  * which upstream finds what is repeated before it knows what is unknown.
  */
-export function parseBody(http: HttpRequest, refuse: Refusal, isTyped = true): ParsedBody {
+export function parseBody(
+  http: HttpRequest,
+  refuse: Refusal,
+  isTyped = true,
+): ParsedBody & { type: TypeMeta } {
   checkBodySize(http);
-  const { value, strictProblems } = parseDocument(http, refuse, isTyped);
-  if (value === null || isObject(value)) return { value: value ?? {}, strictProblems };
+  const parsed = parseDocument(http, refuse, isTyped);
+  const value = parsed.value ?? {};
+  if (isObject(value)) {
+    const type = readTypeMeta(value);
+    if (typeof type === "string") throw refuse(type);
+    return { ...parsed, value, type };
+  }
   throw refuse(
-    `${noKind}json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
+    `${unreadableType}json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
   );
 }
-
-const noKind = "couldn't get version/kind; json parse error: ";
 
 function parseDocument(http: HttpRequest, refuse: Refusal, isTyped: boolean): ParsedBody<unknown> {
   const format = bodyFormat(http);
@@ -117,19 +131,23 @@ function parseDocument(http: HttpRequest, refuse: Refusal, isTyped: boolean): Pa
       // Upstream reads it as JSON with sorted keys.
       return {
         value,
-        strictProblems: (unknown) => [...duplicates, ...unknownFieldTexts(unknown.toSorted())],
+        strictProblems: (unknown) => [
+          ...duplicates,
+          ...unknownFieldTexts(isTyped ? unknown.toSorted() : unknown),
+        ],
       };
     } catch (error) {
       if (!(error instanceof YamlError)) throw error;
       throw refuse(error.message);
     }
   }
-  const text = Buffer.from(http.body.buffer, http.body.byteOffset, http.body.byteLength).toString("utf8");
-  if (isTextTooDeep(http.body)) throw refuse(noKind + tooDeep);
+  const bytes = Buffer.from(http.body.buffer, http.body.byteOffset, http.body.byteLength);
+  const nesting = depthError(bytes);
+  if (nesting !== undefined) throw refuse(unreadableType + nesting);
   try {
-    return parseJson(text, isTyped);
+    return parseJson(bytes.toString("utf8"), isTyped);
   } catch {
-    throw refuse(noKind + describeJsonError(text));
+    throw refuse(unreadableType + describeJsonError(bytes.toString("latin1")));
   }
 }
 
@@ -142,28 +160,29 @@ export function decodeObject(
 ): KubeObject {
   const isTyped = expected.decode === undefined;
   const refuse = (why: string) => unrecognized(expected.kind, why, http.body);
-  const { value, strictProblems } = parseBody(http, refuse, isTyped);
-  if (!isTyped) requireCustomType(value, expected, http.body);
-  return decodeValue(value, expected, strictProblems, fieldValidation, warnings);
+  const { value, type, strictProblems, numbers } = parseBody(http, refuse, isTyped);
+  if (!isTyped) {
+    const overflow = numbers?.values().find((literal) => !Number.isFinite(Number(literal)));
+    if (overflow !== undefined)
+      throw cannotBeHandled(
+        expected,
+        `json: cannot unmarshal number ${overflow} into Go value of type float64`,
+      );
+    if (!value["kind"]) {
+      const why = missingKind(Buffer.from(http.body).toString("utf8"));
+      throw fieldValidation === "Ignore" ? cannotBeHandled(expected, why) : refuse(why);
+    }
+    if (apiVersionOf(type) !== apiVersionOf(expected)) throw badRequest(wrongVersion(type, expected));
+  }
+  return decodeValue(value, expected, strictProblems, fieldValidation, warnings, numbers);
 }
 
-/** Custom resources must say what they are, and are told otherwise what is wrong with that. */
-function requireCustomType(value: Record<string, unknown>, expected: ExpectedKind, body: Uint8Array): void {
-  const { group, version, kind } = expected;
-  const givenKind = textField(value, "kind", expected, "");
-  if (givenKind === "")
-    throw unrecognized(kind, `Object 'Kind' is missing in '${Buffer.from(body).toString("utf8")}'`, body);
-  const givenVersion = textField(value, "apiVersion", expected, "");
-  if (givenVersion !== `${group}/${version}`)
-    throw badRequest(
-      `the API version in the data (${givenVersion}) does not match the expected API version (${group}/${version})`,
-    );
-  if (givenKind === kind) return;
-  const name = (value["metadata"] as { name?: unknown } | null | undefined)?.name;
-  throw invalidError({ group, kind: givenKind, name: typeof name === "string" ? name : "" }, [
-    invalid("kind", givenKind, `must be ${kind}`),
-  ]);
+function missingKind(document: string): string {
+  return `Object 'Kind' is missing in '${document}'`;
 }
+
+/** Go's strict decoder stops collecting errors at this number. */
+const maxStrictProblems = 100;
 
 /** The same for a value that is already parsed (a patched object). */
 export function decodeValue(
@@ -172,25 +191,16 @@ export function decodeValue(
   strictProblems: StrictProblems,
   fieldValidation: FieldValidation,
   warnings: string[],
+  numbers?: NumberLiterals,
 ): KubeObject {
-  const apiVersion = expected.group === "" ? expected.version : `${expected.group}/${expected.version}`;
-  const written = textField(value, "apiVersion", expected, apiVersion);
-  const givenVersion = written === expected.olderVersion ? apiVersion : written;
-  const givenKind = textField(value, "kind", expected, expected.kind);
-  if (givenVersion !== apiVersion || givenKind !== expected.kind) {
-    const version = givenVersion.includes("/")
-      ? givenVersion.slice(givenVersion.indexOf("/") + 1)
-      : givenVersion;
-    throwUnknownConversion(value, givenVersion, givenKind, expected);
-    throw badRequest(
-      `${givenKind} in version "${version}" cannot be handled as a ${expected.kind}: no kind "${givenKind}" is registered for version "${givenVersion}" in scheme ${JSON.stringify(schemeOf(expected.group))}`,
-    );
-  }
-  const decoded = runDecode({ ...value, apiVersion, kind: expected.kind }, expected);
+  requireType(value, expected);
+  const typed = { ...value, apiVersion: apiVersionOf(expected), kind: expected.kind };
+  const decoded = runDecode(typed, expected, numbers);
   const firstError = decoded.errors[0];
   if (firstError !== undefined) throw cannotBeHandled(expected, firstError);
   if (fieldValidation !== "Ignore") {
     const problems = strictProblems(decoded.unknownFields);
+    if (expected.decode === undefined) problems.splice(maxStrictProblems);
     if (problems.length > 0) {
       if (fieldValidation === "Strict") {
         throw cannotBeHandled(expected, `strict decoding error: ${problems.join(", ")}`);
@@ -203,68 +213,75 @@ export function decodeValue(
   return object;
 }
 
-/** A kind that exists, but is another one, is decoded before upstream finds that it can't convert it. */
-function throwUnknownConversion(
-  value: Record<string, unknown>,
-  givenVersion: string,
-  givenKind: string,
-  expected: ExpectedKind,
-): void {
-  // A Status is of every group.
-  const knownVersion = givenKind === "Status" ? "v1" : givenVersion;
-  const schemaName = expected.decode === undefined ? schemaNameOfKind(knownVersion, givenKind) : undefined;
-  if (schemaName === undefined || schemeOf(expected.group) !== legacyScheme) return;
-  const given = { ...expected, kind: givenKind, version: knownVersion.split("/").at(-1) ?? "" };
-  // Another version of the same kind can be converted, and yet is not what the path speaks of.
-  if (givenKind === expected.kind && givenVersion.split("/").toReversed()[1] === expected.group)
-    throw badRequest(
-      `the API version in the data (${givenVersion}) does not match the expected API version (${expected.group}/${expected.version})`,
+/** A document cannot be decoded. `why` is the cause alone, for callers that report it in another context. */
+export class DecodeError extends StatusError {
+  readonly why: string;
+  /** The document is a valid object of another kind. */
+  readonly isOtherKind: boolean;
+
+  constructor(given: TypeMeta, expected: TypeMeta, why: string, isOtherKind = false) {
+    super(
+      "BadRequest",
+      `${given.kind} in version ${JSON.stringify(given.version)} cannot be handled as a ${expected.kind}: ${why}`,
     );
-  const problem = decode(schemaName, value).errors[0];
-  const internal = expected.group === "" ? "core" : (expected.group.split(".")[0] ?? "");
-  const conversion = `converting (${given.version}.${givenKind}) to (${internal}.${expected.kind}): unknown conversion`;
-  throw badRequest(
-    `${givenKind} in version ${JSON.stringify(given.version)} cannot be handled as a ${expected.kind}: ${problem ?? conversion}`,
-  );
+    this.why = why;
+    this.isOtherKind = isOtherKind;
+  }
 }
 
-const legacyScheme = "pkg/api/legacyscheme/scheme.go:30";
-
-/** Upstream's servers of definitions and of API services have type registries of their own. */
-function schemeOf(group: string): string {
-  if (group === "apiextensions.k8s.io") return "pkg/apiserver/apiserver.go:55";
-  return group === "apiregistration.k8s.io" ? "pkg/apiserver/scheme/scheme.go:28" : legacyScheme;
+/** Throws unless the document's apiVersion and kind are the expected ones. */
+export function requireType(value: Record<string, unknown>, expected: ExpectedKind): void {
+  const written = readTypeMeta(value);
+  if (typeof written === "string") throw cannotBeHandled(expected, written);
+  if (expected.decode !== undefined) return requireCustomType(value, written.group, expected);
+  const isOlder = apiVersionOf(written) === expected.olderVersion;
+  const given = withDefaultType(isOlder ? { ...written, group: "", version: "" } : written, expected);
+  if (given.kind === expected.kind && given.group === expected.group && given.version === expected.version)
+    return;
+  const { step, message } = typeMismatch(value, given, expected);
+  throw step === "routing"
+    ? badRequest(message)
+    : new DecodeError(given, expected, message, step === "conversion");
 }
 
-export function runDecode(value: Record<string, unknown>, expected: ExpectedKind): Decoded {
+/** A custom resource must state its type. Upstream decodes a wrong type, and then fails its validation. */
+function requireCustomType(value: Record<string, unknown>, group: string, expected: ExpectedKind): void {
+  const { kind, apiVersion, metadata } = value as Partial<KubeObject>;
+  if (!kind) throw cannotBeHandled(expected, missingKind(JSON.stringify(deeplySorted(value))));
+  if (!apiVersion) throw internalError("Object 'apiVersion' is missing in 'object has no apiVersion field'");
+  const errors = Object.entries({ kind: expected.kind, apiVersion: apiVersionOf(expected) })
+    .filter(([field, wanted]) => value[field] !== wanted)
+    .map(([field, wanted]) => invalid(field, value[field], `must be ${wanted}`));
+  if (errors.length > 0)
+    throw invalidError(
+      { group, kind, name: typeof metadata?.name === "string" ? metadata.name : "" },
+      errors,
+    );
+}
+
+export function runDecode(
+  value: Record<string, unknown>,
+  expected: ExpectedKind,
+  numbers?: NumberLiterals,
+): Decoded {
   if (expected.decode !== undefined) return expected.decode(value);
   if (findSchema(expected.schemaName) === undefined) {
     return { object: value, unknownFields: [], errors: [] };
   }
-  return decode(expected.schemaName, value);
-}
-
-function textField(
-  value: Record<string, unknown>,
-  field: "apiVersion" | "kind",
-  expected: ExpectedKind,
-  fallback: string,
-): string {
-  const given = value[field];
-  if (given === undefined || given === null || given === "") return fallback;
-  if (typeof given === "string") return given;
-  throw badRequest(
-    `the object provided is unrecognized (must be of type ${expected.kind}): ${noKind}json: cannot unmarshal ${jsonTypeOf(given)} into Go struct field .${field} of type string`,
-  );
+  return decode(expected.schemaName, value, numbers);
 }
 
 function parseJson(text: string, isTyped: boolean): ParsedBody<unknown> {
-  const value: unknown = JSON.parse(text);
-  if (isWithoutRepeats(text, value)) return { value, strictProblems: unknownFieldTexts };
-  const duplicates = findDuplicateFields(text);
-  if (duplicates.length === 0) return { value, strictProblems: unknownFieldTexts };
+  const plain: unknown = JSON.parse(text);
+  // JSON.stringify writes an unpaired surrogate as such an escape, and no other character.
+  if (isWithoutRepeats(text, plain) && !text.includes("\\ud"))
+    return { value: plain, strictProblems: unknownFieldTexts };
+  const { value, fields, numbers } = parseMerging(text);
+  if (fields.length === 0) return { value, numbers, strictProblems: unknownFieldTexts };
+  const duplicates = [...new Set(fields.map(({ path }) => path))];
   return {
-    value: parseMerging(text),
+    value,
+    numbers,
     strictProblems: (unknown) =>
       isTyped
         ? strictTexts(fieldsInOrder(text, unknown))
@@ -280,9 +297,7 @@ function readProtobuf(body: Uint8Array, refuse: Refusal): unknown {
 }
 
 function cannotBeHandled(expected: ExpectedKind, why: string): StatusError {
-  return badRequest(
-    `${expected.kind} in version ${JSON.stringify(expected.version)} cannot be handled as a ${expected.kind}: ${why}`,
-  );
+  return new DecodeError(expected, expected, why);
 }
 
 function unrecognized(kind: string, why: string, body: Uint8Array): StatusError {

@@ -12,17 +12,22 @@ const backslash = 0x5c;
 
 /** Whether a JSON text nests too deep. The text need not be valid. */
 export function isTextTooDeep(text: Uint8Array): boolean {
-  if (text.length <= maxDepth) return false;
+  return depthError(text) !== undefined;
+}
+
+/** The message of Go's decoder for a JSON text that nests too deep. */
+export function depthError(text: Uint8Array): string | undefined {
+  if (text.length <= maxDepth) return undefined;
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const byte = text[at];
     if (byte === quote) at = endOfString(text, at);
     else if (byte === 0x7b || byte === 0x5b) {
       depth++;
-      if (depth > maxDepth) return true;
+      if (depth > maxDepth) return `invalid character '${String.fromCharCode(byte)}' ${tooDeep}`;
     } else if (byte === 0x7d || byte === 0x5d) depth--;
   }
-  return false;
+  return undefined;
 }
 
 /** Where the string that begins at `start` has its closing quote: the first after an even number of backslashes. */

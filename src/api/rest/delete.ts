@@ -99,14 +99,14 @@ function warnOfOrphans({ resource, warnings }: ResourceRequest, options: DeleteO
 function readBody(request: ResourceRequest): Record<string, unknown> | undefined {
   const { http } = request;
   if (http.body.byteLength === 0) return undefined;
-  const { value: given } = parseBody(http, badRequest);
-  const kind = given["kind"] as string | undefined;
-  if (kind !== undefined && kind !== "DeleteOptions") {
+  const { value: given, type, numbers } = parseBody(http, badRequest);
+  const { kind } = type;
+  if (kind !== "" && kind !== "DeleteOptions") {
     throw badRequest(
       `no kind "${kind}" is registered for version "${(given["apiVersion"] as string | undefined) ?? ""}" in scheme "pkg/apis/meta/internalversion/scheme/register.go:27"`,
     );
   }
-  const decoded = decode("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions", given);
+  const decoded = decode("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions", given, numbers);
   const problem = decoded.errors[0];
   if (problem !== undefined) throw badRequest(problem);
   request.audit?.receivedOptions(decoded.object);

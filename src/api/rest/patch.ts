@@ -23,13 +23,14 @@ import { badRequest, noSuchUid } from "#base/status.ts";
 import {
   asWarnings,
   checkBodySize,
+  DecodeError,
   decodeValue,
   duplicateFieldTexts,
   expectedKind,
   strictTexts,
   unknownFieldTexts,
 } from "#wire/body.ts";
-import { isTextTooDeep, tooDeep } from "#wire/depth.ts";
+import { depthError } from "#wire/depth.ts";
 import { describeJsonError, jsonTypeOf } from "#kinds/json-error.ts";
 import { parseYaml } from "#wire/yaml/read.ts";
 import { YamlError } from "#wire/yaml/source.ts";
@@ -68,10 +69,10 @@ export async function patchObject(core: ApiCore, request: ResourceRequest): Prom
 export function patchFormat(http: HttpRequest, resource: Resource): PatchFormat {
   const type = ((http.headers["content-type"] ?? "").split(";")[0] ?? "").trim();
   const format = formats[type];
-  if (format === undefined) {
+  if (format === undefined && !resource.custom) {
     throw new StatusError("UnsupportedMediaType", "415: Unsupported Media Type", { details: {} });
   }
-  if (format === "strategic" && resource.custom) {
+  if (format === undefined || (format === "strategic" && resource.custom)) {
     throw new StatusError(
       "UnsupportedMediaType",
       "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml",
@@ -92,14 +93,14 @@ export function parsePatch(
   fieldValidation: FieldValidation,
 ): ParsedPatch {
   const text = Buffer.from(http.body).toString("utf8");
-  if (isTextTooDeep(http.body))
-    throw badRequest(format === "strategic" ? tooDeep : `error decoding patch: ${tooDeep}`);
+  const refuse = (why: string) => badRequest(format === "strategic" ? why : `error decoding patch: ${why}`);
+  const nesting = depthError(http.body);
+  if (nesting !== undefined) throw refuse(nesting);
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
-    const problem = describeJsonError(text);
-    throw badRequest(format === "strategic" ? problem : `error decoding patch: ${problem}`);
+    throw refuse(describeJsonError(Buffer.from(http.body).toString("latin1")));
   }
   if (fieldValidation === "Ignore") return { value, problems: [] };
   if (format === "json") {
@@ -173,12 +174,12 @@ export function decodePatched(
     return decodeValue(
       result as Record<string, unknown>,
       expected,
-      (unknown) => [...problems, ...unknownFieldTexts(unknown.toSorted())],
+      (unknown) => [...problems, ...unknownFieldTexts(expected.decode ? unknown : unknown.toSorted())],
       options.fieldValidation,
       warnings,
     );
   } catch (error) {
-    if (!(error instanceof StatusError)) throw error;
+    if (!(error instanceof StatusError) || error.reason !== "BadRequest") throw error;
     const why = decodingProblem(error);
     const shown = strategic === undefined ? patchedText(expected, result) : goFormat(strategic);
     const told = strategic === undefined ? why : restoreError(why);
@@ -186,8 +187,8 @@ export function decodePatched(
   }
 }
 
-function decodingProblem({ message }: StatusError): string {
-  return message.replace(/^.* cannot be handled as a [^:]*: /, "");
+function decodingProblem(error: StatusError): string {
+  return error instanceof DecodeError ? error.why : error.message;
 }
 
 /**
