@@ -34,6 +34,7 @@ import { watchObjects } from "./rest/watch.ts";
 import { createObject } from "./rest/create.ts";
 import { updateObject } from "./rest/update.ts";
 import {
+  badRequest,
   internalError,
   methodNotAllowedOnPath,
   methodNotSupported,
@@ -245,7 +246,7 @@ export class Dispatcher {
   #handlerFor(request: ApiRequest, resource: Resource): SpecialHandler {
     const { info, http } = request;
     const isMisplaced = resource.namespaced
-      ? !info.isInNamespace && info.parts.length > 1
+      ? !info.isInNamespace && (info.parts.length > 1 || (resource.custom && http.method !== "GET"))
       : info.isInNamespace;
     if (isMisplaced) {
       if (resource.custom) return () => Promise.resolve({ type: "raw", response: notFoundPage() });
@@ -271,6 +272,8 @@ export class Dispatcher {
       const isScoped = !resource.namespaced || info.namespace !== "";
       if (http.method === "POST" && isScoped && verbs.includes("create")) return createObject;
       if (http.method === "DELETE" && isScoped && verbs.includes("deletecollection")) return deleteCollection;
+      if (resource.custom && ["PUT", "PATCH"].includes(http.method))
+        throw badRequest("name must be provided");
       // What is only created has a path in each namespace, and none above them.
       throw isScoped || verbs.includes("list") ? methodNotAllowedOnPath() : noSuchResource();
     }

@@ -3,23 +3,20 @@
  * CustomResourceDefinition.
  */
 import type { Decoded } from "#kinds/decode.ts";
-import { invalid } from "#kinds/field-error.ts";
-import type { FieldError } from "#kinds/field-error.ts";
 import type { AnyKind, StrategyContext, Subresource } from "#kinds/kind.ts";
 import { standardFinalizerErrors } from "#kinds/metadata.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Schema } from "#kinds/schema.ts";
-import { equalJson, isObject } from "#base/json.ts";
-import { RuleSet } from "#cel/rule-set.ts";
+import { equalJson } from "#base/json.ts";
 import { compareVersions } from "#kinds/version-order.ts";
 import { applySchemaDefaults, decodeCustom } from "./decode-custom.ts";
 import type { CustomResourceDefinition, CustomVersion } from "./definition.ts";
-import { goText, goTypeName } from "#kinds/go/json-value.ts";
 import { parseJsonPath } from "./json-path.ts";
 import { firstValueAt } from "./json-path-values.ts";
 import { columnsOf, scaleColumns } from "./printer-columns.ts";
 import { structuralSchema } from "./structural.ts";
-import { validateInvariants, validateValue } from "./validate-value.ts";
+import { customValidators } from "./validate-custom.ts";
+import type { CustomValidators } from "./validate-custom.ts";
 
 export interface CustomKind {
   kind: AnyKind;
@@ -33,11 +30,9 @@ const verbs = ["delete", "deletecollection", "get", "list", "patch", "create", "
 export function customKind(crd: CustomResourceDefinition, version: CustomVersion): CustomKind {
   const { group, scope, names } = crd.spec;
   const schema = structuralSchema(version.schema?.openAPIV3Schema);
-  const rules = new RuleSet(schema);
+  const validators = customValidators(schema, version);
   const hasStatus = version.subresources?.status !== undefined;
   const scale = version.subresources?.scale;
-  const check = (object: KubeObject, old: KubeObject | undefined, warn?: (text: string) => void) =>
-    validate(object, old, schema, rules, version, warn);
   const kind: AnyKind = {
     group,
     version: version.name,
@@ -66,14 +61,14 @@ export function customKind(crd: CustomResourceDefinition, version: CustomVersion
       if (hasStatus) keep(object, old, "status");
       countGeneration(object, old);
     },
-    validate: (object: KubeObject) => check(object, undefined),
-    validateUpdate: check,
+    validate: (object: KubeObject) => validators.object(object),
+    validateUpdate: validators.object,
     // Upstream gives what it reads the defaults once more: so a status that was dropped has its own.
     canonicalize(object: KubeObject) {
       applySchemaDefaults(object, schema);
     },
     warnings: finalizerWarnings,
-    subresources: subresourcesOf(hasStatus, scale !== undefined, check),
+    subresources: subresourcesOf(hasStatus, scale !== undefined, validators),
     ...(scale === undefined
       ? {}
       : {
@@ -106,7 +101,7 @@ function deprecationOf(
 function subresourcesOf(
   hasStatus: boolean,
   hasScale: boolean,
-  check: (object: KubeObject, old: KubeObject | undefined) => FieldError[],
+  validators: CustomValidators,
 ): Record<string, Subresource> {
   const objectVerbs = ["get", "patch", "update"] as const;
   return {
@@ -124,7 +119,7 @@ function subresourcesOf(
               if (managedFields === undefined) delete object.metadata.managedFields;
               else object.metadata.managedFields = managedFields;
             },
-            validateUpdate: check,
+            validateUpdate: validators.status,
           },
         }
       : {}),
@@ -133,7 +128,7 @@ function subresourcesOf(
           scale: {
             speaks: { group: "autoscaling", version: "v1", kind: "Scale" },
             verbs: objectVerbs,
-            validateUpdate: check,
+            validateUpdate: validators.object,
           },
         }
       : {}),
@@ -154,82 +149,14 @@ function keep(object: KubeObject, old: KubeObject, field: string): void {
 }
 
 function finalizerWarnings({ metadata }: KubeObject, old: KubeObject | undefined): string[] {
-  return (metadata.finalizers ?? [])
+  return [...new Set(metadata.finalizers)]
+    .sort()
     .filter((each) => old?.metadata.finalizers?.includes(each) !== true)
     .filter((each) => standardFinalizerErrors(each, "").length > 0)
     .map(
       (each) =>
-        `metadata.finalizers: ${JSON.stringify(each)}: prefer a domain-qualified finalizer name to avoid accidental conflicts with other finalizer writers`,
+        `metadata.finalizers: ${JSON.stringify(each)}: prefer a domain-qualified finalizer name ${each.includes(".") ? "including a path (/) " : ""}to avoid accidental conflicts with other finalizer writers`,
     );
-}
-
-/** Errors after which rules are not evaluated: their expressions could not rely on the schema. */
-const blocking = new Set([
-  "FieldValueNotSupported",
-  "FieldValueRequired",
-  "FieldValueTooLong",
-  "FieldValueTooMany",
-  "FieldValueTypeInvalid",
-]);
-
-function validate(
-  object: KubeObject,
-  old: KubeObject | undefined,
-  schema: Schema,
-  rules: RuleSet,
-  version: CustomVersion,
-  warn?: (text: string) => void,
-): FieldError[] {
-  const errors = validateValue(object, schema, "", old);
-  errors.push(...validateScale(object, version));
-  errors.push(...validateInvariants(object, schema));
-  if (rules.isEmpty) return errors;
-  if (errors.some((each) => blocking.has(each.reason))) {
-    errors.push(
-      invalid(
-        "<nil>",
-        null,
-        "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation",
-      ),
-    );
-    return errors;
-  }
-  return [...errors, ...rules.validate(object, old, warn)];
-}
-
-function validateScale(object: KubeObject, version: CustomVersion): FieldError[] {
-  const scale = version.subresources?.scale;
-  const errors: FieldError[] = [];
-  for (const path of [scale?.specReplicasPath, scale?.statusReplicasPath]) {
-    if (path === undefined) continue;
-    const replicas = countAt(object, path);
-    if (replicas === undefined) continue;
-    if (typeof replicas === "string") {
-      errors.push(invalid(path, 0, replicas));
-      continue;
-    }
-    if (replicas < 0) errors.push(invalid(path, replicas, "should be a non-negative integer"));
-    else if (replicas > 2_147_483_647)
-      errors.push(invalid(path, replicas, "should be less than or equal to 2147483647"));
-  }
-  return errors;
-}
-
-/** The whole number at a path like ".spec.replicas"; what is wrong, in words, where something else is there. */
-function countAt(object: KubeObject, path: string): number | string | undefined {
-  const names = path.split(".").slice(1);
-  const wrong = (depth: number, value: unknown, expected: string): string => {
-    const at = `.${names.slice(0, depth).join(".")}`;
-    return `${at} accessor error: ${goText(value)} is of the type ${goTypeName(value)}, expected ${expected}`;
-  };
-  let value: unknown = object;
-  for (const [depth, name] of names.entries()) {
-    if (value === null) return undefined;
-    if (!isObject(value)) return wrong(depth + 1, value, "map[string]interface{}");
-    if (!Object.hasOwn(value, name)) return undefined;
-    value = value[name];
-  }
-  return Number.isInteger(value) ? (value as number) : wrong(names.length, value, "int64");
 }
 
 function fieldSelectorsOf(version: CustomVersion): Record<string, (object: KubeObject) => string> {
@@ -239,7 +166,7 @@ function fieldSelectorsOf(version: CustomVersion): Record<string, (object: KubeO
     if (path === undefined) continue;
     result[jsonPath.replace(/^\./, "")] = (object) => {
       const value = firstValueAt(path, object);
-      return value === undefined ? "" : String(value as string);
+      return value === undefined || value === null ? "" : String(value as string);
     };
   }
   return result;

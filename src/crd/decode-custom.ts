@@ -17,7 +17,10 @@ const objectMetaName = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 export function decodeCustom(value: Record<string, unknown>, schema: Schema): Decoded {
   const pruner = new Pruner();
   const object = pruner.object(value, schema, "", true);
-  const unknownFields = [...pruner.unknownFields, ...pruner.unknownInMetadata].sort();
+  const { root = [], embedded = [] } = Object.groupBy(pruner.unknownInMetadata.sort(), (path) =>
+    path.startsWith("metadata.") ? "root" : "embedded",
+  );
+  const unknownFields = [...root, ...pruner.unknownFields.sort(), ...embedded];
   return { object, unknownFields, errors: pruner.errors };
 }
 

@@ -49,16 +49,6 @@ export function validateValue(value: unknown, schema: Schema, path = "", old?: u
     : [...new Map(errors.map((each) => [each.field + each.message, each])).values()];
 }
 
-/** x-kubernetes-list-type and embedded objects, which the schema's keywords do not cover. */
-export function validateInvariants(value: unknown, schema: Schema, path = ""): FieldError[] {
-  const errors: FieldError[] = [];
-  forEachChild(value, schema, path, (child, childSchema, at) =>
-    errors.push(...validateEmbedded(child, childSchema, at)),
-  );
-  errors.push(...validateListTypes(value, schema, path));
-  return errors;
-}
-
 function typeError(value: unknown, schema: Schema, path: string): FieldError | undefined {
   const expected =
     schema["x-kubernetes-int-or-string"] === true
@@ -164,10 +154,11 @@ function textError(value: string, schema: Schema, path: string): FieldError | un
 /** Upstream compares whole numbers with what is whole of a limit. */
 function validateNumber(value: number, schema: Schema, path: string): FieldError[] {
   const errors = rangeErrors(value, schema, path);
+  const isInteger = typeName(value) === "integer";
   const [minimum, maximum, multipleOf] = [schema.minimum, schema.maximum, schema.multipleOf].map((limit) =>
-    limit === undefined || !Number.isInteger(value) ? limit : Math.trunc(limit),
+    limit === undefined || !isInteger ? limit : Math.trunc(limit),
   );
-  const shown = Number.isInteger(value) ? String : goFloat;
+  const shown = isInteger ? String : goFloat;
   if (multipleOf === 0)
     errors.push(invalid(path, 0, `factor MultipleOf declared for ${path} must be positive: 0`));
   else if (multipleOf !== undefined && Math.abs(value / multipleOf - Math.round(value / multipleOf)) > 1e-9)
@@ -228,8 +219,6 @@ function validateObject(object: JsonObject, schema: Schema, path: string, old: u
     );
   if (schema.maxProperties !== undefined && keys.length > schema.maxProperties)
     errors.push(tooMany(path, keys.length, schema.maxProperties));
-  for (const key of schema.required ?? [])
-    if (!Object.hasOwn(object, key)) errors.push(required(childPath(path, key)));
   for (const key of keys.sort()) {
     const known =
       own(schema.properties, key) ??
@@ -240,6 +229,8 @@ function validateObject(object: JsonObject, schema: Schema, path: string, old: u
     const before = isObject(old) ? own(old, key) : undefined;
     errors.push(...validateValue(object[key], known, childPath(path, key), before));
   }
+  for (const key of schema.required ?? [])
+    if (!Object.hasOwn(object, key)) errors.push(required(childPath(path, key)));
   return errors;
 }
 
@@ -285,7 +276,8 @@ function embeddedMetadataErrors(metadata: ObjectMeta, path: string): FieldError[
   return validateMetadata({ metadata: named }, kind, path);
 }
 
-function validateListTypes(value: unknown, schema: Schema, path: string): FieldError[] {
+/** Finds duplicates in lists whose x-kubernetes-list-type is set or map. */
+export function validateListTypes(value: unknown, schema: Schema, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const type = schema["x-kubernetes-list-type"];
   if (Array.isArray(value) && (type === "set" || type === "map")) {

@@ -79,7 +79,7 @@ function checkFields(resource: Resource, requirements: readonly SelectedField[])
     if (field === "metadata.name") continue;
     if (field === "metadata.namespace" && resource.namespaced) continue;
     if (field === "metadata.namespace" && resource.kind.fieldSelectors?.[field] === undefined) {
-      if (!hasOwnFieldSelectors(resource)) continue;
+      if (!resource.custom && !hasOwnFieldSelectors(resource)) continue;
     }
     if (resource.kind.fieldSelectors?.[field] !== undefined) continue;
     throw badRequest(unknownFieldMessage(resource, field));
@@ -91,6 +91,7 @@ function hasOwnFieldSelectors(resource: Resource): boolean {
 }
 
 function unknownFieldMessage(resource: Resource, field: string): string {
+  if (resource.custom) return `field label not supported: ${field}`;
   if (!hasOwnFieldSelectors(resource)) {
     return `${JSON.stringify(field)} is not a known field selector: only "metadata.name", "metadata.namespace"`;
   }
