@@ -5,7 +5,7 @@
 import type { AuditTrail } from "#audit/trail.ts";
 import type { HttpUser } from "#base/http.ts";
 import type { KubeObject } from "#kinds/object.ts";
-import { managersProblem } from "#patch/apply/managers.ts";
+import { parseEntries } from "#patch/apply/managers.ts";
 import type { AdmissionMeter, Step, Stopwatch } from "./meter.ts";
 import type { Resource } from "#resources/registry.ts";
 import type { Writer } from "#resources/object-store.ts";
@@ -13,7 +13,7 @@ import type { ExpectedKind } from "#wire/body.ts";
 
 export interface AdmissionRequest {
   operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
-  /** Of an update: "update" or "patch", as it was authorized. */
+  /** The verb for which a creation or an update was authorized: "create", "update" or "patch". */
   verb?: string;
   resource: Resource;
   subresource: string;
@@ -23,7 +23,7 @@ export interface AdmissionRequest {
   object: KubeObject | undefined;
   /** What `object` is where a subresource has a kind of its own (Binding, Eviction, Scale, PodExecOptions). */
   speaks?: ExpectedKind | undefined;
-  /** The object got its name from `generateName` just now: it has none yet for whoever may still change it. */
+  /** The object has no name yet, and `name` is its `generateName`. */
   nameIsGenerated?: boolean;
   /** CreateOptions, UpdateOptions or DeleteOptions. */
   options?: object | undefined;
@@ -61,19 +61,22 @@ export interface AdmissionPlugin {
   name: string;
   /** May change `request.object`, in place; may refuse by throwing a StatusError. May be called twice. */
   admit?(request: AdmissionRequest, passes: Passes): void | Promise<void>;
+  /** Checks the user's permission to write the object, after all mutations and before the object is validated. */
+  authorize?(request: AdmissionRequest): void | Promise<void>;
   /** May refuse by throwing a StatusError; must change nothing. */
   validate?(request: AdmissionRequest): void | Promise<void>;
 }
 
 export class AdmissionChain {
   /** Those that take part in each step. */
-  readonly #plugins: Readonly<Record<Step, readonly AdmissionPlugin[]>>;
+  readonly #plugins: Readonly<Record<Step | "authorize", readonly AdmissionPlugin[]>>;
   readonly #meter: AdmissionMeter;
   readonly #checkReady: (() => void) | undefined;
 
   constructor(plugins: readonly AdmissionPlugin[], meter: AdmissionMeter, checkReady?: () => void) {
     this.#plugins = {
       admit: plugins.filter((each) => each.admit !== undefined),
+      authorize: plugins.filter((each) => each.authorize !== undefined),
       validate: plugins.filter((each) => each.validate !== undefined),
     };
     this.#meter = meter;
@@ -91,6 +94,7 @@ export class AdmissionChain {
       await askInTurn(this.#plugins.admit, ask, watch);
       restoreManagers(request, managedFields);
     }
+    await askInTurn(this.#plugins.authorize, (plugin) => plugin.authorize?.(request), watch);
     watch.stop(false);
   }
 
@@ -126,11 +130,15 @@ function restoreManagers(
   { object, warnings }: AdmissionRequest,
   before: KubeObject["metadata"]["managedFields"],
 ): void {
-  const problem = managersProblem(object?.metadata.managedFields);
-  if (object === undefined || problem === undefined) return;
+  if (object?.metadata.managedFields === undefined) return;
+  const parsed = parseEntries(object.metadata.managedFields);
+  if (typeof parsed !== "string") {
+    object.metadata.managedFields = parsed;
+    return;
+  }
   if (before === undefined) delete object.metadata.managedFields;
   else object.metadata.managedFields = before;
   warnings.push(
-    `.metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating admission controller; please fix your requests: ${problem}`,
+    `.metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating admission controller; please fix your requests: ${parsed}`,
   );
 }

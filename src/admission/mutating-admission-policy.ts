@@ -32,7 +32,9 @@ export function mutatingAdmissionPolicy(registry: ResourceRegistry, authorizer: 
   return {
     name: "MutatingAdmissionPolicy",
     admit: (request, passes) =>
-      access.policies.mayConcern(request) ? mutateAll(access, request, passes) : undefined,
+      request.operation !== "DELETE" && access.policies.mayConcern(request)
+        ? mutateAll(access, request, passes)
+        : undefined,
   };
 }
 

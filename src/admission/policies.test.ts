@@ -187,3 +187,53 @@ test("null takes an atomic list away, as Kueue's policy does", async () => {
   });
   assert.deepEqual([status, body.spec?.externalIPs], [201, undefined], body.message);
 });
+
+async function bindPatch(operations: string): Promise<void> {
+  await bind("patch", "", { mutations: [{ patchType: "JSONPatch", jsonPatch: { expression: operations } }] });
+}
+
+/** Binds a policy that sets the field at `data.path` to `data.value`. */
+const bindSetter = () =>
+  bindPatch("[JSONPatch{op: 'add', path: object.data.path, value: object.data.value}]");
+
+test("an object that a policy renames is stored under its new name", async () => {
+  await bindSetter();
+  await create(configMaps, "requested", { data: { path: "/metadata/name", value: "renamed" } });
+  assert.equal((await send("GET", `${configMaps}/requested`)).status, 404);
+  assert.equal((await send("GET", `${configMaps}/renamed`)).body.metadata.name, "renamed");
+  const data = { path: "/metadata/generateName", value: "new-" };
+  const generated = await send("POST", configMaps, { metadata: { generateName: "old-" }, data });
+  assert.match(generated.body.metadata.name, /^new-.{5}$/);
+});
+
+test("a policy cannot change the type or the identity of a stored object", async () => {
+  await create(configMaps, "stored", {});
+  await bindSetter();
+  for (const [path, value, code, message] of [
+    ["/kind", "Other", 500, /occurred: no kind "Other" is registered for version "v1"/],
+    ["/apiVersion", "v2", 500, /occurred: no kind "ConfigMap" is registered for version "v2"/],
+    ["/metadata/name", "other", 422, /metadata.name: Invalid value: "other": field is immutable/],
+    ["/metadata/namespace", "other", 400, /does not match the namespace sent on the request/],
+    ["/metadata/resourceVersion", "1", 409, /the object has been modified/],
+  ] as const) {
+    const { status, body } = await send("PATCH", `${configMaps}/stored`, { data: { path, value } });
+    assert.match(body.message, message);
+    assert.equal(status, code);
+  }
+});
+
+test("a mutating policy for all operations ignores deletions", async () => {
+  await create(configMaps, "deleted", {});
+  await bind("a", "Object{}", { matchConditions: [{ name: "a", expression: "object.data.a == 'b'" }] });
+  assert.equal((await send("DELETE", `${configMaps}/deleted`)).status, 200);
+});
+
+test("a policy applies to webhook configurations, but not to policy bindings", async () => {
+  const matchConstraints = { resourceRules: [{ ...rule, resources: ["*"] }] };
+  await bind("a", "Object{metadata: Object.metadata{labels: {'a': 'b'}}}", { matchConstraints });
+  const labelsOf = async (plural: string) =>
+    (await send("POST", `${group}/${plural}`, { metadata: { name: "b" }, spec: { policyName: "b" } })).body
+      .metadata.labels;
+  assert.deepEqual(await labelsOf("mutatingwebhookconfigurations"), { a: "b" });
+  assert.equal(await labelsOf("mutatingadmissionpolicybindings"), undefined);
+});

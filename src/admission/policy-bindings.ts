@@ -17,7 +17,13 @@ import type { Resource, ResourceRegistry, StoredResource } from "#resources/regi
 import type { AdmissionRequest } from "./admission.ts";
 import { namespaceName, requestContext } from "./expressions.ts";
 import type { MatchedRequest } from "./expressions.ts";
-import { equivalentsOf, isExempt, namespaceOf, ruleMatches, selectorsMatch } from "./request-match.ts";
+import {
+  equivalentsOf,
+  isExemptFromPolicies,
+  namespaceOf,
+  ruleMatches,
+  selectorsMatch,
+} from "./request-match.ts";
 
 /** One evaluation of a policy. */
 export interface Invocation<P, B> {
@@ -50,7 +56,7 @@ export class BoundPolicies<P extends Policy, B extends PolicyBinding> {
 
   /** All that a server without bindings does for a request. */
   mayConcern(request: AdmissionRequest): boolean {
-    return (this.#stored(this.#bindings)?.cache.size ?? 0) > 0 && !isExempt(request);
+    return (this.#stored(this.#bindings)?.cache.size ?? 0) > 0 && !isExemptFromPolicies(request);
   }
 
   /** In the order of the names of policies, and then of bindings. Errors that a policy ignores are left out. */

@@ -1,6 +1,6 @@
 /** What one mutation of a MutatingAdmissionPolicy makes of an object: an apply configuration merged in, or a JSON patch. */
 import { StatusError } from "#base/errors.ts";
-import { cloneJson } from "#base/json.ts";
+import { cloneJson, isObject } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
 import { internalError } from "#base/status.ts";
 import type { Variables } from "#cel/language/steps.ts";
@@ -16,7 +16,7 @@ import { findSchema } from "#kinds/schemas.ts";
 import { mergeGranular } from "#patch/apply/merge-granular.ts";
 import { describeKind } from "#patch/apply/validate-typed.ts";
 import { PatchMisfit, applyJsonPatch } from "#patch/json-patch.ts";
-import { expectedKind, runDecode } from "#wire/body.ts";
+import { DecodeError, expectedKind, requireType, runDecode } from "#wire/body.ts";
 import { evaluate, failureText, withVariables } from "./expressions.ts";
 import type { MatchedRequest } from "./expressions.ts";
 
@@ -66,9 +66,20 @@ function patched(matched: MatchedRequest, operations: List): KubeObject {
     if (!(error instanceof PatchMisfit)) throw error;
     return error.isFailedTest ? (matched.object as KubeObject) : fail(`JSON Patch: ${error.why}`);
   }
+  if (isObject(document)) requireSameType(matched, document);
   return asObject(matched, document, (problem) => {
     throw internalError(problem);
   });
+}
+
+/** An apply configuration's apiVersion and kind are ignored, but a JSON patch must not change them. */
+function requireSameType({ request, resource }: MatchedRequest, document: JsonObject): void {
+  try {
+    requireType(document, request.speaks ?? expectedKind(resource));
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    throw internalError(error.isOtherKind ? `failed to convert object: ${error.why}` : error.why);
+  }
 }
 
 /** Its kind stays what it was. What a custom resource's schema doesn't know is pruned. */

@@ -11,19 +11,15 @@ import { objectKey } from "#resources/registry.ts";
 import type { Resource, ResourceRegistry } from "#resources/registry.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-/** What configures admission is itself never subject to it: one mistake would lock everybody out for good. */
-export function isExempt({ resource: { kind } }: AdmissionRequest): boolean {
-  return kind.group === "admissionregistration.k8s.io" && exempt.has(kind.plural);
+/** Webhooks never see the configuration of admission, so that a faulty webhook can always be removed. */
+export function isExempt({ resource: { kind, custom } }: AdmissionRequest): boolean {
+  return !custom && kind.group === "admissionregistration.k8s.io";
 }
 
-const exempt: ReadonlySet<string> = new Set([
-  "mutatingadmissionpolicies",
-  "mutatingadmissionpolicybindings",
-  "validatingadmissionpolicies",
-  "validatingadmissionpolicybindings",
-  "validatingwebhookconfigurations",
-  "mutatingwebhookconfigurations",
-]);
+/** Policies do not apply to policies and their bindings, for the same reason. They do apply to webhook configurations. */
+export function isExemptFromPolicies(request: AdmissionRequest): boolean {
+  return isExempt(request) && !request.resource.kind.plural.endsWith("webhookconfigurations");
+}
 
 export type RuleSubject = Pick<AdmissionRequest, "operation" | "subresource" | "name">;
 

@@ -4,7 +4,7 @@
  */
 import { isGivenEmpty } from "./decode.ts";
 import { deepEqual } from "./equality.ts";
-import { type FieldError, forbidden, invalid, required, tooLong } from "./field-error.ts";
+import { type FieldError, forbidden, invalid, required, tightened, tooLong } from "./field-error.ts";
 import { goPrinted, goPrintedList } from "./go/go-print.ts";
 import { goQuote } from "./go/go-quote.ts";
 import type { KindDefinition, Subresource } from "./kind.ts";
@@ -58,6 +58,7 @@ export function validateMetadata(object: KubeObject, kind: NamedKind, path = "me
     ...errors,
     ...partErrors(metadata, path),
     ...validateFinalizers(metadata.finalizers ?? [], `${path}.finalizers`),
+    ...managedFieldsErrors(metadata, path),
     ...domainErrors(metadata, kind, path),
   ];
 }
@@ -140,7 +141,12 @@ export function changeErrors(object: KubeObject, old: KubeObject, kind: NamedKin
   ] as const)
     if (!deepEqual(current[field], before[field]))
       errors.push(invalid(`${path}.${field}`, current[field], "field is immutable"));
-  return [...errors, ...partErrors(current, path), ...domainErrors(current, kind, path)];
+  return [
+    ...errors,
+    ...partErrors(current, path),
+    ...managedFieldsErrors(current, path),
+    ...domainErrors(current, kind, path),
+  ];
 }
 
 function partErrors({ labels, annotations, ownerReferences = [] }: ObjectMeta, path: string): FieldError[] {
@@ -151,19 +157,49 @@ function partErrors({ labels, annotations, ownerReferences = [] }: ObjectMeta, p
   ];
 }
 
-/** Removes repeated owner references (same uid). Returns the warning that upstream gives, if there were any. */
+/** Field tracking has already discarded entries that are malformed in any other way. */
+function managedFieldsErrors({ managedFields = [] }: ObjectMeta, path: string): FieldError[] {
+  const errors: FieldError[] = [];
+  for (const [index, { manager = "", subresource = "" }] of managedFields.entries()) {
+    const at = `${path}.managedFields[${index}]`;
+    errors.push(...fieldManagerErrors(manager, `${at}.manager`));
+    if (byteLength(subresource) > 256) errors.push(tooLong(`${at}.subresource`, 256));
+  }
+  return tightened(errors);
+}
+
+export const maxFieldManagerBytes = 128;
+
+/** Matches the characters for which Go's unicode.IsPrint is false. */
+export const unprintable = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
+
+export function fieldManagerErrors(manager: string, path: string): FieldError[] {
+  const errors = byteLength(manager) > maxFieldManagerBytes ? [tooLong(path, maxFieldManagerBytes)] : [];
+  if (/^[ -~]*$/.test(manager)) return errors;
+  // Each error quotes the name, so the part beyond the limit is not examined.
+  const name = manager.slice(0, maxFieldManagerBytes);
+  for (const { 0: character, index } of name.matchAll(unprintable)) {
+    const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
+    const position = byteLength(name.slice(0, index));
+    errors.push(invalid(path, name, `invalid character U+${code} (at position ${position})`));
+  }
+  return errors;
+}
+
+/** Removes owner references that repeat an earlier one in every field. Returns upstream's warning if there were any. */
 export function dedupeOwnerReferences(object: KubeObject): string | undefined {
   const references = object.metadata.ownerReferences;
-  if (references === undefined) return undefined;
+  if (references === undefined || references.length < 2) return undefined;
   const kept = new Map<string, OwnerReference>();
   const repeated: string[] = [];
   for (const each of references) {
-    if (kept.has(each.uid)) repeated.push(each.uid);
-    else kept.set(each.uid, each);
+    const key = JSON.stringify(each, Object.keys(each).sort());
+    if (kept.has(key)) repeated.push(each.uid);
+    else kept.set(key, each);
   }
   if (repeated.length === 0) return undefined;
   object.metadata.ownerReferences = [...kept.values()];
-  return `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${[...new Set(repeated)].join(",")}`;
+  return `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${repeated.join(", ")}`;
 }
 
 /** Of a claim template's metadata. */
@@ -230,11 +266,11 @@ function validateOwnerReferences(references: readonly OwnerReference[], path: st
   const errors: FieldError[] = [];
   let controller: OwnerReference | undefined;
   for (const each of references) {
-    const [group = "", version = ""] = each.apiVersion?.includes("/")
-      ? each.apiVersion.split("/")
-      : ["", each.apiVersion ?? ""];
-    if (version === "")
-      errors.push(invalid(`${path}.apiVersion`, each.apiVersion ?? "", "version must not be empty"));
+    const [version = "", group = "", ...extra] = (each.apiVersion ?? "").split("/").toReversed();
+    if (version === "" || extra.length > 0)
+      errors.push(
+        ...tightened([invalid(`${path}.apiVersion`, each.apiVersion ?? "", "version must not be empty")]),
+      );
     if (!each.kind) errors.push(invalid(`${path}.kind`, "", "must not be empty"));
     if (!each.name) errors.push(invalid(`${path}.name`, "", "must not be empty"));
     if (!each.uid) errors.push(invalid(`${path}.uid`, "", "must not be empty"));

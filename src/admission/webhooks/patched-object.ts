@@ -7,31 +7,24 @@ import { objectAs } from "#resources/versions.ts";
 import { internalError } from "#base/status.ts";
 import { decodeValue, expectedKind } from "#wire/body.ts";
 
-/** An object that is being made has no uid, no time of birth and no generated name yet. */
+/** Mutating admission sees a new object without its UID and creation time. */
 export function unborn(request: AdmissionRequest): KubeObject | undefined {
-  const { object, operation, speaks, nameIsGenerated } = request;
+  const { object, operation, speaks } = request;
   if (object === undefined || operation !== "CREATE" || speaks !== undefined) return object;
-  const { uid: _uid, creationTimestamp: _created, name, ...metadata } = object.metadata;
-  return {
-    ...object,
-    metadata: {
-      ...(nameIsGenerated === true ? {} : { name }),
-      ...metadata,
-    } as KubeObject["metadata"],
-  };
+  const { uid: _uid, creationTimestamp: _created, ...metadata } = object.metadata;
+  return { ...object, metadata };
 }
 
 /** Changes the request's object in place; it keeps what only the server gives it. */
 export function replaceObject(request: AdmissionRequest, patched: KubeObject): void {
   const { object } = request;
   if (object === undefined) return;
-  const { uid, creationTimestamp, name } = object.metadata;
+  const { uid, creationTimestamp } = object.metadata;
   for (const key of Object.keys(object)) delete (object as Record<string, unknown>)[key];
   Object.assign(object, patched);
   if (request.operation !== "CREATE" || request.speaks !== undefined) return;
   delete object.metadata.creationTimestamp;
   object.metadata = {
-    ...(name === undefined ? {} : { name }),
     ...object.metadata,
     ...(uid === undefined ? {} : { uid }),
     ...(creationTimestamp === undefined ? {} : { creationTimestamp }),

@@ -22,6 +22,7 @@ import type { WriteOptions } from "./write-options.ts";
 import { newUid } from "#base/uid.ts";
 import { randomSuffix } from "#resources/generated.ts";
 import {
+  checkNames,
   ensureNamespace,
   normalForm,
   strategyContext,
@@ -29,6 +30,7 @@ import {
   warnOf,
   withVersionAnnotations,
 } from "./write.ts";
+import { copyOf } from "#kinds/equality.ts";
 
 const generateAttempts = 8;
 const maxGeneratedBase = 58;
@@ -60,26 +62,14 @@ export async function storeNew(
   resource.kind.applyDefaults?.(object);
   ensureNamespace(request, object);
   wipeSystemFields(object);
-  const generateName = object.metadata.name === undefined ? object.metadata.generateName : undefined;
+  const hasName = object.metadata.name !== undefined;
   for (let attempt = 1; ; attempt++) {
-    const candidate = generateName === undefined ? object : cloneJson(object);
-    if (generateName !== undefined && generateName !== "") {
-      candidate.metadata.name = resource.kind.namesHaveNoSuffix
-        ? generateName
-        : generateName.slice(0, maxGeneratedBase) + randomSuffix(core.random);
-    }
+    const candidate = hasName ? object : copyOf(object);
     try {
-      return await storeCandidate(
-        core,
-        request,
-        candidate,
-        options,
-        manager?.track ?? true,
-        generateName !== undefined,
-      );
+      return await storeCandidate(core, request, candidate, options, manager?.track ?? true);
     } catch (error) {
       const isTaken = (error as { reason?: string }).reason === "AlreadyExists";
-      if (generateName === undefined || !isTaken) throw error;
+      if (hasName || !isTaken || candidate.metadata.generateName === undefined) throw error;
       if (attempt === generateAttempts) {
         throw generatedNameConflict(resource.groupResource, candidate.metadata.name ?? "");
       }
@@ -93,7 +83,6 @@ async function storeCandidate(
   object: KubeObject,
   options: WriteOptions,
   track: boolean,
-  nameIsGenerated: boolean,
 ): Promise<Entry> {
   const { resource } = request;
   const { metadata } = object;
@@ -113,10 +102,12 @@ async function storeCandidate(
       versions: versionsOf(core.registry, resource),
       resetFields: resource.kind.resetFields,
     });
-    if (updated.metadata.managedFields !== undefined) metadata.managedFields = updated.metadata.managedFields;
+    if (updated.metadata.managedFields === undefined) delete metadata.managedFields;
+    else metadata.managedFields = updated.metadata.managedFields;
   }
   const admission = {
     operation: "CREATE" as const,
+    verb: request.info.verb,
     resource,
     subresource: "",
     namespace: request.namespace,
@@ -130,17 +121,21 @@ async function storeCandidate(
     audit: request.audit,
     now: request.now,
   };
-  // Upstream makes up the name only after this: what is refused here is called by the name's beginning.
+  // The name is generated after mutating admission, whose errors therefore show the prefix.
   await core.admission.admit(
-    nameIsGenerated ? { ...admission, nameIsGenerated, name: metadata.generateName ?? "" } : admission,
+    metadata.name === undefined
+      ? { ...admission, nameIsGenerated: true, name: metadata.generateName ?? "" }
+      : admission,
   );
-  // A policy or a webhook may have named another.
+  // Mutating admission may have replaced the metadata, including the name and the namespace.
   ensureNamespace(request, object);
+  const name = assignName(core, request, object);
+  if (request.info.verb !== "create") checkNames(request, object);
   prepareCreate(core, request, object, options);
-  const writer = await core.admission.validate(admission);
-  const place = placeOf(resource, request.namespace, metadata.name ?? "");
+  const writer = await core.admission.validate({ ...admission, name });
+  const place = placeOf(resource, request.namespace, name);
   const { dryRun, fenceTerm } = options;
-  if ((metadata.resourceVersion ?? "") !== "" && !options.dryRun)
+  if ((object.metadata.resourceVersion ?? "") !== "" && !options.dryRun)
     throw unclassifiedError("resourceVersion should not be set on objects to be created");
   for (let attempt = 1; ; attempt++) {
     const candidate = resource.companions === undefined ? object : cloneJson(object);
@@ -159,6 +154,16 @@ async function storeCandidate(
       if (!(error instanceof ReservationTaken) || attempt === generateAttempts) throw error;
     }
   }
+}
+
+/** Returns the object's name, after generating one if necessary. Empty if the object has no prefix either. */
+function assignName(core: ApiCore, { resource }: ResourceRequest, { metadata }: KubeObject): string {
+  const { generateName = "" } = metadata;
+  if (generateName !== "")
+    metadata.name ??= resource.kind.namesHaveNoSuffix
+      ? generateName
+      : generateName.slice(0, maxGeneratedBase) + randomSuffix(core.random);
+  return metadata.name ?? "";
 }
 
 /** The kind's strategy for a new object. Throws Invalid with everything that is wrong. */

@@ -25,6 +25,7 @@ import { managerOf, readWriteOptions, sentOptions } from "./write-options.ts";
 import type { WriteOptions } from "./write-options.ts";
 import {
   checkNames,
+  ensureNamespace,
   normalForm,
   resetFieldsOf,
   strategyContext,
@@ -205,6 +206,9 @@ async function decideUpdate(
   };
   await core.admission.admit(admission);
   shown?.keep(object, admission.object);
+  // Mutating admission may have changed either field.
+  checkVersion(request, object, live);
+  ensureNamespace(request, object);
   prepareUpdate(core, request, object, live, subresource, givenVersion, options);
   const writer = await core.admission.validate({ ...admission, object: shown?.of(object) ?? object });
   // Storage drops this, which a dry run does not reach.
@@ -248,7 +252,7 @@ function prepareUpdate(
       },
     ]);
   }
-  const errors = validateMetadataUpdate(object, live, kind, subresource);
+  const errors = ratcheted((each) => validateMetadataUpdate(each, live, kind, subresource), object, live);
   const validate = (each: KubeObject) =>
     (subresource ?? kind).validateUpdate?.(each, live, context.warn) ?? [];
   errors.push(...ratcheted(validate, object, live));

@@ -3,12 +3,13 @@
  * and validated with upstream's texts (k8s.io/apimachinery, meta/v1/validation).
  */
 import type { HttpRequest } from "#base/http.ts";
-import { invalid, invalidError, forbidden, notSupported, required, tooLong } from "#kinds/field-error.ts";
+import { invalid, invalidError, forbidden, notSupported, required } from "#kinds/field-error.ts";
 import type { FieldError } from "#kinds/field-error.ts";
 import { goIntegerProblem } from "#kinds/go/go-integer.ts";
 import { badRequest } from "#base/status.ts";
 import { isTrue } from "#auth/request-info.ts";
 import type { FieldValidation } from "#wire/body.ts";
+import { fieldManagerErrors, maxFieldManagerBytes, unprintable } from "#kinds/metadata.ts";
 
 export interface WriteOptions {
   dryRun: boolean;
@@ -39,7 +40,7 @@ export function readWriteOptions(
     }
   }
   const fieldManager = query.get("fieldManager") ?? "";
-  errors.push(...checkFieldManager(fieldManager), ...checkDryRun(query.getAll("dryRun")));
+  errors.push(...fieldManagerErrors(fieldManager, "fieldManager"), ...checkDryRun(query.getAll("dryRun")));
   const fieldValidation = query.get("fieldValidation") ?? "";
   const known = ["", "Ignore", "Strict", "Warn"];
   if (!known.includes(fieldValidation)) {
@@ -88,25 +89,13 @@ function checkDryRun(values: readonly string[]): FieldError[] {
   ];
 }
 
-function checkFieldManager(manager: string): FieldError[] {
-  const errors: FieldError[] = [];
-  if (manager === "") return errors;
-  if (Buffer.byteLength(manager) > 128) errors.push(tooLong("fieldManager", 128));
-  for (const { 0: character, index } of manager.matchAll(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu)) {
-    const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
-    const position = Buffer.byteLength(manager.slice(0, index));
-    errors.push(invalid("fieldManager", manager, `invalid character U+${code} (at position ${position})`));
-  }
-  return errors;
-}
-
 /** Who owns the written fields: the given manager, or the program that wrote. */
 export function managerOf(options: WriteOptions, http: HttpRequest): string {
   if (options.fieldManager !== "") return options.fieldManager;
   const agent = (http.headers["user-agent"] ?? "").split("/")[0] ?? "";
-  // oxlint-disable-next-line no-control-regex -- what upstream drops
-  const printable = agent.replace(/[\u0000-\u001f\u007f-\u009f]/g, "");
-  return printable === "" ? "unknown" : printable.slice(0, 128);
+  let name = agent.replace(unprintable, "").slice(0, maxFieldManagerBytes);
+  while (Buffer.byteLength(name) > maxFieldManagerBytes) name = name.replace(/.$/u, "");
+  return name === "" ? "unknown" : name;
 }
 
 export interface DeleteOptions {

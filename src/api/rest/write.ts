@@ -19,7 +19,10 @@ export function withVersionAnnotations(
 ): KubeObject["metadata"] {
   if (conversion === undefined || kind.versionAnnotations === undefined) return object.metadata;
   const { annotations } = conversion.fromStorage(conversion.toStorage(structuredClone(object))).metadata;
-  return annotations === undefined ? object.metadata : { ...object.metadata, annotations };
+  // Unlike a spread, `copyOf` remembers `managedFields: []`, which resets the field managers.
+  return annotations === undefined
+    ? object.metadata
+    : Object.assign(copyOf(object.metadata), { annotations });
 }
 
 /** The object, of whatever version, as upstream's types write it: what is unset left out. */

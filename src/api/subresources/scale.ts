@@ -112,10 +112,15 @@ function patchedScale(
 async function applyScale(core: ApiCore, request: ResourceRequest, options: WriteOptions): Promise<Answer> {
   const { resource } = request;
   const { applied, duplicates } = parseApplied(request, { apiVersion: "autoscaling/v1", kind: "Scale" });
+  const path = descriptionOf(resource).specReplicasPath;
+  // Permission to scale is not permission to write the object's labels, finalizers or owners.
+  const identity = Object.entries(applied.metadata).filter(([field]) =>
+    ["name", "namespace", "uid", "resourceVersion"].includes(field),
+  );
   const configuration: KubeObject = {
     apiVersion: resource.groupVersion,
     kind: resource.kind.kind,
-    metadata: structuredClone(applied.metadata),
+    metadata: Object.fromEntries(identity),
   };
   return update(core, request, options, undefined, (live) => {
     if (resource.custom)
@@ -123,7 +128,8 @@ async function applyScale(core: ApiCore, request: ResourceRequest, options: Writ
         `failed to convert new object (/${request.info.name}; autoscaling/v1, Kind=Scale) to proper version: request to convert CR to an invalid group/version: autoscaling/v1`,
       );
     requireTyped(applied, findSchema(schemaName), findSchema, "failed to create typed patch object OBJECT");
-    setPath(configuration, descriptionOf(resource).specReplicasPath, replicasOf(request, applied));
+    const replicas = replicasOf(request, applied);
+    if ((applied as Scale).spec?.replicas !== undefined) setPath(configuration, path, replicas);
     const result = applyPatch({
       live: withFirstManager(resource, withoutZero(resource, live)),
       applied: configuration,
@@ -137,7 +143,9 @@ async function applyScale(core: ApiCore, request: ResourceRequest, options: Writ
     });
     noteDuplicates(duplicates, options.fieldValidation, request.warnings);
     checkNames(request, result);
-    return result;
+    const scaled = { ...live, metadata: result.metadata };
+    setPath(scaled, path, getPath(result, path) ?? 0);
+    return scaled;
   });
 }
 

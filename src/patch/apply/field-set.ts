@@ -23,12 +23,6 @@ export function isMember(node: FieldSet): boolean {
   return isEmpty(node) || node["."] !== undefined;
 }
 
-/** Whether a client's value can be read as a set. */
-export function isFieldSet(value: unknown): value is FieldSet {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
-  return Object.entries(value).every(([element, node]) => /^([fkvi]:|\.$)/.test(element) && isFieldSet(node));
-}
-
 /** Collects paths; `build` gives the set, and ends that. */
 export class FieldSetBuilder {
   readonly #root: Draft = {};

@@ -21,7 +21,6 @@ import {
   FieldSetBuilder,
   intersection,
   isEmpty,
-  isFieldSet,
   recursiveDifference,
   union,
 } from "./field-set.ts";
@@ -33,6 +32,7 @@ import {
   encodeManagers,
   idOf,
   identityOf,
+  parseEntries,
   withoutIdle,
 } from "./managers.ts";
 import type { Manager, Managers } from "./managers.ts";
@@ -357,15 +357,11 @@ function managersOf(
   const [only] = requested ?? [];
   if (isGivenEmpty(updated.metadata, "managedFields")) return new Map();
   if (requested?.length === 1 && only !== undefined && Object.keys(only).length === 0) return new Map();
-  const sent = canBeRead(requested) ? decodeManagers(requested) : undefined;
+  // Most clients send back what they have read, which needs no parsing.
+  if (equalJson(requested, live?.metadata.managedFields)) return current();
+  const entries = parseEntries(requested);
+  const sent = typeof entries === "string" ? undefined : decodeManagers(entries);
   return sent === undefined || sent.size === 0 ? current() : sent;
-}
-
-function canBeRead(entries: readonly ManagedFieldsEntry[] | undefined): boolean {
-  return (
-    !Array.isArray(entries) ||
-    entries.every((entry) => isFieldSet((entry as ManagedFieldsEntry | null)?.fieldsV1 ?? {}))
-  );
 }
 
 function setOf(paths: readonly string[] | undefined): FieldSet {

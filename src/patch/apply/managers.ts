@@ -7,6 +7,7 @@ import type { ManagedFieldsEntry } from "#kinds/object.ts";
 import { isObject } from "#base/json.ts";
 import { isEmpty, sortedSet, union } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
+import { parseFieldSet } from "./parse-field-set.ts";
 
 export interface Manager {
   /** Without fields and time: what identifies the manager. For an applier without apiVersion too. */
@@ -42,8 +43,21 @@ export function decodeManagers(entries: readonly ManagedFieldsEntry[] | undefine
   return result;
 }
 
+/** Parses entries that come from a client or from mutating admission. Returns the error message if one is malformed. */
+export function parseEntries(entries: readonly ManagedFieldsEntry[] = []): ManagedFieldsEntry[] | string {
+  const problem = managersProblem(entries);
+  if (problem !== undefined) return problem;
+  const parsed: ManagedFieldsEntry[] = [];
+  for (const [index, entry] of entries.entries()) {
+    const fieldsV1 = parseFieldSet(entry.fieldsV1);
+    if (fieldsV1 === undefined) return `invalid fieldsV1 in managed fields entry ${index}`;
+    parsed.push({ ...entry, fieldsV1 });
+  }
+  return parsed;
+}
+
 /** What is wrong with the first entry that is malformed, in upstream's words. */
-export function managersProblem(entries: readonly ManagedFieldsEntry[] | undefined): string | undefined {
+function managersProblem(entries: readonly ManagedFieldsEntry[] | undefined): string | undefined {
   for (const [index, entry] of (Array.isArray(entries) ? entries : []).entries()) {
     const { operation, apiVersion = "", fieldsType = "", fieldsV1 } = isObject(entry) ? entry : {};
     if (operation !== "Apply" && operation !== "Update") return "operation must be `Apply` or `Update`";
