@@ -10,18 +10,22 @@ import { uncoveredRules } from "#auth/rule-coverage.ts";
 import { goList, withDecisions } from "#auth/authorizer.ts";
 import type { Authorizer, LocalAuthorizer } from "#auth/authorizer.ts";
 import type { PolicyRule, RbacAuthorizer, RoleRef } from "#auth/rbac.ts";
-import { forbiddenError, notFoundError } from "#base/status.ts";
+import { badRequest, forbiddenError, notFoundError, unclassifiedError } from "#base/status.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
+import { aggregated } from "#kinds/field-error.ts";
+import { pathSegmentErrors } from "#kinds/names.ts";
 
 const group = "rbac.authorization.k8s.io";
 
 export function rbacEscalation(access: { rbac: RbacAuthorizer; authorizer: Authorizer }): AdmissionPlugin {
   return {
     name: "RBACEscalation",
-    validate(request) {
+    authorize(request) {
       const { kind } = request.resource;
       const { object, user } = request;
       if (kind.group !== group || object === undefined || user.groups.includes("system:masters"))
+        return undefined;
+      if (request.old !== undefined && deepEqual(guardedPart(object), guardedPart(request.old)))
         return undefined;
       const check = kind.plural === "roles" || kind.plural === "clusterroles" ? checkRole : checkBinding;
       return withDecisions(access.authorizer, (authorizer) =>
@@ -33,28 +37,46 @@ export function rbacEscalation(access: { rbac: RbacAuthorizer; authorizer: Autho
 
 type Access = { rbac: RbacAuthorizer; authorizer: LocalAuthorizer };
 
-function checkRole(request: AdmissionRequest, object: KubeObject, access: Access): void {
-  const { old } = request;
-  if (old && ["rules", "aggregationRule"].every((field) => deepEqual(object[field], old[field]))) return;
-  if (mayAnyway(request, access.authorizer, request.resource.kind.plural, request.name, "escalate")) return;
-  const rules = (object["rules"] as PolicyRule[] | null | undefined) ?? [];
-  const { aggregationRule } = object as { aggregationRule?: unknown };
-  const needed = aggregationRule === undefined ? rules : [...rules, everything, everyPath];
-  requireCovered(request, needed, access.rbac);
+/** Only the garbage collector's fields may change unchecked: even a label can aggregate a role into another. */
+function guardedPart(object: KubeObject): object {
+  const unguarded = { ownerReferences: null, finalizers: null, selfLink: null, managedFields: null };
+  return { ...object, metadata: { ...object.metadata, ...unguarded } };
 }
 
+function checkRole(request: AdmissionRequest, object: KubeObject, access: Access): void {
+  // A POST has no name in its URL, so a rule with `resourceNames` does not apply to it.
+  const name = request.verb === "create" ? "" : request.name;
+  if (mayAnyway(request, access.authorizer, request.resource.kind.plural, name, "escalate")) return;
+  requireCovered(request, (object["rules"] as PolicyRule[] | null | undefined) ?? [], access.rbac);
+  if (!aggregates(object) && !aggregates(request.old)) return;
+  if (uncoveredRules(access.rbac.rulesOf(request.user, "").rules, [everything, everyPath]).length > 0)
+    throw refusal(request, "must have cluster-admin privileges to use the aggregationRule");
+}
+
+function aggregates(role: KubeObject | undefined): boolean {
+  const rule = role?.["aggregationRule"] as { clusterRoleSelectors?: unknown[] } | undefined;
+  return (rule?.clusterRoleSelectors ?? []).length > 0;
+}
+
+/** The binding has not been validated yet. The errors are those of upstream's attempt to read the role. */
 function checkBinding(request: AdmissionRequest, object: KubeObject, access: Access): void {
   const roleRef = object["roleRef"] as RoleRef;
-  const isUnchanged =
-    request.old !== undefined &&
-    deepEqual(roleRef, request.old["roleRef"]) &&
-    deepEqual(object["subjects"], request.old["subjects"]);
-  if (isUnchanged) return;
-  const plural = roleRef.kind === "ClusterRole" ? "clusterroles" : "roles";
-  if (mayAnyway(request, access.authorizer, plural, roleRef.name, "bind")) return;
+  const { kind, name } = roleRef;
+  if (kind !== "Role" && kind !== "ClusterRole")
+    throw unclassifiedError(`unsupported role reference kind: ${JSON.stringify(kind)}`);
+  if (mayAnyway(request, access.authorizer, kind === "Role" ? "roles" : "clusterroles", name, "bind")) return;
+  if (kind === "Role" && request.namespace === "") throw badRequest("Namespace parameter required.");
+  if (name === "") throw badRequest("Name parameter required.");
+  const problems = pathSegmentErrors(name);
+  if (problems.length > 0)
+    throw badRequest(`Name parameter invalid: ${JSON.stringify(name)}: ${problems.join(";")}`);
   const rules = access.rbac.rulesOfRole(roleRef, request.namespace);
-  if (rules === undefined) throw notFoundError({ group, resource: plural.slice(0, -1) }, roleRef.name);
+  if (rules === undefined) throw notFoundError(request.resource.groupResource, name);
   requireCovered(request, rules, access.rbac);
+}
+
+function refusal({ resource, object }: AdmissionRequest, why: string): Error {
+  return forbiddenError(resource.groupResource, object?.metadata.name ?? "", why);
 }
 
 function mayAnyway(
@@ -69,7 +91,7 @@ function mayAnyway(
     verb,
     isResource: true,
     group,
-    version: "v1",
+    version: "*",
     resource,
     subresource: "",
     namespace: request.namespace,
@@ -90,10 +112,11 @@ function requireCovered(
   const missing = uncoveredRules(held, needed);
   if (missing.length === 0) return;
   const texts = [...new Set(missing.map(goRule))].sort();
-  const resolution = errors.length === 0 ? "" : `; resolution errors: [${errors.join(", ")}]`;
-  throw forbiddenError(
-    request.resource.groupResource,
-    request.name,
+  // Upstream reports a missing role under the resource of the request.
+  const unresolved = errors.map((each) => each.replace(/^\w+/, request.resource.kind.plural));
+  const resolution = errors.length === 0 ? "" : `; resolution errors: [${aggregated(unresolved)}]`;
+  throw refusal(
+    request,
     `user ${JSON.stringify(request.user.name)} (groups=${goGroups(request.user)}) is attempting to grant RBAC permissions not currently held:\n${texts.join("\n")}${resolution}`,
   );
 }

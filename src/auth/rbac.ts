@@ -9,6 +9,7 @@ import type { ResourceCache } from "#resources/cache/resource-cache.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { noOpinion } from "./authorizer.ts";
 import type { Attributes, Decision, LocalAuthorizer } from "./authorizer.ts";
+import { aggregated } from "#kinds/field-error.ts";
 
 export interface PolicyRule {
   verbs: string[];
@@ -59,8 +60,7 @@ export class RbacAuthorizer implements LocalAuthorizer {
       }
     }
     if (missing.length === 0) return noOpinion;
-    const list = [...new Set(missing)].join(", ");
-    return { allowed: false, reason: `RBAC: ${missing.length === 1 ? list : `[${list}]`}` };
+    return { allowed: false, reason: `RBAC: ${aggregated(missing)}` };
   }
 
   /** All rules that hold for a user in a namespace ("" for cluster scope only), with what could not be resolved. */
@@ -132,7 +132,10 @@ interface GrantedRules {
 function describeGrant(binding: Entry, roleRef: RoleRef, subject: Subject): string {
   const isCluster = binding.namespace === "";
   const bindingName = JSON.stringify(isCluster ? binding.name : `${binding.name}/${binding.namespace}`);
-  const subjectName = subject.namespace === undefined ? subject.name : `${subject.name}/${subject.namespace}`;
+  const subjectName =
+    subject.kind === "ServiceAccount"
+      ? `${subject.name}/${subject.namespace ?? binding.namespace}`
+      : subject.name;
   return `${isCluster ? "ClusterRoleBinding" : "RoleBinding"} ${bindingName} of ${roleRef.kind} ${JSON.stringify(roleRef.name)} to ${subject.kind} ${JSON.stringify(subjectName)}`;
 }
 

@@ -9,7 +9,8 @@ export function uncoveredRules(held: readonly PolicyRule[], needed: readonly Pol
 /** Rights of one verb on one thing. */
 function singleRights(rule: PolicyRule): PolicyRule[] {
   const rights: PolicyRule[] = [];
-  for (const verb of rule.verbs) {
+  // A rule that has not been validated may lack its verbs.
+  for (const verb of rule.verbs ?? []) {
     for (const url of rule.nonResourceURLs ?? []) rights.push({ verbs: [verb], nonResourceURLs: [url] });
     for (const apiGroup of rule.apiGroups ?? []) {
       for (const resource of rule.resources ?? []) {
@@ -54,11 +55,11 @@ function covers(rule: PolicyRule, right: PolicyRule): boolean {
   );
 }
 
-/** Rights on the same thing as one rule with several verbs. */
+/** Merges the verbs of rights on the same resource. As upstream, rights on URLs stay separate. */
 function compact(rights: readonly PolicyRule[]): PolicyRule[] {
   const byThing = new Map<string, PolicyRule>();
   for (const { verbs, ...thing } of rights) {
-    const key = JSON.stringify(thing);
+    const key = JSON.stringify([thing, thing.nonResourceURLs && verbs]);
     const known = byThing.get(key);
     if (known === undefined) byThing.set(key, { ...thing, verbs: [...verbs] });
     else known.verbs.push(...verbs);
