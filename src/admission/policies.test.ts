@@ -211,6 +211,7 @@ test("a policy cannot change the type or the identity of a stored object", async
   await bindSetter();
   for (const [path, value, code, message] of [
     ["/kind", "Other", 500, /occurred: no kind "Other" is registered for version "v1"/],
+    ["/kind", "Pod", 500, /occurred: strict decoding error: unknown field "data"$/],
     ["/apiVersion", "v2", 500, /occurred: no kind "ConfigMap" is registered for version "v2"/],
     ["/metadata/name", "other", 422, /metadata.name: Invalid value: "other": field is immutable/],
     ["/metadata/namespace", "other", 400, /does not match the namespace sent on the request/],

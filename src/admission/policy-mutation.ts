@@ -16,9 +16,11 @@ import { findSchema } from "#kinds/schemas.ts";
 import { mergeGranular } from "#patch/apply/merge-granular.ts";
 import { describeKind } from "#patch/apply/validate-typed.ts";
 import { PatchMisfit, applyJsonPatch } from "#patch/json-patch.ts";
-import { DecodeError, expectedKind, requireType, runDecode } from "#wire/body.ts";
+import { DecodeError, expectedKind, requireType, runDecode, unknownFieldTexts } from "#wire/body.ts";
 import { evaluate, failureText, withVariables } from "./expressions.ts";
 import type { MatchedRequest } from "./expressions.ts";
+import { decode } from "#kinds/decode.ts";
+import { schemaNameOfKind } from "#kinds/protobuf.ts";
 
 /**
  * A new object, with its defaults. A Failure is for the failure policy to judge; a JSON patch that leaves no object of
@@ -45,7 +47,7 @@ function merged(matched: MatchedRequest, configuration: Value): KubeObject {
   const schema = request.speaks
     ? findSchema(request.speaks.schemaName)
     : (resource.schema ?? findSchema(resource.kind.schemaName));
-  const json = toJson(configuration) as JsonObject;
+  const json = { ...(toJson(configuration) as JsonObject), apiVersion: object.apiVersion, kind: object.kind };
   let document: unknown;
   try {
     document = mergeGranular(object, json, schema);
@@ -78,7 +80,11 @@ function requireSameType({ request, resource }: MatchedRequest, document: JsonOb
     requireType(document, request.speaks ?? expectedKind(resource));
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw internalError(error.isOtherKind ? `failed to convert object: ${error.why}` : error.why);
+    if (!error.isOtherKind) throw internalError(error.why);
+    // Upstream decodes the document strictly as the other kind before it fails to convert the result.
+    const other = schemaNameOfKind(String(document["apiVersion"]), String(document["kind"]));
+    const unknown = other === undefined ? [] : decode(other, document).unknownFields.toSorted();
+    throw internalError(unknown.length > 0 ? strictError(unknown) : `failed to convert object: ${error.why}`);
   }
 }
 
@@ -93,10 +99,13 @@ function asObject(
   const whole = { ...(document as JsonObject), apiVersion: object?.apiVersion, kind: object?.kind };
   const { object: decoded, errors, unknownFields } = runDecode(whole, expected);
   if (errors[0] !== undefined) refuse(errors[0]);
-  if (unknownFields.length > 0 && expected.decode === undefined)
-    refuse(`strict decoding error: ${unknownFields.map((each) => `unknown field "${each}"`).join(", ")}`);
+  if (unknownFields.length > 0 && expected.decode === undefined) refuse(strictError(unknownFields));
   const result = decoded as KubeObject;
   result.metadata ??= {};
   if (request.speaks === undefined) resource.kind.applyDefaults?.(result);
   return result;
+}
+
+function strictError(unknownFields: readonly string[]): string {
+  return `strict decoding error: ${unknownFieldTexts(unknownFields).join(", ")}`;
 }

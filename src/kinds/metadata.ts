@@ -140,7 +140,13 @@ export function changeErrors(object: KubeObject, old: KubeObject, kind: NamedKin
     "deletionGracePeriodSeconds",
   ] as const)
     if (!deepEqual(current[field], before[field]))
-      errors.push(invalid(`${path}.${field}`, current[field], "field is immutable"));
+      errors.push(
+        invalid(
+          `${path}.${field}`,
+          field === "name" ? (current.name ?? "") : current[field],
+          "field is immutable",
+        ),
+      );
   return [
     ...errors,
     ...partErrors(current, path),

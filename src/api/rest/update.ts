@@ -172,7 +172,6 @@ async function decideUpdate(
   if (!resource.custom && info.subresource !== "status")
     keepSpellings(object, live, findSchema(kind.schemaName));
   const givenVersion = object.metadata.resourceVersion ?? "";
-  object.metadata.resourceVersion = live.metadata.resourceVersion ?? "";
   object.metadata = withVersionAnnotations(resource, object);
   if (tracks) {
     updateManagedFields({
@@ -209,6 +208,7 @@ async function decideUpdate(
   // Mutating admission may have changed either field.
   checkVersion(request, object, live);
   ensureNamespace(request, object);
+  object.metadata.resourceVersion = live.metadata.resourceVersion ?? "";
   prepareUpdate(core, request, object, live, subresource, givenVersion, options);
   const writer = await core.admission.validate({ ...admission, object: shown?.of(object) ?? object });
   // Storage drops this, which a dry run does not reach.
