@@ -2,7 +2,7 @@
 
 # On purpose.
 - asked: ^StatefulSet/full \w+ spec.updateStrategy.rollingUpdate.maxUnavailable =
-  reason: Trivet has this field, which upstream keeps behind an alpha gate.
+  reason: Trivet has this field, which upstream keeps behind a feature gate that is off.
 - asked: ^Service/full update spec.ports\[2\] =
   reason: Upstream answers a client's mistake with 500.
 - asked: ^DaemonSet/full update metadata.annotations.deprecated.daemonset.template.generation =
@@ -43,6 +43,12 @@
   reason: Protobuf is refused for custom resources before their parameters are read, and not after.
 - told: upstream:.*fractional byte value \W+\d+[PE]i
   reason: Upstream takes the largest quantities for fractions, since they overflow in thousandths.
+- told: ^PersistentVolume/\S+ update spec\.nodeAffinity\S*\.key( removed| = null| = "")[^\n]*\nupstream. body\.(message|details)
+  reason: Both refuse an empty key. Upstream mistakes it for the successor of a beta label, and omits the immutability error.
+- told: ^ReplicationController/\S+ update spec.template[^\n]*\nupstream. warnings
+  reason: Upstream swaps two arguments and warns about the old template. Trivet warns about the new one, as for other workloads.
+- told: ^Service/outside \w+ spec.ports =.*nodePort. nothing
+  reason: Upstream stores the node ports of an ExternalName Service without allocating them. Trivet stores only allocated ports.
 
 # Between 1.34, the peer, and 1.36. The recordings of 1.36 hold Trivet to its own answer.
 - words: (must be no more than (63|253)) characters
@@ -103,17 +109,15 @@
   reason: A new field.
 - told: 'ResourceSlice/.*upstream:.*(spec\.devices: null|must reference a counterSet defined in the ResourceSlice)'
   reason: Counters stand in slices of their own, which have no devices.
-
-# Not settled: these may be differences between the levels, or Trivet's own.
-- told: ^(CSINode|HorizontalPodAutoscaler|Job|PersistentVolume|PersistentVolumeClaim|RuntimeClass|VolumeAttachment)/\S+ \w+ (spec\.(drivers\[\d\]( = |\.name)|maxReplicas|template\S*resizePolicy|nodeAffinity\S*\.key|csi( |\.driver)|resources\.requests( =|\.storage removed)|attacher|source\.)|spec removed|handler )[^\n]*\nupstream. body\.(message|details)
-  reason: Both refuse it, with other words or a cause more.
-- told: ^Service/headless update spec.clusterIPs\[1\] = "None"
-  reason: Both refuse it, Trivet with a cause more.
-- told: ^(NetworkPolicy|ReplicationController)/\S+ \w+ metadata.generateName = "Bad_Name!"
-  reason: Trivet does not check the prefix of an object that has its name.
-- told: ^ReplicationController/\S+ update spec.template[^\n]*\nupstream. warnings
-  reason: Trivet warns of a changed template, as for other workloads.
-- told: ^Service/outside \w+ spec.ports =.*nodePort. nothing
-  reason: Node ports that are written into a Service of type ExternalName are dropped.
-- told: ^HorizontalPodAutoscaler/first update metadata.managedFields = \[\]
-  reason: Through autoscaling/v1 an empty list does not clear the field managers.
+- told: ^(CSINode|PersistentVolume|RuntimeClass|VolumeAttachment)/\S+ \w+ (spec\.(drivers\[\d\]( = |\.name)|csi( |\.driver)|attacher|source\.)|spec removed|handler )[^\n]*\nupstream. body\.(message|details)
+  reason: An empty driver, attacher or handler has one cause, and a VolumeAttachment's names are validated in updates too.
+- told: ^HorizontalPodAutoscaler/\S+ \w+ (spec\.maxReplicas|spec removed)[^\n]*\nupstream. body\.(message|details)
+  reason: The errors for a maxReplicas below 1 are reworded.
+- words: (?<=must be 'NotRequired' when )pod\s
+  reason: The error about a resize policy says whose restart policy it means.
+- told: ^(NetworkPolicy/\S+ update|ReplicationController/\S+ \w+) metadata.generateName = "Bad_Name!"
+  reason: The prefix is no longer validated for ReplicationControllers, nor in updates of NetworkPolicies.
+- told: upstream:.*startTime cannot be removed for unsuspended job|trivet:.*immutable for unsuspended job once set
+  reason: A changed start time of a Job is reported as immutable.
+- words: (?<=Go struct field JSONSchemaProps\S*\.(items|additionalItems|additionalProperties))\.\S+
+  reason: Errors about JSON continue their path inside fields that decode themselves.

@@ -119,6 +119,7 @@ export const otherMistakes: readonly Mistake[] = rowsOf(
       `status.conditions[1].reason: Invalid value: "1": ${reason}`,
       "status.currentHealthy: Invalid value: -1: must be greater than or equal to 0",
     ],
+    ["deployments", { spec: { template: { spec: { volumes: [{ name: "v", image: {} }] } } } }],
     [
       "volumeattachments/status",
       { status: { attachError: { message: "m".repeat(1025) } } },

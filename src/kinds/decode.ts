@@ -92,7 +92,7 @@ interface Place {
   key: string | number;
 }
 
-/** Fields of schemas that decode themselves: errors name nothing below them, and what is unknown there is fine. */
+/** Fields of schemas that decode themselves: errors name the enclosing struct, and unknown fields are ignored. */
 const selfDecoding = new Set(["additionalItems", "additionalProperties", "items"]);
 
 /** The outermost such field that the place is in. */
@@ -109,10 +109,6 @@ function selfDecodingAround(place: Place): Place | undefined {
 }
 
 /** Path without indexes, as Go's errors name it. */
-function goPathOf(place: Place): string {
-  return fieldPathOf(selfDecodingAround(place) ?? place);
-}
-
 function fieldPathOf({ struct, outer, kind, key }: Place): string {
   if (outer === undefined) return "";
   if (kind !== "field") return fieldPathOf(outer);
@@ -408,7 +404,7 @@ function goTypeOf(schema: Schema, place: Place, depth = 0): string {
 
 /** The error for a value of a wrong type. */
 function mismatch(what: string, place: Place, type: string): string {
-  const path = goPathOf(place);
+  const path = fieldPathOf(place);
   const { struct } = selfDecodingAround(place) ?? place;
   const target = path === "" ? "value" : `struct field ${shortName(struct)}.${path}`;
   return `json: cannot unmarshal ${what} into Go ${target} of type ${type}`;

@@ -116,11 +116,6 @@ export function ratcheted<T>(validate: (object: T) => FieldError[], object: T, o
   return errors.filter((each) => !each.isTightened || !inherited.has(keyOf(each)));
 }
 
-/** For kinds of which upstream checks an update both as a new object and as a change. */
-export function toldTwice(errors: readonly FieldError[]): FieldError[] {
-  return [...errors, ...errors];
-}
-
 /** The Status of reason Invalid (422) for a list of errors, which must not be empty. */
 export function invalidError(
   object: { group: string; kind: string; name: string },
@@ -158,6 +153,7 @@ function withDetail(text: string, detail: string): string {
 
 /** Objects are quoted as maps, with sorted keys; `goPrinted` makes structs of them. */
 export function quoteValue(value: unknown): string {
-  if (typeof value === "number" && !Number.isInteger(value)) return goFloat(value);
+  if (typeof value === "number" && (!Number.isInteger(value) || Math.abs(value) > 2 ** 63))
+    return goFloat(value);
   return typeof value === "string" ? goQuote(value) : goJson(value);
 }

@@ -9,7 +9,7 @@ import type { Compare, Operation } from "#base/backend.ts";
 import type { Clock, Random } from "#base/ports.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { type IpFamily, blocksIn } from "#kinds/ip-families.ts";
-import { type Cidr, formatIp, hostBitsOf, parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
+import { type Cidr, formatCidr, formatIp, hostBitsOf, parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
 import { type IpAddress, ipAddress, ipAddressOf, isAllocated } from "#kinds/networking/ip-address.ts";
 import { type ServiceCidr, defaultServiceCidrName, isHostOf } from "#kinds/networking/service-cidr.ts";
 import { blocksOf } from "#kinds/networking/service-blocks.ts";
@@ -71,11 +71,12 @@ export class AddressBook {
 
   /** What a dry run shows: no Service can have it. */
   dummy(family: IpFamily): string {
+    return addressAt(this.#firstBlock(family)!, 0);
+  }
+
+  #firstBlock(family: IpFamily): Cidr | undefined {
     const blocks = [...this.#openRanges().map(({ block }) => block), ...this.#defaultBlocks];
-    return addressAt(
-      blocks.find((block) => familyOfBlock(block) === family)!,
-      0,
-    );
+    return blocks.find((block) => familyOfBlock(block) === family);
   }
 
   /** From the first range that has one. */
@@ -85,11 +86,16 @@ export class AddressBook {
     return undefined;
   }
 
-  /** Why a Service can't have the address that it asks for. */
-  problemWith(service: KubeObject, address: string): string | undefined {
-    if (this.#rangeFor(service, address) === undefined)
-      return "the provided network does not match the current range";
-    return this.#isTaken(canonicalAddress(address)) ? "provided IP is already allocated" : undefined;
+  /** Why a Service cannot have the address that it requests. As upstream, a dry run checks only the range. */
+  problemWith(service: KubeObject, address: string, dryRun: boolean): string | undefined {
+    if (this.#rangeFor(service, address) !== undefined)
+      return !dryRun && this.#isTaken(canonicalAddress(address))
+        ? "provided IP is already allocated"
+        : undefined;
+    const block = dryRun ? this.#firstBlock(address.includes(":") ? "IPv6" : "IPv4") : undefined;
+    return block === undefined
+      ? "the provided network does not match the current range"
+      : `the provided IP (${address}) is not in the valid range. The range of valid IPs is ${formatCidr(block)}`;
   }
 
   /** Fails with its transaction if somebody has taken the address meanwhile, or its range has changed. */

@@ -9,6 +9,17 @@ const services = "/api/v1/namespaces/default/services";
 const ranges = "/apis/networking.k8s.io/v1/servicecidrs";
 const addresses = "/apis/networking.k8s.io/v1/ipaddresses";
 
+test("a dry run checks that an address is in range, but not that it is free", async (t) => {
+  const { send, create } = await start(t, new MemoryBackend());
+  const dryRun = (clusterIP: string) =>
+    send("POST", `${services}?dryRun=All`, {
+      metadata: { name: "b" },
+      spec: { clusterIP, ports: [{ port: 80 }] },
+    });
+  assert.equal((await dryRun(await create("a"))).status, 201);
+  assert.match((await dryRun("10.0.0.1")).body.message, /The range of valid IPs is 10\.96\.0\.0\/16$/);
+});
+
 test("Services fill the default range, then an added one, and none that is drained", async (t) => {
   const { send, create } = await start(t, new MemoryBackend(), "10.96.0.0/30");
   assert.equal(await create("a"), "10.96.0.2");

@@ -105,7 +105,7 @@ export class ServiceAddresses {
       spec.clusterIP = old.clusterIP ?? "";
       spec.clusterIPs = old.clusterIPs ?? [spec.clusterIP];
     }
-    refuse(object, settleFamilies(spec, this.#book.families));
+    refuse(object, settleFamilies(spec, this.#book.families, old));
     if (spec.clusterIP === "None") {
       spec.clusterIPs = ["None"];
       return;
@@ -114,7 +114,7 @@ export class ServiceAddresses {
     // Only further ones are allocated: that one was changed is for validation to say.
     const held = old.clusterIP === "None" ? given : addressesOf({ metadata: {}, spec: old });
     for (const address of given.slice(held.length)) {
-      const problem = this.#book.problemWith(object, address);
+      const problem = this.#book.problemWith(object, address, dryRun);
       if (problem !== undefined)
         refuse(object, [invalid("spec.clusterIPs", given, `failed to allocate IP ${address}: ${problem}`)]);
     }

@@ -13,11 +13,15 @@ export type FamilyFields = Pick<
 const policyPath = "spec.ipFamilyPolicy";
 
 /** Completes `ipFamilyPolicy` and `ipFamilies`, unless it returns errors. `configured`: the primary family first. */
-export function settleFamilies(spec: FamilyFields, configured: readonly IpFamily[]): FieldError[] {
+export function settleFamilies(
+  spec: FamilyFields,
+  configured: readonly IpFamily[],
+  old?: FamilyFields,
+): FieldError[] {
   // Its endpoints are its owner's business, and it takes no address: it may have any family in any cluster.
   const isSelectorless = spec.clusterIP === "None" && Object.keys(spec.selector ?? {}).length === 0;
   const policy = (spec.ipFamilyPolicy ??= isSelectorless ? "RequireDualStack" : "SingleStack");
-  const malformed = familyErrors(spec);
+  const malformed = familyErrors(spec, old);
   if (malformed.length > 0) return malformed;
 
   const errors = policyErrors(spec);

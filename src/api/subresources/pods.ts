@@ -14,7 +14,7 @@ import { ensureNamespace, normalForm, resetFieldsOf } from "../rest/write.ts";
 import { readDeleteOptions, readWriteOptions } from "../rest/write-options.ts";
 import type { DeleteOptions } from "../rest/write-options.ts";
 import { storedOf, placeOf } from "#resources/stored.ts";
-import { badRequest, conflictError, notFoundError, unclassifiedError } from "#base/status.ts";
+import { badRequest, conflictError, forbiddenError, notFoundError, unclassifiedError } from "#base/status.ts";
 import { decodeObject } from "#wire/body.ts";
 import { admitPosted } from "./admit.ts";
 import type { MethodHandlers } from "./special.ts";
@@ -226,7 +226,7 @@ async function takeFromBudget(
     if (current === undefined) throw notFoundError(place.groupResource, budget.name);
     const object = current.object as BudgetObject;
     if (isUnhealthyAndMayGo(object, pod)) return { type: "put", object };
-    checkBudget(object, request.info.name);
+    checkBudget(object);
     const live = structuredClone(object);
     countDisruption(object, request.info.name, timestamp(core.clock.nowMs()));
     updateManagedFields({
@@ -250,33 +250,35 @@ function isUnhealthyAndMayGo(budget: BudgetObject, pod: PodObject): boolean {
   return status !== undefined && status.currentHealthy >= status.desiredHealthy && status.desiredHealthy > 0;
 }
 
-function checkBudget(budget: BudgetObject, podName: string): void {
+function checkBudget(budget: BudgetObject): void {
   const name = budget.metadata.name ?? "";
   const status = budget.status;
   if ((status?.observedGeneration ?? 0) < (budget.metadata.generation ?? 0)) {
     throw tooManyDisruptions(`The disruption budget ${name} is still being processed by the server.`, 10);
   }
   if (status === undefined) return;
-  if (status.disruptionsAllowed < 0) {
-    throw new StatusError("Forbidden", `pdb disruptions allowed is negative`, {
-      details: { name, kind: "pods" },
-    });
-  }
-  if (Object.keys(status.disruptedPods ?? {}).length > disruptedPodsMax) {
-    throw new StatusError(
-      "Forbidden",
-      "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
-      {
-        details: { name: podName, kind: "pods" },
-      },
-    );
-  }
-  if (status.disruptionsAllowed === 0) {
-    throw tooManyDisruptions(
-      `The disruption budget ${name} needs ${status.desiredHealthy} healthy pods and has ${status.currentHealthy} currently`,
-      undefined,
-    );
-  }
+  const refusal = (why: string) =>
+    forbiddenError({ group: "policy", resource: "poddisruptionbudget" }, name, why);
+  if (status.disruptionsAllowed < 0) throw refusal("pdb disruptions allowed is negative");
+  if (Object.keys(status.disruptedPods ?? {}).length > disruptedPodsMax)
+    throw refusal("DisruptedPods map too big - too many evictions not confirmed by PDB controller");
+  if (status.disruptionsAllowed === 0)
+    throw tooManyDisruptions(`The disruption budget ${name} ${whyExhausted(status)}`, undefined);
+}
+
+function whyExhausted({
+  conditions,
+  currentHealthy,
+  desiredHealthy,
+}: NonNullable<BudgetObject["status"]>): string {
+  const refusal = "does not allow evicting pods currently";
+  const cause = conditions?.find(
+    ({ type, status, message }) => type === "DisruptionAllowed" && status === "False" && message,
+  );
+  if (cause?.reason === "SyncFailed") return `${refusal} because it failed sync: ${cause.message}`;
+  if (currentHealthy <= desiredHealthy)
+    return `needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;
+  return cause === undefined ? refusal : `${refusal} (${cause.reason}): ${cause.message}`;
 }
 
 function tooManyDisruptions(message: string, retryAfterSeconds: number | undefined): StatusError {

@@ -6,6 +6,7 @@ import type { KubeObject } from "../object.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
 import { unmutableOperationErrors } from "./policy-rules.ts";
 import { type PolicySpec, defaultPolicySpec, paramKindColumn, policySpecErrors } from "./policy-spec.ts";
+import { reservedNameWarnings } from "./reserved-names.ts";
 
 export interface Mutation {
   patchType?: string;
@@ -33,6 +34,7 @@ export const mutatingAdmissionPolicy = defineKind<MutatingPolicy>({
   applyDefaults: ({ spec }) => defaultPolicySpec(spec),
   validate: validatePolicy,
   validateUpdate: validatePolicy,
+  warnings: reservedNameWarnings,
   columns: [
     nameColumn,
     integer("Mutations", "How many mutations it has.", ({ spec }) => (spec.mutations ?? []).length),

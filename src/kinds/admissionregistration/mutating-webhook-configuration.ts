@@ -7,6 +7,7 @@ import {
 } from "./webhooks.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
+import { reservedNameWarnings } from "./reserved-names.ts";
 
 const schemaName = "io.k8s.api.admissionregistration.v1.MutatingWebhookConfiguration";
 
@@ -26,5 +27,6 @@ export const mutatingWebhookConfiguration = defineKind<WebhookConfigurationObjec
   applyDefaults: ({ webhooks }) => defaultWebhooks(webhooks ?? [], true),
   validate: ({ webhooks }) => validateWebhooks(webhooks ?? []),
   validateUpdate: ({ webhooks }) => validateWebhooks(webhooks ?? []),
+  warnings: reservedNameWarnings,
   columns: webhookColumns,
 });

@@ -8,6 +8,7 @@ import { dnsSubdomainErrors, pathSegmentErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
 import { type MatchResources, defaultMatchResources, validateMatchResources } from "./policy-rules.ts";
+import { reservedNameWarnings } from "./reserved-names.ts";
 
 export interface ParamRef {
   name?: string;
@@ -40,6 +41,7 @@ export function policyBindingKind<T extends PolicyBinding>(
     applyDefaults: ({ spec }) => defaultMatchResources(spec.matchResources),
     validate,
     validateUpdate: validate,
+    warnings: reservedNameWarnings,
     columns: [
       nameColumn,
       text("PolicyName", "The policy that is put into effect.", ({ spec }) => spec.policyName ?? ""),

@@ -9,6 +9,7 @@ import { ageColumn, integer, nameColumn } from "../columns.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
+import { reservedNameWarnings } from "./reserved-names.ts";
 
 const schemaName = "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicy";
 
@@ -53,6 +54,7 @@ export const validatingAdmissionPolicy = defineKind<ValidatingPolicy>({
   applyDefaults: ({ spec }) => defaultPolicySpec(spec),
   validate: validatePolicy,
   validateUpdate: validatePolicy,
+  warnings: reservedNameWarnings,
   columns: [
     nameColumn,
     integer("Validations", "How many validations it has.", ({ spec }) => (spec.validations ?? []).length),

@@ -7,6 +7,7 @@ import {
 } from "./webhooks.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, withGeneration } from "../strategy.ts";
+import { reservedNameWarnings } from "./reserved-names.ts";
 
 const schemaName = "io.k8s.api.admissionregistration.v1.ValidatingWebhookConfiguration";
 
@@ -26,5 +27,6 @@ export const validatingWebhookConfiguration = defineKind<WebhookConfigurationObj
   applyDefaults: ({ webhooks }) => defaultWebhooks(webhooks ?? [], false),
   validate: ({ webhooks }) => validateWebhooks(webhooks ?? []),
   validateUpdate: ({ webhooks }) => validateWebhooks(webhooks ?? []),
+  warnings: reservedNameWarnings,
   columns: webhookColumns,
 });

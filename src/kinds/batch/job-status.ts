@@ -187,7 +187,9 @@ function changeErrors(spec: FullJobSpec, status: JobStatus, old: JobStatus): Fie
     errors.push(invalid("status.completionTime", completionTime, "field is immutable"));
   const resumes = has(old, "Suspended") && !has(status, "Suspended");
   if (old.startTime !== undefined && startTime !== old.startTime && spec.suspend !== true && !resumes)
-    errors.push(required("status.startTime", "startTime cannot be removed for unsuspended job"));
+    errors.push(
+      invalid("status.startTime", startTime ?? null, "field is immutable for unsuspended job once set"),
+    );
   if (has(old, "SuccessCriteriaMet") && !has(status, "SuccessCriteriaMet"))
     errors.push(aboutConditions("cannot disable the SuccessCriteriaMet=True condition"));
   if (has(old, "Complete") && !has(old, "SuccessCriteriaMet") && has(status, "SuccessCriteriaMet"))

@@ -5,7 +5,7 @@ import type { PersistentVolumeClaimSpec, PersistentVolumeClaimStatus } from "kub
 import { ageColumn, fieldOf, nameColumn, orUnset, text, wide } from "../columns.ts";
 import { claimSpecWarnings, storageAnnotationWarnings } from "../deprecations.ts";
 import { copyOf, deepEqual } from "../equality.ts";
-import { type FieldError, forbidden, invalid, notSupported, toldTwice } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, notSupported } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
 import type { KubeObject } from "../object.ts";
 import { formatAccessModes } from "./persistent-volume.ts";
@@ -15,6 +15,7 @@ import { compareQuantities } from "../quantity.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { basicQuantityErrors } from "./resource-list.ts";
 import { allVerbs, keepField, statusSubresource } from "../strategy.ts";
+import { isGivenEmpty } from "../decode.ts";
 
 interface ClaimObject extends KubeObject {
   spec: PersistentVolumeClaimSpec;
@@ -34,7 +35,6 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
   shortNames: ["pvc"],
   namespaced: true,
   schemaName: "io.k8s.api.core.v1.PersistentVolumeClaim",
-  metadataChecks: ["new", "new", "change"],
   verbs: allVerbs,
   applyDefaults({ spec, status }) {
     if (status !== undefined) status.phase ||= "Pending";
@@ -54,8 +54,7 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
   },
   validate: ({ spec }) => validateClaimSpec(spec, "spec"),
   validateUpdate(object, old) {
-    // Upstream checks a changed claim as a new one, and then once more.
-    const errors = toldTwice(validateClaimSpec(object.spec, "spec", old.spec));
+    const errors = validateClaimSpec(object.spec, "spec", old.spec);
     const munged = copyOf(object.spec);
     // A volume may be named once.
     const before = { ...old.spec, ...(!old.spec.volumeName && { volumeName: munged.volumeName }) };
@@ -70,7 +69,9 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
       errors.push(invalid(`metadata.annotations.${classKey}`, given ?? "", "field is immutable"));
     const is = (object.spec.resources?.requests as Amounts)?.["storage"] ?? "0";
     const was = (before.resources?.requests as Amounts)?.["storage"];
-    if (old.status?.phase === "Bound" && munged.resources?.requests !== undefined && was !== undefined)
+    const hasRequests =
+      munged.resources?.requests !== undefined || isGivenEmpty(munged.resources, "requests");
+    if (old.status?.phase === "Bound" && munged.resources !== undefined && hasRequests && was !== undefined)
       munged.resources.requests = { ...munged.resources.requests, storage: was };
     if (old.status?.phase === "Bound")
       Object.assign(munged, { volumeAttributesClassName: before.volumeAttributesClassName });

@@ -7,7 +7,8 @@ import { ipErrors } from "../strict-ip.ts";
 const families = ["IPv4", "IPv6"];
 const familyPolicies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
 
-export function familyErrors(spec: ServiceSpec): FieldError[] {
+/** The syntax of an address that `old` already has is not checked again. */
+export function familyErrors(spec: ServiceSpec, old?: ServiceSpec): FieldError[] {
   if (spec.type === "ExternalName") return [];
   const errors: FieldError[] = [];
   const { clusterIP = "", clusterIPs: addresses = [], ipFamilies: given = [], ipFamilyPolicy: policy } = spec;
@@ -26,7 +27,8 @@ export function familyErrors(spec: ServiceSpec): FieldError[] {
   if (policy !== undefined && !familyPolicies.includes(policy))
     errors.push(notSupported("spec.ipFamilyPolicy", policy, familyPolicies));
   const wrong = addresses.flatMap((ip, index) => {
-    if (index > 0 || ip !== "None") return ipErrors(ip, `spec.clusterIPs[${index}]`);
+    if (index > 0 || ip !== "None")
+      return old?.clusterIPs?.includes(ip) ? [] : ipErrors(ip, `spec.clusterIPs[${index}]`);
     return addresses.length > 1
       ? [invalid("spec.clusterIPs", all, "'None' must be the first and only value")]
       : [];

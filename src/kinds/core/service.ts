@@ -67,7 +67,7 @@ export const service = defineKind<ServiceObject>({
   validate: (object) =>
     firstErrors(familyErrors(object.spec), clashingPortErrors(object.spec)) ?? validateService(object),
   validateUpdate: (object, old) =>
-    firstErrors(familyErrors(object.spec), familyReleaseErrors(object.spec, old.spec)) ?? [
+    firstErrors(familyErrors(object.spec, old.spec), familyReleaseErrors(object.spec, old.spec)) ?? [
       ...serviceUpdateErrors(object.spec, old.spec),
       ...validateService(object),
     ],

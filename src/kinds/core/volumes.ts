@@ -122,6 +122,8 @@ function validateSource(volume: Volume, podName: string, path: string): FieldErr
   const owner = { name: volume.name ?? "", persistent: false };
   return oneSourceErrors(volume, sourceOrder, path, (name, source, at) => {
     const errors = validators[name]?.(source, at, owner) ?? [];
+    // A template may omit the image, for admission to fill in.
+    if (name === "image" && podName !== "") errors.unshift(...requiredFields(source, ["reference"], at));
     const claim = `${podName}-${volume.name}`;
     if (name === "ephemeral" && volume.name && podName !== "")
       errors.push(
@@ -174,10 +176,7 @@ const validators: Readonly<Record<string, SourceValidator>> = {
       ? [forbidden(`${path}.sizeLimit`, "SizeLimit field must be a valid resource quantity")]
       : [];
   },
-  image: (source, path) => [
-    ...requiredFields(source, ["reference"], path),
-    ...pullPolicyErrors(textOf(source["pullPolicy"]), `${path}.pullPolicy`),
-  ],
+  image: (source, path) => pullPolicyErrors(textOf(source["pullPolicy"]), `${path}.pullPolicy`),
   gitRepo: (source, path) => [
     ...requiredFields(source, ["repository"], path),
     ...localPathErrors(textOf(source["directory"]), `${path}.directory`),

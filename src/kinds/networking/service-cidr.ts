@@ -28,6 +28,7 @@ export const serviceCidr = defineKind<ServiceCidr>({
   namespaced: false,
   schemaName,
   verbs: allVerbs,
+  metadataChecks: ["change"],
   ...withStatus<ServiceCidr>(schemaName, { generation: false }),
   validate: ({ spec }) => rangeErrors(spec.cidrs ?? []),
   validateUpdate: ({ spec }, old) => changeErrors(spec.cidrs, old.spec.cidrs ?? []),

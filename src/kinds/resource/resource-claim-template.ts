@@ -12,6 +12,10 @@ import type { ExpressionCheck } from "./device-fields.ts";
 import type { ResourceClaimTemplate } from "./types.ts";
 
 export function resourceClaimTemplate(check: ExpressionCheck): AnyKind {
+  const validate = ({ spec }: ResourceClaimTemplate) => [
+    ...templateMetadataErrors(spec.metadata, "spec.metadata"),
+    ...claimSpecErrors(spec.spec, "spec.spec", check),
+  ];
   return defineKind<ResourceClaimTemplate>({
     group: "resource.k8s.io",
     version: "v1",
@@ -21,16 +25,16 @@ export function resourceClaimTemplate(check: ExpressionCheck): AnyKind {
     namespaced: true,
     schemaName: "io.k8s.api.resource.v1.ResourceClaimTemplate",
     verbs: allVerbs,
-    metadataChecks: ["change"],
+    metadataChecks: ["new", "change"],
     applyDefaults: ({ spec }) => defaultClaimSpec(spec.spec),
-    validate: ({ spec }) => [
-      ...templateMetadataErrors(spec.metadata, "spec.metadata"),
-      ...claimSpecErrors(spec.spec, "spec.spec", check),
-    ],
-    validateUpdate: ({ spec }, old) =>
-      deepEqual(spec, old.spec)
+    validate,
+    validateUpdate: (object, old) =>
+      deepEqual(object.spec, old.spec)
         ? []
-        : [invalid("spec", goPrinted("ResourceClaimTemplateSpec", spec), "field is immutable")],
+        : [
+            ...validate(object),
+            invalid("spec", goPrinted("ResourceClaimTemplateSpec", object.spec), "field is immutable"),
+          ],
     columns: [nameColumn, ageColumn],
   });
 }

@@ -8,7 +8,7 @@ import { byteLength } from "../metadata.ts";
 import { dnsSubdomainErrors } from "../names.ts";
 import { inlineVolumeErrors } from "../core/persistent-volume-spec.ts";
 import { sizeOf } from "./storage-class.ts";
-import { driverNameErrors } from "../core/volume-sources.ts";
+import { defaultSharedSources, driverNameErrors } from "../core/volume-sources.ts";
 import type { KubeObject } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
@@ -58,6 +58,7 @@ export const volumeAttachment = defineKind<AttachmentObject>({
       validateUpdate: validateAttachment,
     }),
   },
+  applyDefaults: ({ spec }) => defaultSharedSources(spec.source.inlineVolumeSpec ?? {}),
   validate: validateAttachment,
   validateUpdate: (object, old) => [
     ...validateAttachment(object),

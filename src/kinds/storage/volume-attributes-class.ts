@@ -24,10 +24,10 @@ export const volumeAttributesClass = defineKind<AttributesClassObject>({
   verbs: allVerbs,
   validate: validateClass,
   validateUpdate: (object, old) => [
-    ...validateClass(object),
     ...(["driverName", "parameters"] as const)
       .filter((field) => !deepEqual(object[field], old[field]))
       .map((field) => forbidden(field, `updates to ${field} are forbidden.`)),
+    ...validateClass(object),
   ],
   columns: [
     nameColumn,

@@ -1,0 +1,101 @@
+/** Errors and warnings that depend on a stored object. The expectations follow Kubernetes 1.36. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { allKinds } from "#kinds/all.ts";
+import { applyMergePatch } from "#patch/merge-patch.ts";
+import { minimalObject } from "./minimal-objects.test-suite.ts";
+import { jsonClient, testServer } from "./server.test-suite.ts";
+
+const api = testServer();
+const send = jsonClient(api);
+
+before(() => api.ready());
+after(() => api.close());
+
+/** Creates a minimal object with `fields` merged in, and returns its path. */
+async function create(plural: string, fields: object = {}): Promise<string> {
+  const { group, version, kind, namespaced } = allKinds.find((each) => each.plural === plural)!;
+  const apiVersion = group === "" ? version : `${group}/${version}`;
+  const path = `/${group === "" ? "api" : "apis"}/${apiVersion}${namespaced ? "/namespaces/default" : ""}/${plural}`;
+  const { status, body } = await send(
+    "POST",
+    path,
+    applyMergePatch(minimalObject(apiVersion, kind, plural), fields),
+  );
+  assert.equal(status, 201, body.message);
+  return `${path}/${body.metadata.name}`;
+}
+
+test("an invalid update has upstream's causes, in upstream's order", async () => {
+  for (const [plural, stored, change, expected] of [
+    [
+      "persistentvolumeclaims",
+      {},
+      { spec: { accessModes: null } },
+      "spec.accessModes Required, spec Forbidden",
+    ],
+    ["volumeattributesclasses", {}, { parameters: null }, "parameters Forbidden, parameters Required"],
+    [
+      "resourceclaimtemplates",
+      {},
+      { spec: { metadata: { name: "a" } } },
+      "spec.metadata.name Forbidden, spec Invalid",
+    ],
+    ["servicecidrs", {}, { metadata: { finalizers: ["a"] } }, "metadata.finalizers[0] Invalid"],
+    [
+      "services",
+      { spec: { clusterIP: "None" } },
+      { spec: { clusterIPs: ["None", "None"] } },
+      "spec.clusterIPs Invalid",
+    ],
+  ] as const) {
+    const { body } = await send("PATCH", await create(plural, stored), change);
+    const causes = body.details.causes as { field: string; reason: string }[];
+    assert.equal(
+      causes.map(({ field, reason }) => `${field} ${reason.replace("FieldValue", "")}`).join(", "),
+      expected,
+    );
+  }
+});
+
+test("the start time of a running Job is immutable", async () => {
+  const path = `${await create("jobs")}/status`;
+  await send("PATCH", path, { status: { startTime: "2020-01-01T00:00:00Z" } });
+  const { body } = await send("PATCH", path, { status: { startTime: null } });
+  assert.match(body.message, /Invalid value: null: field is immutable for unsuspended job once set$/);
+});
+
+test("a reserved name of an admission configuration causes a warning", async () => {
+  const path = await create("mutatingwebhookconfigurations", { metadata: { name: "a.static.k8s.io" } });
+  assert.match((await send("PATCH", path, {})).warnings.join(), /reserved for static manifest-based/);
+});
+
+test("a refused eviction says why the budget allows no disruption", async () => {
+  await create("serviceaccounts", { metadata: { name: "default" } });
+  const pod = await create("pods");
+  await send("PATCH", `${pod}/status`, {
+    status: { phase: "Running", conditions: [{ type: "Ready", status: "True" }] },
+  });
+  const budget = await create("poddisruptionbudgets", { spec: { selector: {} } });
+  const condition = {
+    type: "DisruptionAllowed",
+    status: "False",
+    message: "m",
+    lastTransitionTime: "2020-01-01T00:00:00Z",
+  };
+  for (const [reason, currentHealthy, expected] of [
+    ["SyncFailed", 1, /because it failed sync: m$/],
+    ["Other", 1, /needs 1 healthy pods and has 1 currently$/],
+    ["Other", 2, /does not allow evicting pods currently \(Other\): m$/],
+  ] as const) {
+    const status = {
+      observedGeneration: 1,
+      desiredHealthy: 1,
+      currentHealthy,
+      conditions: [{ ...condition, reason }],
+    };
+    await send("PATCH", `${budget}/status`, { status });
+    const { body } = await send("POST", `${pod}/eviction`, { metadata: { name: "sample" } });
+    assert.match(body.details.causes[0].message, expected);
+  }
+});
