@@ -174,6 +174,12 @@ export class ResourceCache {
     return this.#history.slice(at);
   }
 
+  /** Drops the events up to and including `revision` from the history. */
+  expireHistory(revision: number): void {
+    const expired = this.#history.findLastIndex((event) => event.revision <= revision) + 1;
+    if (expired > 0) this.#dropOldest(expired);
+  }
+
   /** Adds a watcher for events from now on. Returns the function that removes it. */
   watch(watcher: CacheWatcher): () => void {
     this.#watchers.add(watcher);
@@ -198,8 +204,10 @@ export class ResourceCache {
 
   #remember(event: CacheEvent): void {
     this.#history.push(event);
-    if (this.#history.length < historyLimit * 2) return;
-    const dropped = this.#history.length - historyLimit;
+    if (this.#history.length >= historyLimit * 2) this.#dropOldest(this.#history.length - historyLimit);
+  }
+
+  #dropOldest(dropped: number): void {
     this.#historyFloor = this.#history[dropped - 1]?.revision ?? this.#historyFloor;
     this.#history = this.#history.slice(dropped);
   }

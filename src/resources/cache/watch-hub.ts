@@ -16,6 +16,8 @@ const rootEnd = "/registry0";
 const pageSize = 5000;
 const retryDelayMs = 200;
 const unreadableRetryMs = 2000;
+/** Events stay in a cache's history for one to two such periods. Each event retains two states of its object. */
+const historyPeriodMs = 60_000;
 
 interface Waiter {
   revision: number;
@@ -42,6 +44,7 @@ export class WatchHub {
   #generation = 0;
   readonly #toldFailures = new Set<string>();
   #unreadableRetry: Timer | undefined;
+  #historyExpiry: Timer | undefined;
 
   constructor(options: { backend: Backend; clock: Clock; logger: Logger }) {
     this.#backend = options.backend;
@@ -156,6 +159,7 @@ export class WatchHub {
     this.#generation++;
     this.#watch?.cancel();
     this.#unreadableRetry?.cancel();
+    this.#historyExpiry?.cancel();
     for (const cache of this.#caches.values()) cache.breakWatchers();
     for (const waiter of this.#waiters) {
       waiter.reject(new StatusError("ServiceUnavailable", "the API server is shutting down"));
@@ -223,6 +227,17 @@ export class WatchHub {
       if (event.kv.failure !== undefined) this.#retryUnreadable(true);
     }
     this.#advance(revision);
+    if (events.length > 0) this.#scheduleHistoryExpiry();
+  }
+
+  #scheduleHistoryExpiry(): void {
+    if (this.#historyExpiry !== undefined || this.#closed) return;
+    const revision = this.#revision;
+    this.#historyExpiry = this.#clock.setTimer(historyPeriodMs, () => {
+      this.#historyExpiry = undefined;
+      for (const cache of this.#caches.values()) cache.expireHistory(revision);
+      if (this.#revision > revision) this.#scheduleHistoryExpiry();
+    });
   }
 
   /** A key or a KMS plugin may come back: a cache is read anew when an object of it that was unreadable no longer is. */

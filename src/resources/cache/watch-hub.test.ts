@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import { configMap } from "#kinds/core/config-map.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { ObjectCodec } from "./entry.ts";
+import { WatchHub } from "./watch-hub.ts";
+
+const codec = new ObjectCodec(configMap);
+const prefix = "/registry/configmaps/";
+const logger = { debug() {}, info() {}, warn: assert.fail, error: assert.fail };
+
+test("watch history is kept for at least one minute and at most two", async (context) => {
+  const backend = new MemoryBackend();
+  const clock = new SimulatedClock();
+  const hub = new WatchHub({ backend, clock, logger });
+  context.after(() => hub.close());
+  const cache = hub.addCache(codec, prefix);
+  await hub.start();
+  const put = async (name: string): Promise<number> => {
+    const value = codec.encode({ metadata: { name } });
+    await backend.transact({
+      compare: [],
+      success: [{ type: "put", key: prefix + name, value }],
+      failure: [],
+    });
+    return hub.waitForNewest();
+  };
+  const advanceTo = (seconds: number) => clock.runUntil(seconds * 1000, () => 0);
+  const namesSince = (revision: number) => cache.since(revision)?.map(({ entry }) => entry.name);
+
+  const start = hub.revision;
+  const first = await put("first");
+  await advanceTo(59);
+  const second = await put("second");
+  assert.deepEqual(namesSince(start), ["first", "second"]);
+
+  await advanceTo(118);
+  assert.equal(namesSince(start), undefined, "a watch from here must be replayed from the store");
+  assert.deepEqual(namesSince(first), ["second"]);
+
+  await advanceTo(179);
+  assert.equal(namesSince(first), undefined);
+  assert.deepEqual(namesSince(second), [], "a watch that missed nothing still resumes from the cache");
+  assert.equal(cache.size, 2);
+
+  const { timers } = clock;
+  await advanceTo(600);
+  assert.equal(clock.timers, timers, "an empty history needs no timer");
+});
