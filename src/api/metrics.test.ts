@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
+import { until } from "#base/until.test-suite.ts";
 import type { ApiServer } from "./server.ts";
-import { testServer } from "./server.test-suite.ts";
+import { jsonClient, testServer, untilServed } from "./server.test-suite.ts";
 
 let api: ApiServer;
 
@@ -78,6 +79,46 @@ test("paths that do not exist are not remembered", async () => {
   await api.handler(request("/apis/made.up/v1/things", ""));
   const { text } = await get({ name: "admin", groups: ["system:masters"] });
   assert.ok(!text.includes("made.up"));
+});
+
+test("the series of a CRD continue across its updates and are dropped with it", async () => {
+  const send = jsonClient(api);
+  const group = "metered.example.com";
+  const crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+  const widgets = `/apis/${group}/v1/widgets`;
+  const versions = (properties: object) => [
+    { name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object", properties } } },
+  ];
+  const watchOneEvent = async (): Promise<void> => {
+    const { body } = await api.handler(request(widgets, "watch=1"));
+    const events = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
+    await events.next();
+    await events.return?.();
+  };
+  const series = async (prefix: string): Promise<string[]> => {
+    const { text } = await get({ name: "admin", groups: ["system:masters"] });
+    return text.split("\n").filter((line) => line.startsWith(prefix) && line.includes(`group="${group}"`));
+  };
+
+  await send("POST", crds, {
+    metadata: { name: `widgets.${group}` },
+    spec: { group, scope: "Cluster", names: { kind: "Widget", plural: "widgets" }, versions: versions({}) },
+  });
+  await untilServed(send, group);
+  await send("POST", widgets, { apiVersion: `${group}/v1`, kind: "Widget", metadata: { name: "a" } });
+  await watchOneEvent();
+  await send("PATCH", `${crds}/widgets.${group}`, {
+    spec: { versions: versions({ size: { type: "integer", default: 1 } }) },
+  });
+  await until(async () => (await send("GET", `${widgets}/a`)).body.size === 1, "the new schema is served");
+  await watchOneEvent();
+  assert.deepEqual(await series("apiserver_watch_events_total"), [
+    `apiserver_watch_events_total{group="${group}",kind="Widget",version="v1"} 2`,
+  ]);
+
+  await send("DELETE", `${crds}/widgets.${group}`);
+  await until(async () => (await api.handler(request(widgets, ""))).status === 404, "the CRD is deleted");
+  assert.deepEqual(await series(""), []);
 });
 
 test("/metrics is for those who may", async () => {

@@ -150,7 +150,10 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const agents = new AgentProxy(options.agentDialer);
   let listener: Listener | undefined;
   const openApi = new OpenApiPublisher({ kinds: () => registry.all(), version: kubernetesLevel, clock });
-  registry.onChange(() => openApi.invalidate());
+  registry.onChange((removed) => {
+    openApi.invalidate();
+    if (removed !== undefined) core.meter.forget(removed);
+  });
   const remotes = new RemoteServices(registry);
   const remoteCaller = new RemoteCaller(registry, options.frontProxy, balancer);
   const aggregator = new Aggregator(remotes, remoteCaller);

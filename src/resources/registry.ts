@@ -61,7 +61,7 @@ export class ResourceRegistry {
   /** What `findAnyVersion` has found since the last change. */
   readonly #anyVersion = new Map<string, Resource>();
   readonly #stored = new Map<string, StoredResource>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<(removed?: Resource) => void>();
 
   constructor(hub: WatchHub) {
     this.#hub = hub;
@@ -132,7 +132,7 @@ export class ResourceRegistry {
       this.#stored.delete(stored.keyPrefix);
       this.#hub.removeCache(stored.keyPrefix);
     }
-    this.#changed();
+    this.#changed(resource);
   }
 
   find(group: string, version: string, plural: string): Resource | undefined {
@@ -163,8 +163,8 @@ export class ResourceRegistry {
     return this.#resources.values();
   }
 
-  /** Called after each change of what is served. */
-  onChange(listener: () => void): void {
+  /** Called after each change of what is served, with the resource if one was removed. */
+  onChange(listener: (removed?: Resource) => void): void {
     this.#listeners.add(listener);
   }
 
@@ -178,9 +178,9 @@ export class ResourceRegistry {
     return stored;
   }
 
-  #changed(): void {
+  #changed(removed?: Resource): void {
     this.#anyVersion.clear();
-    for (const listener of this.#listeners) listener();
+    for (const listener of this.#listeners) listener(removed);
   }
 }
 

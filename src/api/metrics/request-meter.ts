@@ -42,7 +42,10 @@ export class RequestMeter {
   readonly totals = { requests: 0, failures: 0, seconds: 0 };
   readonly #measured = new Map<string, Measured>();
   readonly #certificates = new Histogram(certificateBounds);
-  readonly #watchEvents = new Map<Resource, number>();
+  /** By `resourceKey`, because each update of a CRD replaces its Resource. */
+  readonly #watchEvents = new Map<string, Sample>();
+  /** The same counters, found without building a key for each event. */
+  readonly #watchEventsOf = new WeakMap<Resource, Sample>();
 
   /** One answer, `seconds` after the request came in; undefined for one that goes on as a stream. */
   answered(request: MeteredRequest, code: number, seconds?: number): void {
@@ -75,7 +78,25 @@ export class RequestMeter {
   }
 
   watchEvent(resource: Resource): void {
-    this.#watchEvents.set(resource, (this.#watchEvents.get(resource) ?? 0) + 1);
+    let counter = this.#watchEventsOf.get(resource);
+    if (counter === undefined) {
+      const { group, kind, version } = resource.kind;
+      counter = this.#watchEvents.getOrInsert(resourceKey(resource), {
+        labels: { group, kind, version },
+        value: 0,
+      });
+      this.#watchEventsOf.set(resource, counter);
+    }
+    counter.value += 1;
+  }
+
+  /** Drops the series of a resource that is no longer served, so that deleted CRDs do not accumulate. */
+  forget(removed: Resource): void {
+    const { group, version, plural } = removed.kind;
+    this.#watchEvents.delete(resourceKey(removed));
+    for (const [key, { labels }] of this.#measured)
+      if (labels["group"] === group && labels["version"] === version && labels["resource"] === plural)
+        this.#measured.delete(key);
   }
 
   families(): Family[] {
@@ -143,10 +164,7 @@ export class RequestMeter {
         name: "apiserver_watch_events_total",
         help: "Events sent to watchers.",
         type: "counter",
-        samples: [...this.#watchEvents].map(([{ kind }, value]) => ({
-          labels: { group: kind.group, kind: kind.kind, version: kind.version },
-          value,
-        })),
+        samples: [...this.#watchEvents.values()],
       },
     ];
   }
@@ -179,6 +197,10 @@ export class RequestMeter {
     }
     return measured;
   }
+}
+
+function resourceKey({ groupVersion, kind }: Resource): string {
+  return `${groupVersion}/${kind.plural}`;
 }
 
 /** The 429 of an eviction is a disruption budget's. */
