@@ -1,16 +1,26 @@
-/** What is loaded only when it is needed must be compiled before all the same: `warm-up.ts` says why. */
+/** Lazily loaded modules must be in the compile cache too: `warm-up.ts` explains why. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
+const sources = new URL("../", import.meta.url).href;
+const staticImport = /^(?:import|export) (?!type )(?:[\w\s,*{}]+ from )?"([#.][^"]+\.ts)"/gm;
+const dynamicImport = /\bimport\("([#.][^"]+\.ts)"\)/g;
+
+/** Paths are relative to `src`. */
+function importsOf(path: string, pattern: RegExp): string[] {
+  const url = new URL(path, sources);
+  return Array.from(readFileSync(url, "utf8").matchAll(pattern), ([, specifier = ""]) =>
+    specifier.startsWith("#") ? specifier.slice(1) : new URL(specifier, url).href.slice(sources.length),
+  );
+}
+
 test("the warm-up loads whatever a node may load later", () => {
-  const importsOf = (name: string): string[] =>
-    Array.from(
-      readFileSync(new URL(name, import.meta.url), "utf8").matchAll(/\bimport\("([^"]+)"\)/g),
-      ([, path = ""]) => path,
-    );
-  const files = readdirSync(import.meta.dirname).filter((name) => /(?<!\.test)\.ts$/.test(name));
-  const later = new Set(files.filter((name) => name !== "warm-up.ts").flatMap(importsOf));
-  assert.ok(later.size > 5);
-  assert.deepEqual([...later.difference(new Set(importsOf("warm-up.ts")))], []);
+  const warmed = new Set(["main/trivet.ts", ...importsOf("main/warm-up.ts", dynamicImport)]);
+  for (const path of warmed) for (const imported of importsOf(path, staticImport)) warmed.add(imported);
+  // The command line loads its subcommands lazily, but a node runs none of them.
+  const ofNode = warmed.values().filter((path) => !/^(cli|lab)\//.test(path));
+  const later = new Set(ofNode.flatMap((path) => importsOf(path, dynamicImport)));
+  assert.ok(later.has("addons/metrics/scraper.ts"));
+  assert.deepEqual([...later.difference(warmed)], []);
 });
