@@ -5,12 +5,7 @@
 import { flushCompileCache } from "node:module";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
-
-const everyMs = 30_000;
-/** The share of its time that an idle thread works. */
-const idleShare = 0.05;
-/** A collection takes 20 to 60 ms: it has to be worth that. */
-const worthBytes = 12 << 20;
+import { CollectionSchedule, sampleIntervalMs } from "./collection-schedule.ts";
 
 /** After the last collection. */
 let keptBytes = 0;
@@ -20,22 +15,30 @@ export function collectWhenNextIdle(): void {
   keptBytes = 0;
 }
 
-/** Of the thread that calls, for as long as that runs. Does nothing unless Node was started with --expose-gc. */
-export function collectWhenIdle(): void {
+/**
+ * Applies to the calling thread for as long as it runs. `releaseCaches` is called before each collection. Does nothing
+ * unless Node was started with --expose-gc.
+ */
+export function collectWhenIdle(releaseCaches?: () => void): void {
   const { gc } = globalThis;
   if (gc === undefined) return;
-  let before = performance.eventLoopUtilization();
+  const schedule = new CollectionSchedule();
+  let loopBefore = performance.eventLoopUtilization();
+  let cpuBefore = process.threadCpuUsage();
   setInterval(() => {
-    const now = performance.eventLoopUtilization();
-    const isIdle = performance.eventLoopUtilization(now, before).utilization < idleShare;
-    before = now;
-    if (!isIdle || heldBytes() - keptBytes < worthBytes) return;
+    const { utilization } = performance.eventLoopUtilization(loopBefore);
+    const { user, system } = process.threadCpuUsage(cpuBefore);
+    loopBefore = performance.eventLoopUtilization();
+    cpuBefore = process.threadCpuUsage();
+    const cpuShare = (user + system) / 1000 / sampleIntervalMs;
+    if (!schedule.isDue({ cpuShare, utilization, grownBytes: heldBytes() - keptBytes })) return;
+    releaseCaches?.();
     // Until it is flushed, Node holds a copy of all that it has read from the compile cache.
     flushCompileCache();
     gc({ type: "major", execution: "sync", flavor: "last-resort" });
     returnFreeMemory();
     keptBytes = heldBytes();
-  }, everyMs).unref();
+  }, sampleIntervalMs).unref();
 }
 
 /** By itself glibc gives back only what is free at the end of its heap. */

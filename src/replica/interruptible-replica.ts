@@ -69,6 +69,11 @@ export class InterruptibleReplica {
     this.#attach();
   }
 
+  /** Safe to call during an outage. */
+  releaseCaches(): void {
+    this.#opened.node.replica.releaseCaches();
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#opened.stop();

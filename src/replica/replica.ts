@@ -324,6 +324,13 @@ export class Replica {
     this.#turns.ask();
   }
 
+  /** Frees memory that only helps under load. */
+  releaseCaches(): void {
+    if (this.#stopped) return;
+    this.log.releaseCaches();
+    this.store.releaseCaches();
+  }
+
   /** At once and without ceremony; `governor` hands leadership over before. Nothing is called back afterwards. */
   stop(): void {
     if (this.#stopped) return;

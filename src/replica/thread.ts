@@ -41,7 +41,7 @@ try {
     else void answer(interruptible, message);
   });
   postReady(interruptible);
-  collectWhenIdle();
+  collectWhenIdle(() => interruptible.releaseCaches());
 } catch (error) {
   post({ type: "fatal", error: toSent(error as Error) });
 }

@@ -368,3 +368,17 @@ test("a step through the history of large values is short, and ends with a whole
   assert.equal(seen, 40);
   assert.equal(steps, 10);
 });
+
+test("releasing caches keeps changes that are not committed yet", (context) => {
+  const store = new FileStateDirectory(join(directory, "released")).open();
+  context.after(() => store.close());
+  applyAll(store, [putOf("a", "1")]);
+  store.commit();
+  applyAll(store, [putOf("b", "2")]);
+  store.releaseCaches();
+  store.commit();
+  assert.deepEqual(
+    store.read({ key: "a", end: "c" }).kvs.map(({ key }) => key),
+    ["a", "b"],
+  );
+});

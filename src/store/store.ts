@@ -473,6 +473,11 @@ export class Store implements TransactionState, WatchHistory {
     return row?.previous ?? null;
   }
 
+  /** Frees the clean pages of SQLite's cache. Uncommitted changes stay, and nothing is written. */
+  releaseCaches(): void {
+    this.#database.exec("PRAGMA shrink_memory");
+  }
+
   /** Makes everything that has been applied durable, now, and returns the index up to which it is. */
   flush(): number {
     this.commit();

@@ -37,3 +37,14 @@ test("a large entry has memory of its own, of just its size", () => {
   assert.equal(large.slab.bytes.length, 100 << 10);
   assert.deepEqual(copiesOf([slabs.keep(new Uint8Array(0))]), [new Uint8Array(0)]);
 });
+
+test("releasing spare slabs frees them and keeps live entries", () => {
+  const slabs = new EntrySlabs();
+  const fill = () => Array.from({ length: 20 }, () => slabs.keep(new Uint8Array(64 << 10)));
+  const old = fill();
+  const live = slabs.keep(bytesOf(7));
+  for (const kept of old) slabs.release(kept);
+  slabs.releaseSpare();
+  assert.ok(fill().every(({ slab }) => !old.some((kept) => kept.slab === slab)));
+  assert.deepEqual(copiesOf([live]), [bytesOf(7)]);
+});

@@ -44,6 +44,11 @@ export class EntrySlabs {
     if (--slab.count === 0 && slab !== this.#slab) this.#spareOne(slab);
   }
 
+  /** Frees the slabs that hold no entry. */
+  releaseSpare(): void {
+    this.#spare.length = 0;
+  }
+
   #begin(): void {
     const full = this.#slab;
     this.#slab = this.#spare.pop() ?? newSlab(slabBytes);

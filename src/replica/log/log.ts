@@ -178,6 +178,11 @@ export class ReplicaLog {
     this.write(write);
   }
 
+  /** Frees the memory that is reserved for future entries. */
+  releaseCaches(): void {
+    this.#slabs.releaseSpare();
+  }
+
   /** No callbacks come any more. What was flushed stays. */
   close(): void {
     this.#stopped = true;
