@@ -85,7 +85,8 @@ export function compileIPv6Ban(policies: readonly NetworkPolicy[]): Ruleset {
   const ruleset = emptyRuleset(policyTable("IPv6"));
   ruleset.chains.set("forward", {
     hook: "type filter hook forward priority -20; policy accept;",
-    rules: policies.length > 0 ? [`iifname "${overlay.bridge}" drop`] : [],
+    // Never empty: RulesetApplier treats an empty first chain as a table that another process has flushed.
+    rules: [policies.length > 0 ? `iifname "${overlay.bridge}" drop` : "accept"],
   });
   return ruleset;
 }

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { compileIPv6Ban } from "./compile-policies.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
-import { emptyRuleset } from "./ruleset.ts";
+import { emptyRuleset, renderRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -45,4 +46,22 @@ test("after a refusal, or when someone removed the table, the whole table again"
   nft.exists = false;
   await applier.apply(withRule("drop"));
   assert.equal(nft.applied.length, 3);
+});
+
+test("the IPv6 table is not considered lost after the last NetworkPolicy is deleted", async () => {
+  let desired = compileIPv6Ban([{ metadata: { name: "deny", namespace: "shop" } }]);
+  let written: Ruleset | undefined;
+  const run = async () => {
+    written = desired;
+    return "";
+  };
+  const readHandle = (_table: string, chain: string) =>
+    written?.chains.get(chain)?.rules.length ? 1n : undefined;
+  const applier = new RulesetApplier(run, logger, readHandle);
+  await applier.apply(desired);
+
+  desired = compileIPv6Ban([]);
+  assert.equal(await applier.apply(desired), "changed");
+  assert.equal(applier.isLost(), false);
+  assert.doesNotMatch(renderRuleset(desired), /drop/);
 });
