@@ -31,10 +31,10 @@ export class Reconciler {
     this.#reconcile = reconcile;
   }
 
-  trigger(): void {
+  trigger(delayMs = this.#options.gatherMs): void {
     if (this.#closed) return;
     if (this.#running !== undefined) this.#again = true;
-    else this.#schedule(this.#options.gatherMs);
+    else this.#schedule(delayMs);
   }
 
   /** Resolves when a run that was under way has ended. No run starts afterwards. */

@@ -1,6 +1,6 @@
 /** One leadership: the shared view, the control loops and the scheduler of one term. */
 import type { Sample } from "#base/exposition.ts";
-import type { Timer } from "#base/ports.ts";
+import { Reconciler } from "#client/reconciler.ts";
 import type { Discovery } from "#controllers/controller.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import type { Resource } from "#controllers/kubernetes.ts";
@@ -40,9 +40,9 @@ export class Reign {
   readonly #view: SharedView;
   readonly #loops: ControlLoop[];
   readonly #scheduler: SchedulerLoop;
+  readonly #rediscovery: Reconciler;
   readonly #fixed = new Set<string>();
   #discovered: Promise<Discovery> | undefined;
-  #timer: Timer | undefined;
   #ended = false;
 
   constructor(options: ManagerOptions, term: number, signs: NodeSigns | undefined) {
@@ -82,6 +82,10 @@ export class Reign {
       logger,
       fenceTerm: term,
     });
+    this.#rediscovery = new Reconciler(
+      { name: "discovery", clock, logger, gatherMs: afterDefinitionChangeMs, resyncMs: rediscoverMs },
+      () => this.#copyEverything(),
+    );
     for (const resource of this.#view.resources()) this.#fixed.add(keyOf(resource));
     void this.#begin();
   }
@@ -96,7 +100,7 @@ export class Reign {
 
   end(): void {
     this.#ended = true;
-    this.#timer?.cancel();
+    void this.#rediscovery.close();
     for (const loop of this.#loops) loop.stop();
     this.#scheduler.stop();
     this.#view.stop();
@@ -119,7 +123,7 @@ export class Reign {
       const spec = object?.["spec"] as { service?: unknown } | undefined;
       if (object === undefined || spec?.service !== undefined) this.#discoverSoon();
     });
-    await this.#copyEverything();
+    this.#rediscovery.trigger(0);
   }
 
   #onDefinition(object: KubeObject | undefined): void {
@@ -131,39 +135,25 @@ export class Reign {
 
   #discoverSoon(): void {
     this.#discovered = undefined;
-    this.#timer?.cancel();
-    this.#timer = this.#options.clock.setTimer(afterDefinitionChangeMs, () => void this.#copyEverything());
+    this.#rediscovery.trigger();
   }
 
   /** Garbage collection needs the metadata of every resource that can be listed and deleted. */
   async #copyEverything(): Promise<void> {
-    try {
-      this.#discovered = undefined;
-      const { resources, failures } = await this.#discover();
-      if (this.#ended) return;
-      const served = new Set(resources.map(keyOf));
-      for (const resource of resources) {
-        const collectable = ["list", "watch", "delete"].every((verb) => resource.verbs.includes(verb));
-        if (collectable && !notCollected.has(keyOf(resource))) this.#view.ensure(resource, true);
-      }
-      for (const resource of this.#view.resources()) {
-        // What an aggregated server can't tell at the moment is not gone.
-        const isUnknown = `${resource.group}/${resource.version}` in failures;
-        if (!served.has(keyOf(resource)) && !isUnknown && !this.#fixed.has(keyOf(resource)))
-          this.#view.drop(resource);
-      }
-    } catch (error) {
-      this.#options.logger.warn("discovery failed, will be tried again", { error: (error as Error).message });
-      this.#plan(2000);
-      return;
-    }
-    this.#plan(rediscoverMs);
-  }
-
-  #plan(delayMs: number): void {
+    this.#discovered = undefined;
+    const { resources, failures } = await this.#discover();
     if (this.#ended) return;
-    this.#timer?.cancel();
-    this.#timer = this.#options.clock.setTimer(delayMs, () => void this.#copyEverything());
+    const served = new Set(resources.map(keyOf));
+    for (const resource of resources) {
+      const collectable = ["list", "watch", "delete"].every((verb) => resource.verbs.includes(verb));
+      if (collectable && !notCollected.has(keyOf(resource))) this.#view.ensure(resource, true);
+    }
+    for (const resource of this.#view.resources()) {
+      // What an aggregated server can't tell at the moment is not gone.
+      const isUnknown = `${resource.group}/${resource.version}` in failures;
+      if (!served.has(keyOf(resource)) && !isUnknown && !this.#fixed.has(keyOf(resource)))
+        this.#view.drop(resource);
+    }
   }
 
   #discover(): Promise<Discovery> {
