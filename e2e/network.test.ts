@@ -15,6 +15,7 @@ import { iptablesFirewall, nftablesFirewall } from "./network/firewalls.ts";
 const dir = "/tmp/trivet-network-e2e";
 const node = process.execPath;
 const source = import.meta.dirname;
+const closeWaitTimeout = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait";
 const sysctls = ["ipv4/ip_forward", "ipv4/conf/all/accept_redirects"].map((name) => `/proc/sys/net/${name}`);
 let lab: Lab;
 
@@ -368,6 +369,10 @@ test("a node that comes back after a power cut has its network again", async () 
   await eventually(async () => assert.match(await ask("c1", "10.43.0.102", 80), /^b1 /));
 });
 
+test("conntrack keeps half-closed connections for an hour, as with kube-proxy", async () => {
+  assert.equal(await lab.must("n1", ["cat", closeWaitTimeout]), "3600\n");
+});
+
 test("a removed network leaves no device, rule or sysctl, but forwarding for a Docker that needs it", async () => {
   await lab.must("n2", ["ip", "link", "add", "docker0", "type", "bridge"]);
   await lab.must("n3", ["nft", "-f", "-"], { input: nftablesFirewall });
@@ -384,6 +389,7 @@ test("a removed network leaves no device, rule or sysctl, but forwarding for a D
     assert.match(left, /dport 9999/, "the firewall's own rules stay");
   }
   assert.equal(await lab.must("n1", ["cat", ...sysctls]), "0\n0\n");
+  assert.equal(await lab.must("n1", ["cat", closeWaitTimeout]), "60\n");
   assert.equal(await lab.must("n2", ["cat", ...sysctls]), "1\n0\n");
 });
 

@@ -18,6 +18,7 @@ const bridged = {
   IPv6: "/proc/sys/net/bridge/bridge-nf-call-ip6tables",
 };
 const localnet = "/proc/sys/net/ipv4/conf/all/route_localnet";
+const closeWaitTimeout = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait";
 const ipv6Devices = "/proc/sys/net/ipv6/conf";
 
 export async function loadBridgeFilter(run: RunCommand, logger: Logger): Promise<void> {
@@ -41,6 +42,17 @@ export function setSysctls(families: readonly IpFamily[]): void {
   }
   if (families.includes("IPv6")) forwardIPv6();
   for (const family of families) if (existsSync(bridged[family])) switchOn(bridged[family]);
+  extendCloseWaitTimeout();
+}
+
+/**
+ * By default, conntrack forgets a half-closed connection and its NAT after 60 s, so a later response is lost. This sets
+ * kube-proxy's value unless an administrator has chosen one. The file appears when the first rule loads conntrack.
+ */
+function extendCloseWaitTimeout(): void {
+  if (!existsSync(closeWaitTimeout) || read(closeWaitTimeout) !== "60") return;
+  note({ [closeWaitTimeout]: "60" });
+  writeFileSync(closeWaitTimeout, "3600");
 }
 
 /** Switch it on only while the rules that shield the loopback addresses stand, and off before they go. */
