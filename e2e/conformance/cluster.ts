@@ -1,4 +1,4 @@
-/** The lab that the suite tests: three control-plane nodes behind the API's virtual IP. */
+/** The lab that the suite tests: three control-plane nodes. */
 import { writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, join } from "node:path";
@@ -14,26 +14,29 @@ const virtualIp = "10.66.0.100";
 const restartDelayMs = 1_000;
 const importTimeoutMs = 900_000;
 
-/** Resolves when every node has every image. The returned kubeconfig names the virtual IP. */
-export async function startCluster(
-  imageArchives: readonly string[],
-): Promise<{ lab: TestLab; kubeconfig: string }> {
+/** Resolves when every node has every image. */
+export async function startCluster(imageArchives: readonly string[]): Promise<TestLab> {
   console.log("starting a lab of three nodes");
   const lab = await TestLab.up(3);
-  await trivet("api-address", virtualIp);
   for (const archive of imageArchives) {
     console.log(`importing ${basename(archive)}`);
     // A shared image, unlike a local one, also serves pods with `imagePullPolicy: Always` without a registry.
     await trivet("images", "import", archive);
   }
   await waitFor("every image on every node", areImagesShared);
+  return lab;
+}
+
+/** Gives the API a virtual IP. Resolves with the path of a kubeconfig that uses it. */
+export async function enableVirtualIp(): Promise<string> {
+  await trivet("api-address", virtualIp);
   const kubeconfig = join(homedir(), "kubeconfig");
   await waitFor("the virtual IP in the kubeconfig", async () => {
     const text = await trivet("config");
     writeFileSync(kubeconfig, text, { mode: 0o600 });
     return text.includes(virtualIp);
   });
-  return { lab, kubeconfig };
+  return kubeconfig;
 }
 
 /** Sends SIGKILL to the leader's process at each interval, and restarts it as systemd would. Resolves with the number of kills. */

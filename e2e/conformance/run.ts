@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { defaultLabDir } from "#lab/lab.ts";
-import { describeMemory, killLeaders, startCluster } from "./cluster.ts";
+import { describeMemory, enableVirtualIp, killLeaders, startCluster } from "./cluster.ts";
 import { countTests, runTests } from "./ginkgo.ts";
 import { readKnownFailures } from "./known-failures.ts";
 import type { Options } from "./options.ts";
@@ -22,8 +22,9 @@ async function runSuite(options: Options): Promise<boolean> {
   if (count === 0)
     throw new Error(`no test of the set "${options.set}" matches. Check --set, --focus and --skip.`);
   const directory = mkdtempSync(join(options.output, "trivet-conformance-"));
-  const { lab, kubeconfig } = await startCluster(options.suite.imageArchives);
+  const lab = await startCluster(options.suite.imageArchives);
   try {
+    const kubeconfig = options.killIntervalMs === undefined ? lab.kubeconfig : await enableVirtualIp();
     console.log(`running ${count} tests; follow them with: tail -f ${directory}/e2e.log`);
     const finished = new AbortController();
     const [report, kills] = await Promise.all([
