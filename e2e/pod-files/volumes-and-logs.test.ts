@@ -233,6 +233,24 @@ describe("the files of pods", { skip: missingContainers, concurrency: true }, ()
     assert.deepEqual(sizes, ["64 8 64\n", `${all} 8 ${all}\n`]);
   });
 
+  test("an emptyDir in memory and its subPath have the sticky bit, unlike one on disk", async () => {
+    const volumes = [
+      { name: "disk", emptyDir: {} },
+      { name: "memory", emptyDir: { medium: "Memory" } },
+    ];
+    const volumeMounts = [
+      at("disk", "/disk"),
+      at("memory", "/memory"),
+      at("memory", "/sub", { subPath: "a" }),
+    ];
+    await node.run("sticky", {
+      securityContext: { fsGroup: 9 },
+      volumes,
+      containers: [shell({ volumeMounts })],
+    });
+    assert.equal(await node.sh("sticky", "stat -c %a /disk /memory /sub"), "2777\n3777\n3777\n");
+  });
+
   test("a token is its user's, and its group's", async () => {
     const script =
       "cd /var/run/secrets/kubernetes.io/serviceaccount; test -r token; stat -Lc '%a %u:%g' . token ca.crt";

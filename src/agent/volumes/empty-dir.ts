@@ -31,7 +31,9 @@ export async function ensureEmptyDir(
   if (((await stat(directory)).mode & 0o777) !== 0) return directory;
   const group = pod.spec.securityContext?.fsGroup;
   if (group !== undefined) await chown(directory, -1, group);
-  await chmod(directory, group === undefined ? 0o777 : 0o2777);
+  // The kubelet keeps the default mode of a tmpfs, which has the sticky bit.
+  const mode = medium === "Memory" ? 0o1777 : 0o777;
+  await chmod(directory, group === undefined ? mode : mode | 0o2000);
   return directory;
 }
 
