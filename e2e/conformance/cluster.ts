@@ -12,6 +12,7 @@ import { TestLab } from "../lab.ts";
 const virtualIp = "10.66.0.100";
 /** `RestartSec` of Trivet's systemd unit. */
 const restartDelayMs = 1_000;
+const imagePollMs = 5_000;
 const importTimeoutMs = 900_000;
 
 /** Resolves when every node has every image. */
@@ -23,7 +24,7 @@ export async function startCluster(imageArchives: readonly string[]): Promise<Te
     // A shared image, unlike a local one, also serves pods with `imagePullPolicy: Always` without a registry.
     await trivet("images", "import", archive);
   }
-  await waitFor("every image on every node", areImagesShared);
+  await waitForImages();
   return lab;
 }
 
@@ -65,9 +66,22 @@ export async function describeMemory(): Promise<string> {
     .join(", ");
 }
 
-async function areImagesShared(): Promise<boolean> {
+/** Copying gigabytes takes minutes, so the deadline applies to each image and not to all of them. */
+async function waitForImages(): Promise<void> {
+  let missing = await countMissingImages();
+  while (missing > 0) {
+    const before = missing;
+    missing = await waitFor(`the next of ${before} image copies`, async () => {
+      await delay(imagePollMs);
+      const now = await countMissingImages();
+      return now < before && now;
+    });
+  }
+}
+
+async function countMissingImages(): Promise<number> {
   const { images } = JSON.parse(await trivet("images", "status", "--format", "json")) as ImageOverview;
-  return images.every(({ missing }) => missing.length === 0);
+  return images.flatMap(({ missing }) => missing).length;
 }
 
 function trivet(...args: string[]): Promise<string> {
