@@ -121,3 +121,8 @@
   reason: A changed start time of a Job is reported as immutable.
 - words: (?<=Go struct field JSONSchemaProps\S*\.(items|additionalItems|additionalProperties))\.\S+
   reason: Errors about JSON continue their path inside fields that decode themselves.
+- told: ^GET \S+labelSelector=\S*,,\)
+  reason: A set in a label selector may end in two commas.
+- words: will be considered invalid in a future Kubernetes release
+  as: is invalid
+  reason: Warnings about non-standard IP addresses no longer refer to the future.

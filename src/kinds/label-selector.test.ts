@@ -15,6 +15,7 @@ test("the string form selects as upstream does", () => {
     ["app=web", true],
     ["app==web,tier!=back", true],
     ["app in (web, api)", true],
+    ["app in (web,,)", true],
     ["tier notin (front)", false],
     ["app", true],
     ["!gone", true],

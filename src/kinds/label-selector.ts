@@ -265,10 +265,7 @@ class Parser {
           values.add("");
           break;
         }
-        if (next.literal === "," && next.type === "symbol") {
-          this.#next();
-          values.add("");
-        }
+        if (next.literal === "," && next.type === "symbol") values.add("");
         continue;
       }
       throw new RangeError(`found '${token.literal}', expected: ',', or identifier`);

@@ -56,7 +56,7 @@ export function ipWarnings(text: string, path: string): string[] {
   const ip = parseIp(text);
   if (ip === undefined || text === formatIp(ip)) return [];
   return ip.family === 4 || hasLeadingZeros(text)
-    ? [`${path}: non-standard IP address "${text}" ${soonInvalid} "${formatIp(ip)}"`]
+    ? [`${path}: non-standard IP address "${text}" is invalid: use "${formatIp(ip)}"`]
     : [`${path}: IPv6 address "${text}" ${notCanonical} ("${formatIp(ip)}")`];
 }
 
@@ -70,13 +70,12 @@ export function cidrWarnings(text: string, path: string): string[] {
       `${path}: CIDR value "${text}" is ambiguous in this context (should be "${network}" or "${single}"?)`,
     );
   if (hasLeadingZeros(text) || isMapped(text, cidr))
-    warnings.push(`${path}: non-standard CIDR value "${text}" ${soonInvalid} "${network}"`);
+    warnings.push(`${path}: non-standard CIDR value "${text}" is invalid: use "${network}"`);
   return warnings.length > 0
     ? warnings
     : [`${path}: IPv6 CIDR value "${text}" ${notCanonical} ("${network}")`];
 }
 
-const soonInvalid = "will be considered invalid in a future Kubernetes release: use";
 const notCanonical = "should be in RFC 5952 canonical format";
 
 function refusal(path: string, text: string, detail: string): FieldError[] {

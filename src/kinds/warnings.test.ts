@@ -45,7 +45,7 @@ const rows: readonly (readonly [string, object, ...string[]])[] = [
       spec: { externalIPs: ["1.2.3.4", "1.2.3.04", "FD00::1"], loadBalancerSourceRanges: ["fd00:0::/64"] },
     },
     "annotation service.kubernetes.io/topology-aware-hints is deprecated, please use service.kubernetes.io/topology-mode instead",
-    'spec.externalIPs[1]: non-standard IP address "1.2.3.04" will be considered invalid in a future Kubernetes release: use "1.2.3.4"',
+    'spec.externalIPs[1]: non-standard IP address "1.2.3.04" is invalid: use "1.2.3.4"',
     'spec.externalIPs[2]: IPv6 address "FD00::1" should be in RFC 5952 canonical format ("fd00::1")',
     "spec.externalIPs is deprecated and may no longer be implemented in some clusters",
     'spec.loadBalancerSourceRanges[0]: IPv6 CIDR value "fd00:0::/64" should be in RFC 5952 canonical format ("fd00::/64")',

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { customValidators } from "#crd/validate-custom.ts";
 import { RawBody, jsonClient, testServer, untilServed } from "../server.test-suite.ts";
+import { until } from "#base/until.test-suite.ts";
 
 const widgets = "/apis/example.com/v1/namespaces/default/widgets";
 const widget = { apiVersion: "example.com/v1", kind: "Widget", metadata: { name: "a" } };
@@ -92,4 +93,18 @@ test("an object that is stored with duplicates in a set can be updated", () => {
   const duplicated = { ...widget, set: [1, 1] };
   assert.equal(validate.object(duplicated, widget)[0]?.reason, "FieldValueDuplicate");
   assert.deepEqual(validate.object({ ...duplicated, other: 1 }, duplicated), []);
+});
+
+test("neither a POST nor an apply creates an object while its CRD is terminating", async () => {
+  await send("PATCH", `${widgets}/a`, { metadata: { finalizers: ["example.com/a"] } });
+  await send("DELETE", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/widgets.example.com");
+  const other = { ...widget, metadata: { name: "b" } };
+  await until(async () => (await send("POST", `${widgets}?dryRun=All`, other)).status === 403, "the refusal");
+  const { body } = await send("PATCH", `${widgets}/b?fieldManager=m`, other, {
+    type: "application/apply-patch+yaml",
+  });
+  assert.match(
+    body.message,
+    /"b" is forbidden: create not allowed while custom resource definition is terminating$/,
+  );
 });

@@ -11,7 +11,7 @@ import { updateManagedFields } from "#patch/apply/managed-fields.ts";
 import type { Entry } from "#resources/cache/entry.ts";
 import { cloneJson } from "#base/json.ts";
 import { ReservationTaken } from "#resources/object-store.ts";
-import { definitionTerminating, generatedNameConflict, unclassifiedError } from "#base/status.ts";
+import { forbiddenError, generatedNameConflict, unclassifiedError } from "#base/status.ts";
 import { decodeObject, expectedKind } from "#wire/body.ts";
 import type { Answer } from "#wire/answer.ts";
 import { wipeSystemFields } from "./object-meta.ts";
@@ -37,7 +37,6 @@ const maxGeneratedBase = 58;
 
 export async function createObject(core: ApiCore, request: ResourceRequest): Promise<Answer> {
   const { resource } = request;
-  if (resource.terminating) throw definitionTerminating(resource.groupResource);
   const options = readWriteOptions("CreateOptions", request.http, request.query);
   const object = decodeObject(
     request.http,
@@ -61,6 +60,12 @@ export async function storeNew(
   const { resource } = request;
   resource.kind.applyDefaults?.(object);
   ensureNamespace(request, object);
+  if (resource.terminating)
+    throw forbiddenError(
+      resource.groupResource,
+      object.metadata.name ?? "",
+      "create not allowed while custom resource definition is terminating",
+    );
   wipeSystemFields(object);
   const hasName = object.metadata.name !== undefined;
   for (let attempt = 1; ; attempt++) {

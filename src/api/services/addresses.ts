@@ -128,7 +128,9 @@ export class ServiceAddresses {
   #freeAddress(object: KubeObject, family: IpFamily): string {
     const address = this.#book.free(family);
     if (address === undefined)
-      throw internalError(new Error("failed to allocate a serviceIP: range is full"));
+      throw internalError(
+        `failed to allocate a serviceIP for Service "${object.metadata.name ?? ""}": range is full`,
+      );
     const errors = ipAddress.validate?.(ipAddressOf(object, address)) ?? [];
     if (errors.length > 0) {
       const { message } = invalidError(
