@@ -11,6 +11,9 @@ import { keepToLoopback } from "../scripts/loopback.ts";
 import { startApiOnly } from "../scripts/serve-api.ts";
 import { hasUpstream, startUpstreamControllers } from "../scripts/upstream.ts";
 import { corpora, missingStories, replay } from "./recorded-stories.ts";
+import { testAudit } from "#audit/audit.test-suite.ts";
+import type { LoggedEvent } from "#audit/audit.test-suite.ts";
+import { until } from "#base/until.test-suite.ts";
 
 if (hasUpstream) keepToLoopback();
 
@@ -26,6 +29,27 @@ const stories = [
   "preempt-basic",
   "quota-services",
   "vol-wait-consumer",
+  "deploy-history-limit",
+  "deploy-adopts-rs",
+  "job-ttl",
+  "ep-selector-change",
+];
+
+/**
+ * Requests outside the core group that the scenarios must cause, and that must succeed. The controller is named because
+ * typed clients encode a deletion differently from the garbage collector.
+ */
+const requiredRequests = [
+  "deployment-controller create replicasets",
+  "deployment-controller get deployments",
+  "deployment-controller update replicasets",
+  "deployment-controller patch replicasets",
+  "deployment-controller delete replicasets",
+  "ttl-after-finished-controller delete jobs",
+  "endpointslice-controller update endpointslices",
+  "namespace-controller deletecollection deployments",
+  "namespace-controller list deployments",
+  "kubernetes-admin watch deployments",
 ];
 
 /** What these programs log as an error over upstream's API server too. */
@@ -35,17 +59,31 @@ const usual = [
   /not found/,
   // Of an object that has gone meanwhile.
   /Precondition failed: UID in precondition: \S+, UID in object meta: " /,
+  // The controllers race with each other while the namespace of a finished scenario is deleted.
+  /requeuing: pvc \S+ is being deleted/,
+  /failed to delete pods for namespace: \S+ err: unexpected items still remain/,
   /Flexvolume plugin directory/,
   /component has alpha features enabled/,
   /resyncPeriod .* is smaller than resyncCheckPeriod/,
 ];
 
-test("upstream's controllers and scheduler run on Trivet's API server", { skip }, async () => {
+test("upstream's controllers and scheduler run on Trivet's API server", { skip }, async (t) => {
+  const { auditor, events } = await testAudit(t, {
+    omitStages: ["RequestReceived"],
+    rules: [
+      { level: "Metadata", resources: ["apps", "batch", "discovery.k8s.io"].map((group) => ({ group })) },
+    ],
+  });
   const directory = mkdtempSync("/tmp/trivet-e2e-controllers-");
-  const api = await startApiOnly({ directory, port: 0, serviceCidr: "10.96.0.0/16" });
+  const api = await startApiOnly({ directory, port: 0, serviceCidr: "10.96.0.0/16", auditor });
   const programs = startUpstreamControllers({ directory, ...api });
   try {
-    const { failed, passed, output } = await replay(api.kubeconfigPath, corpora.recorded, stories);
+    const { failed, passed, output } = await replay(
+      api.kubeconfigPath,
+      corpora.recorded,
+      stories,
+      stories.length,
+    );
     assert.deepEqual(failed, [], output);
     assert.equal(passed.length, stories.length, output);
     const complaints = ["kube-controller-manager", "kube-scheduler"].flatMap((program) =>
@@ -54,9 +92,30 @@ test("upstream's controllers and scheduler run on Trivet's API server", { skip }
         .filter((line) => /^[WEF]\d/.test(line) && !usual.some((each) => each.test(line))),
     );
     assert.deepEqual(complaints, []);
+    // The scenarios' namespaces may still be terminating.
+    let succeeded = new Set<string>();
+    for (const request of requiredRequests)
+      await until(
+        () => succeeded.has(request) || (succeeded = successfulRequests(events())).has(request),
+        request,
+      );
   } finally {
     for (const each of programs) await each.close();
     await api.close();
     rmSync(directory, { recursive: true, force: true });
   }
 });
+
+/** Returns "USER VERB RESOURCE" for each successful request of the controller manager and the scheduler. */
+function successfulRequests(events: readonly LoggedEvent[]): Set<string> {
+  return new Set(
+    events
+      .filter(
+        ({ userAgent, responseStatus }) =>
+          userAgent?.startsWith("kube-") && Number(responseStatus?.code) < 300,
+      )
+      .map(
+        ({ user, verb, objectRef }) => `${user.username?.split(":").at(-1)} ${verb} ${objectRef?.resource}`,
+      ),
+  );
+}
