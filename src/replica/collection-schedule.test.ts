@@ -19,11 +19,11 @@ test("a thread that stays idle is never paused", () => {
 });
 
 test("growth is collected immediately, and expired caches within ten minutes", () => {
-  assert.deepEqual(collections(grown, idle), [0, 2.5, 5, 7.5]);
+  assert.deepEqual(collections(grown, idle), [0, 1.5, 3, 4.5, 6, 7.5, 9]);
 });
 
 test("load that only deletes objects is followed by collections", () => {
-  assert.deepEqual(collections({ ...busy, grownBytes: 0 }, idle), [2.5, 5, 7.5]);
+  assert.deepEqual(collections({ ...busy, grownBytes: 0 }, idle), [1.5, 3, 4.5, 6, 7.5, 9]);
 });
 
 test("an idle thread collects although it waits for a shared CPU or a slow disk", () => {

@@ -17,11 +17,11 @@ const idleUtilization = 0.25;
 /** A collection takes 20 to 60 ms, which less garbage than this does not justify. */
 const minGrowthBytes = 12 << 20;
 /**
- * Caches expire minutes after the load that filled them. Their entries become garbage without the heap growing, so
- * load is followed by a few more collections.
+ * Cache entries and compiled code expire minutes after the load that created them. They become garbage without the heap
+ * growing, so load is followed by a few more collections.
  */
-const followUps = 3;
-const samplesPerFollowUp = 5;
+const followUps = 6;
+const samplesPerFollowUp = 3;
 
 export class CollectionSchedule {
   #followUpsLeft = 0;
