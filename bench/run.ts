@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: runs every benchmark in turn, or those named (`npm run bench -- store api`). Each prints its own
  * table. `--quick`, `--seconds N` and `--rounds N` go to all of them, `--lab` to the API's; `npm run bench -- datastore`
- * is all of the datastore. `reboot`, `addresses`, `agent`, `install`, `survival` and `busy` take 3, 4, 6, 10, 20 and 30 minutes, and run only when they are named.
+ * is all of the datastore. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn` and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when they are named.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -16,6 +16,9 @@ const flags = [
   "--expose-gc",
   "--heap-growing-percent=50",
   "--no-allocation-site-pretenuring",
+  "--flush-baseline-code",
+  "--flush-code-based-on-time",
+  "--bytecode-old-time=150",
   `--require=${import.meta.dirname}/../src/main/own-imports.ts`,
 ];
 process.env["MALLOC_ARENA_MAX"] = "2";
@@ -56,6 +59,7 @@ const all = [
   "services",
   "survival",
   "busy",
+  "churn",
   "install",
 ];
 const aliases = new Map([
@@ -74,6 +78,7 @@ const onOwnHost = [
   "services",
   "survival",
   "busy",
+  "churn",
   "install",
 ];
 const { values, positionals } = parseArgs({
