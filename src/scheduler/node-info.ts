@@ -17,6 +17,7 @@ const askedByPod = new WeakMap<Pod, Asked>();
 const allocatableByNode = new WeakMap<Node, Amounts>();
 const countsByNode = new WeakMap<NodeInfo, Map<string, number>>();
 const maxCountsPerNode = 256;
+let lastGeneration = 0;
 
 export function makeNodeInfo(node: Node, pods: readonly Pod[]): NodeInfo {
   const requested: Record<string, number> = { pods: pods.length };
@@ -28,6 +29,7 @@ export function makeNodeInfo(node: Node, pods: readonly Pod[]): NodeInfo {
     assumed.memory += asked.assumed.memory;
   }
   return {
+    generation: ++lastGeneration,
     node,
     name: node.metadata.name ?? "",
     pods: [...pods],

@@ -39,7 +39,7 @@ export const ownFilters: readonly NodeRule[] = [
 
 /** What was answered to pods of one shape, by the nodes' places in the snapshots. */
 interface Known {
-  infos: NodeInfo[];
+  generations: number[];
   merits: Merits[];
   /** The one part of the shape that can change while the pod stays as it is. */
   fromClasses: string;
@@ -61,12 +61,12 @@ export function meritsFor(pod: Pod, fromClasses: readonly string[]): Judge | Ref
     if (typeof prepared === "string") return { reason: prepared, rule: plugin.name };
     if (prepared !== undefined) filters.push({ name: plugin.name, filter: prepared.filter });
   }
-  const { infos, merits } = knownFor(pod, fromClasses);
+  const { generations, merits } = knownFor(pod, fromClasses);
   return (info, place) => {
     if (place === undefined) return judge(pod, info, filters);
-    if (infos[place] !== info) {
+    if (generations[place] !== info.generation) {
       merits[place] = judge(pod, info, filters);
-      infos[place] = info;
+      generations[place] = info.generation;
     }
     return merits[place]!;
   };
@@ -97,7 +97,7 @@ function knownFor(pod: Pod, fromClasses: readonly string[]): Known {
     hostPorts(pod),
     fromClasses,
   ]);
-  known = knownByShape.get(shape) ?? { infos: [], merits: [], fromClasses: fromClasses.join() };
+  known = knownByShape.get(shape) ?? { generations: [], merits: [], fromClasses: fromClasses.join() };
   knownByShape.delete(shape);
   knownByShape.set(shape, known);
   if (knownByShape.size > maxShapes) knownByShape.delete(knownByShape.keys().next().value!);

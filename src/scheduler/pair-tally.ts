@@ -15,26 +15,25 @@ interface Sum {
 
 const noParts: Parts = [];
 
-export class PairTally<NodeInfo> {
-  #nodes: readonly NodeInfo[] = [];
+export class PairTally<NodeInfo extends { generation: number }> {
+  readonly #generations: number[] = [];
   #parts: Parts[] = [];
   readonly #sums = new Map<string, Map<string, Sum>>();
 
   /** Brings the sums to these nodes. */
   update(nodes: readonly NodeInfo[], partsOf: (info: NodeInfo) => Parts): this {
-    const before = this.#nodes;
-    if (before === nodes) return this;
-    for (let at = nodes.length; at < before.length; at++) this.#add(this.#parts[at]!, -1);
-    this.#parts.length = nodes.length;
+    const generations = this.#generations;
+    for (let at = nodes.length; at < generations.length; at++) this.#add(this.#parts[at]!, -1);
+    this.#parts.length = generations.length = nodes.length;
     for (let at = 0; at < nodes.length; at++) {
       const info = nodes[at]!;
-      if (info === before[at]) continue;
+      if (info.generation === generations[at]) continue;
+      generations[at] = info.generation;
       this.#add(this.#parts[at] ?? noParts, -1);
       const parts = partsOf(info);
       this.#parts[at] = parts.length === 0 ? noParts : parts;
       this.#add(parts, 1);
     }
-    this.#nodes = nodes;
     return this;
   }
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { queryObjects } from "node:v8";
 import { asNote } from "./failure-message.ts";
 import { hasShrunk, isAlike, makeNodeInfo } from "./node-info.ts";
 import { schedule } from "./schedule.ts";
@@ -166,4 +167,21 @@ test("a pod goes only to a node that declares the features that it needs", () =>
   able.status.declaredFeatures = ["RestartAllContainersOnContainerExits"];
   assert.equal(decide(needy, snapshot([node("a")], [able, pod("x")])), "b");
   assert.match(decide(needy, snapshot([node("a")])), /1 node\(s\) didn't match Pod's required features\./);
+});
+
+test("the scheduler's caches do not keep the pods of an old snapshot in memory", () => {
+  class TrackedPod {
+    kind = "Pod";
+  }
+  const labels = { app: "web" };
+  const term = { topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } };
+  const spec = { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
+  const scheduleOnce = () => {
+    const old = snapshot([node("a"), Object.assign(new TrackedPod(), pod("x", { labels }))], [node("b")]);
+    assert.equal(decide(pod("p", { spec }), old), "b");
+    return old.tallies;
+  };
+  const tallies = scheduleOnce();
+  assert.equal(queryObjects(TrackedPod, { format: "count" }), 0);
+  assert.notEqual(tallies.size, 0);
 });

@@ -67,6 +67,8 @@ export interface DeviceDemand {
 
 /** A node and what is on it. Immutable, but for newer states of its pods that rules can't tell from the ones before. */
 export interface NodeInfo {
+  /** Unique to this object. Caches remember the number, since the object would keep deleted pods in memory. */
+  generation: number;
   node: Node;
   name: string;
   pods: readonly Pod[];
