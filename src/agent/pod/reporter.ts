@@ -114,9 +114,10 @@ export class PodReporter {
 
   #tell(ended: boolean): void {
     if (this.#isFinal) return;
-    const { clock, hardware, node, probes, runtime } = this.#context;
+    const { clock, hardware, meter, node, probes, runtime } = this.#context;
     const { view } = this;
     this.watchProbes(view);
+    const before = this.#status;
     this.#status = computePodStatus({
       pod: { ...this.pod, status: knownStatus(this.pod.status, this.#status) },
       view,
@@ -135,6 +136,7 @@ export class PodReporter {
         "recursiveReadOnlyMounts",
       ),
     });
+    meter.podStatusChanged(before, this.#status);
     this.#publisher.publish(this.#status);
   }
 

@@ -3,10 +3,16 @@ import { exponentialBounds } from "#base/exposition.ts";
 import { stopwatch, usualBounds } from "#base/metrics.ts";
 import type { Metrics } from "#base/metrics.ts";
 import type { Clock } from "#base/ports.ts";
+import type { PodStatus } from "../types.ts";
 
 const callBounds = exponentialBounds(0.005, 2.5, 14);
 const startBounds = [0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 600, 1200, 3600];
 const storageBounds = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600];
+const containerTypes = [
+  ["initContainerStatuses", "init_container"],
+  ["containerStatuses", "container"],
+  ["ephemeralContainerStatuses", "ephemeral_container"],
+] as const;
 
 export class AgentMeter {
   readonly #series: ReturnType<typeof declare>;
@@ -43,6 +49,18 @@ export class AgentMeter {
 
   podStarted(seconds: number): void {
     this.#series.starts().observe(seconds);
+  }
+
+  /** Counts the containers that are terminated in `after` and were not in `before`. */
+  podStatusChanged(before: PodStatus | undefined, after: PodStatus): void {
+    for (const [field, type] of containerTypes) {
+      for (const { name, state } of after[field] ?? []) {
+        if (!state?.terminated || before?.[field]?.find((old) => old.name === name)?.state?.terminated)
+          continue;
+        const { exitCode, reason = "" } = state.terminated;
+        this.#series.terminations({ container_type: type, exit_code: String(exitCode), reason }).value++;
+      }
+    }
   }
 
   podEvicted(signal: string): void {
@@ -88,6 +106,7 @@ function declare(metrics: Metrics) {
     betweenRelists: time("pleg_relist_interval", "From one listing to the next."),
     syncs: time("pod_worker_duration", "One round of work on a pod."),
     starts: time("pod_start_duration", "From a pod's arrival until it runs.", startBounds),
+    terminations: metrics.counter("kubelet_terminated_containers_total", "Containers that have terminated."),
     evictions: metrics.counter("kubelet_evictions", "Pods that were ended for what was short."),
     collectedImages: metrics.counter("kubelet_image_garbage_collected_total", "Unused images removed."),
     cgroups: time("cgroup_manager_duration", "Work on pods' cgroups."),
