@@ -45,6 +45,7 @@ const gatesOfTheLevel = [
   "ResourceHealthStatus",
   "StrictIPCIDRValidation",
   "UserNamespacesPodSecurityStandards",
+  "WatchCacheInitializationPostStartHook",
 ].map((gate) => `${gate}=true`);
 
 type Program =

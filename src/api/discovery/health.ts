@@ -18,6 +18,7 @@ const startHooks = [
   "poststarthook/start-cluster-authentication-info-controller",
   "poststarthook/start-kube-apiserver-identity-lease-controller",
   "poststarthook/start-kube-apiserver-identity-lease-garbage-collector",
+  "poststarthook/storage-readiness",
   "poststarthook/start-legacy-token-tracking-controller",
   "poststarthook/start-service-ip-repair-controllers",
   "poststarthook/rbac/bootstrap-roles",
