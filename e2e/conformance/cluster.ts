@@ -9,6 +9,7 @@ import { residentMb } from "../../bench/datastore/process-time.ts";
 import { launcher, must, waitFor } from "../harness.ts";
 import { TestLab } from "../lab.ts";
 
+export const nodeCount = 3;
 const virtualIp = "10.66.0.100";
 /** `RestartSec` of Trivet's systemd unit. */
 const restartDelayMs = 1_000;
@@ -18,7 +19,7 @@ const importTimeoutMs = 900_000;
 /** Resolves when every node has every image. */
 export async function startCluster(imageArchives: readonly string[]): Promise<TestLab> {
   console.log("starting a lab of three nodes");
-  const lab = await TestLab.up(3);
+  const lab = await TestLab.up(nodeCount);
   for (const archive of imageArchives) {
     console.log(`importing ${basename(archive)}`);
     // A shared image, unlike a local one, also serves pods with `imagePullPolicy: Always` without a registry.

@@ -5,6 +5,7 @@ import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { run } from "../harness.ts";
+import { nodeCount } from "./cluster.ts";
 import type { Options } from "./options.ts";
 import { parseReport } from "./report.ts";
 import type { Report } from "./report.ts";
@@ -29,7 +30,13 @@ export async function countTests(options: Options): Promise<number> {
 export async function runTests(options: Options, kubeconfig: string, directory: string): Promise<Report> {
   const { suite, procs } = options;
   const flags = [...selection(options), "timeout=24h", "silence-skips", "json-report=report.json", "v"];
-  const suiteFlags = [`--kubeconfig=${kubeconfig}`, "--provider=skeleton", "--disable-log-dump"];
+  // Without --num-nodes, only the first process counts the nodes, and the others skip multi-node tests.
+  const suiteFlags = [
+    `--kubeconfig=${kubeconfig}`,
+    `--num-nodes=${nodeCount}`,
+    "--provider=skeleton",
+    "--disable-log-dump",
+  ];
   const args =
     suite.ginkgo === undefined
       ? flags.map((flag) => `--ginkgo.${flag}`)

@@ -14,8 +14,12 @@ export const testSets = {
     // A `Feature` label marks a test that needs special setup, such as a cloud or a feature gate that is off by default.
     labels:
       "!Conformance && Feature: isEmpty && !Alpha && !Serial && !Slow && !Disruptive && !Flaky && !sig-windows",
-    // The storage driver matrix has thousands of tests, and the CSI mock needs the images of the CSI sidecars.
-    skip: ["\\[Driver:", "CSI Mock", "MutableCSINodeAllocatableCount"],
+    skip: [
+      // The storage driver matrix has thousands of tests, and the CSI mock needs the images of the CSI sidecars.
+      "\\[Driver:|CSI Mock|MutableCSINodeAllocatableCount",
+      // Reads metrics that compare kube-apiserver's two implementations of validation. Trivet has one.
+      "should enable checking invariant metrics",
+    ],
   },
   all: { labels: "", skip: [] },
 } satisfies Record<string, Selection>;
