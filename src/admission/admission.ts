@@ -94,8 +94,10 @@ export class AdmissionChain {
       await askInTurn(this.#plugins.admit, ask, watch);
       restoreManagers(request, managedFields);
     }
-    await askInTurn(this.#plugins.authorize, (plugin) => plugin.authorize?.(request), watch);
     watch.stop(false);
+    // These plugins change nothing, so the metrics report them as validating.
+    const checks = this.#meter.start("validate", request.operation);
+    await askInTurn(this.#plugins.authorize, (plugin) => plugin.authorize?.(request), checks);
   }
 
   /** Resolves to whom the object's write must be given, if not to the backend. */
