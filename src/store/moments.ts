@@ -28,7 +28,7 @@ export class Moments {
 
   /** A batch was rolled back. */
   reload(): void {
-    this.#lastMs = this.#all().at(-1)?.timeMs ?? 0;
+    this.#lastMs = this.all().at(-1)?.timeMs ?? 0;
   }
 
   /**
@@ -43,11 +43,12 @@ export class Moments {
 
   /** Forgets the samples of what was compacted but for the last, which dates the oldest content that can be read. */
   compact(revision: number): void {
-    const old = this.#all().filter((moment) => moment.revision <= revision);
+    const old = this.all().filter((moment) => moment.revision <= revision);
     for (const moment of old.slice(0, -1)) this.#statements.removeMeta.run(nameOf(moment.revision));
   }
 
-  #all(): Moment[] {
+  /** The oldest first. */
+  all(): Moment[] {
     return toMoments(this.#statements.metaFrom.all(prefix, prefixEnd) as unknown as MetaRow[]);
   }
 }

@@ -38,6 +38,7 @@ import { CurrentRows } from "./current-rows.ts";
 import { endOf, History, tombstone } from "./history.ts";
 import { LeaseTable } from "./lease-table.ts";
 import { Moments } from "./moments.ts";
+import type { Moment } from "./moments.ts";
 import { damagedRow, damageOf, rowChecksum } from "./row-checksum.ts";
 import type { ScrubLimits, ScrubStep } from "./scrub.ts";
 import { scrubRows } from "./scrub.ts";
@@ -177,6 +178,11 @@ export class Store implements TransactionState, WatchHistory {
 
   get revision(): number {
     return this.#position.revision;
+  }
+
+  /** When the revisions of the retained history were written, by their leaders' wall clocks. The oldest first. */
+  moments(): Moment[] {
+    return this.#moments.all();
   }
 
   get compactRevision(): number {
