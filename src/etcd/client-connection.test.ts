@@ -10,7 +10,7 @@ for (const [host, answers] of [
   ["127.0.0.1", true],
   ["10.9.9.9", false],
 ] as const)
-  test(`a certificate for ${host} at 127.0.0.1 is ${answers ? "taken" : "refused"}`, async () => {
+  test(`a certificate for ${host} at 127.0.0.1 is ${answers ? "taken" : "refused"}`, async (t) => {
     const authority = await createAuthority("test", 1);
     const leaf = await issue(authority, {
       commonName: "etcd",
@@ -21,9 +21,11 @@ for (const [host, answers] of [
     const tls = { ca: authority.certificate, cert: leaf.certificate, key: leaf.key };
     const api = await serveApi(new MemoryBackend(), tls);
     const connection = new EtcdConnection([`https://127.0.0.1:${api.port}`], tls);
+    t.after(() => {
+      connection.close();
+      return api.close();
+    });
     const asked = connection.call("KV", "Range", { key: Buffer.from("a") }, "read");
     if (answers) await asked;
-    else await assert.rejects(asked, /does not match certificate/);
-    connection.close();
-    await api.close();
+    else await assert.rejects(asked, /certificate is valid for 10\.9\.9\.9, not 127\.0\.0\.1/);
   });
