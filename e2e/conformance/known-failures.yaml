@@ -31,7 +31,12 @@
     Root lacks CAP_SYS_RESOURCE, so containers cannot get a negative oom_score_adj. These tests expect -997
     after a resize has restarted a container.
   tests:
-    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart resizing cpu
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart resizing mem
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart resizing only pod-level
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart + resize initContainers resizing cpu
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart + resize initContainers resizing mem
+    - PLR guaranteed qos - 1 container with resize policy cpu & mem restart + resize initContainers resizing only pod-level
     - PLR guaranteed qos - 1 container with resize policy cpu restart resizing cpu
     - PLR guaranteed qos - 1 container with resize policy cpu restart resizing only pod-level cpu
     - PLR guaranteed qos - 1 container with resize policy mem restart resizing cpu & mem
