@@ -268,7 +268,11 @@ test("a definition goes with its objects, and waits for their finalizers", { ski
     "the deletion of instances",
     async () => (await succeeds("get", "crd", name, "-o", reason)) === "InstanceDeletionInProgress",
   );
-  const created = await kubectl("create", "-f", file("late.json", { ...web, metadata: { name: "late" } }));
+  const created = await kubectl(
+    "create",
+    "-f",
+    file("late.json", { ...web, metadata: { name: "late" }, spec: {} }),
+  );
   assert.match(created.err, /create not allowed while custom resource definition is terminating/);
   assert.equal((await patch({ metadata: { finalizers: null } })).code, 0);
   await waitFor("the CRD's removal", async () => (await kubectl("get", "crd", name)).code !== 0);
