@@ -44,6 +44,7 @@ export interface AddonState {
   /** Of custom add-ons only, whose state is the same on all nodes. */
   origin?: string;
   waitsFor?: string;
+  notes?: string[];
 }
 
 /** In the queue, beside the names of the built-in ones. */
@@ -107,9 +108,9 @@ export class AddonHost {
   notes(): string[] {
     return this.list()
       .filter((each) => each.enabled || each.origin !== undefined)
-      .flatMap(({ name, trouble, waitsFor }) => [
+      .flatMap(({ name, trouble, waitsFor, notes = [] }) => [
         ...(waitsFor ? [`${name} is waiting for ${waitsFor}`] : []),
-        ...(this.#running.get(name)?.report?.().notes ?? []).map((note) => `${name}: ${note}`),
+        ...(this.#running.get(name)?.report?.().notes ?? notes).map((note) => `${name}: ${note}`),
         ...(trouble === "" ? [] : [`${name} is in trouble: ${trouble}`]),
       ]);
   }

@@ -16,6 +16,8 @@ export class NotYet extends Error {
   override name = "NotYet";
 }
 
+export const fieldManager = "trivet-addons";
+
 /** Ignored when an apply creates the object; a conflict when somebody has made one meanwhile. */
 const versionOfNoObject = String(Number.MAX_SAFE_INTEGER);
 
@@ -72,7 +74,7 @@ export class AnyObjects {
     const condition =
       live === undefined ? { resourceVersion: versionOfNoObject } : { uid: live.metadata.uid };
     const body = { ...object, metadata: { ...object.metadata, ...condition } };
-    const options = { ...this.#write, fieldManager: "trivet-addons", force: true };
+    const options = { ...this.#write, fieldManager, force: true };
     return this.client.patch(await this.requireResource(object), namespace, name, "apply", body, options);
   }
 

@@ -6,11 +6,13 @@ import type { InformerOptions } from "#client/informer.ts";
 import { resourcePath } from "#client/paths.ts";
 import type { Informer, ResourceName } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { CorrectionHistory } from "./contested-fields.ts";
 import { keyOf, ownerLabel } from "./manifest.ts";
 
 type Ports = Pick<InformerOptions<KubeObject>, "client" | "clock" | "logger">;
 
 export class DriftWatch {
+  readonly corrections: CorrectionHistory;
   readonly #options: Ports & { labelSelector: string };
   readonly #onDrift: () => void;
   readonly #informers = new Map<string, Informer>();
@@ -20,6 +22,7 @@ export class DriftWatch {
   constructor(addon: string, ports: Ports, onDrift: () => void) {
     this.#options = { ...ports, labelSelector: `${ownerLabel}=${addon}` };
     this.#onDrift = onDrift;
+    this.corrections = new CorrectionHistory(ports.clock);
   }
 
   /** Whether it is known to be as it was applied. From now on its kind is watched. */

@@ -1,11 +1,13 @@
 /** Runs on each control-plane node of a cluster that has custom add-ons: knows their states, and keeps them while it leads. */
 import type { Backend } from "#base/backend.ts";
 import { createInformer, dropManagedFields } from "#client/informer.ts";
+import { printPath } from "#patch/apply/field-set.ts";
 import type { AddonState, CustomAddons } from "../host.ts";
 import { Keeper } from "./keeper.ts";
 import type { KeeperPorts } from "./keeper.ts";
+import { titleOf } from "./manifest.ts";
 import { isSettled, nameOf, recordIn, recordSelection, secrets } from "./record.ts";
-import type { RecordSecret } from "./record.ts";
+import type { InventoryEntry, RecordSecret } from "./record.ts";
 
 export function followCustomAddons(ports: KeeperPorts, backend: Pick<Backend, "onLeadership">): CustomAddons {
   const records = createInformer({
@@ -49,6 +51,13 @@ function withoutObjects(secret: RecordSecret): RecordSecret {
   return dropManagedFields(secret);
 }
 
+function cededNote(entry: InventoryEntry): string[] {
+  const [first, ...others] = entry.ceded ?? [];
+  if (first === undefined) return [];
+  const fields = printPath(first.path) + (others.length > 0 ? ` and ${others.length} more` : "");
+  return [`${fields} of ${titleOf(entry)} is left to ${first.manager || "a writer that removes it"}`];
+}
+
 function stateOf(secret: RecordSecret): AddonState {
   const common = { name: nameOf(secret), requires: [] };
   try {
@@ -63,6 +72,7 @@ function stateOf(secret: RecordSecret): AddonState {
       running: isSettled(record),
       trouble,
       waitsFor,
+      notes: record.status.inventory.flatMap(cededNote),
     };
   } catch (error) {
     return {

@@ -189,6 +189,49 @@ test("replicas are left to an autoscaler", async () => {
   assert.equal((await spec())["replicas"], 4);
 });
 
+test("a field that a controller keeps changing is ceded to it, also after a failover", async () => {
+  const it = addon("contested");
+  const service = manifest("v1", "Service", "a, labels: {l: a}", "spec: {ports: [{port: 80, name: ours}]}");
+  const portName = async () =>
+    ((await it.get(service))!["spec"] as { ports: { name: string }[] }).ports[0]!.name;
+  const rename = (name: string, fieldManager: string) =>
+    it.patch(service, { spec: { ports: [{ port: 80, name }] } }, { fieldManager });
+  const restored = () => until(async () => (await portName()) === "ours", "the correction");
+  await it.wish("install", service);
+  await it.settled();
+  for (let round = 0; round < 3; round++) await rename("theirs", "pilot").then(restored);
+  await rename("theirs", "pilot");
+  await it.says(/"ceded":.*"manager":"pilot"/);
+
+  await keeper.close();
+  await it.patch(service, { metadata: { labels: { l: "drifted" } } });
+  keeper = new Keeper(ports, 1);
+  keeper.lookAfter("contested");
+  await until(async () => (await it.get(service))!.metadata.labels!["l"] === "a", "the label's correction");
+  assert.equal(await portName(), "theirs");
+
+  for (let round = 0; round < 5; round++) await rename(`edit${round}`, "kubectl-edit").then(restored);
+});
+
+test("repeated removals of a field or an object do not cause a write loop", async () => {
+  const it = addon("removed");
+  const restored = () =>
+    until(async () => (await it.get(map("a")))?.["data"] !== undefined, "the correction");
+  const removeField = () => it.patch(map("a"), { data: { k: null } });
+  await it.wish("install", map("a"));
+  await it.settled();
+  for (let round = 0; round < 3; round++) await removeField().then(restored);
+  await removeField();
+  await it.says(/"ceded":.*"f:k"/);
+  assert.equal((await it.get(map("a")))!["data"], undefined);
+  for (let round = 0; round < 3; round++) await it.delete(map("a")).then(restored);
+  await it.delete(map("a"));
+  await it.says(/is being deleted repeatedly/);
+  assert.equal(await it.get(map("a")), undefined);
+  await it.wish("delete");
+  await it.gone();
+});
+
 test("of two wishes from the same basis, the second is refused", async () => {
   await addon("twice").wish("install", map("a"));
   const { spec } = recordIn((await readSecret(client, "twice"))!);

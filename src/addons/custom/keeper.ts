@@ -17,7 +17,7 @@ export interface KeeperPorts {
   logger: Logger;
 }
 
-/** Bounds what a quarrel with another controller over a field can cost. */
+/** The minimum time between two passes over one add-on. */
 const restMs = 500;
 const waitingPauseMsMax = 3_000;
 const messageLengthMax = 2_000;

@@ -5,6 +5,7 @@
 import type { KubeObject } from "#kinds/object.ts";
 import { NotYet } from "./any-objects.ts";
 import type { AnyObjects } from "./any-objects.ts";
+import { withoutFields } from "./contested-fields.ts";
 import type { DriftWatch } from "./drift.ts";
 import { hooksAt, removeSpentHooks, runHook } from "./hooks.ts";
 import {
@@ -19,7 +20,7 @@ import {
   referenceTo,
   titleOf,
 } from "./manifest.ts";
-import type { AddonRecord, ObjectReference } from "./record.ts";
+import type { AddonRecord, InventoryEntry, ObjectReference } from "./record.ts";
 import { removeObjects, stillThere } from "./removal.ts";
 
 export interface Pass extends AddonRecord {
@@ -118,11 +119,8 @@ async function applyAll(pass: Pass, objects: readonly KubeObject[]): Promise<voi
   if (failure !== undefined) throw failure;
 }
 
-async function applyOne(
-  { api, drift, name }: Pass,
-  object: KubeObject,
-  entry: ObjectReference,
-): Promise<void> {
+async function applyOne(pass: Pass, object: KubeObject, entry: InventoryEntry): Promise<void> {
+  const { api, drift, name } = pass;
   if (drift.isIntact(await api.requireResource(object), object)) return;
   const live = await api.get(entry);
   if (live?.metadata.deletionTimestamp !== undefined) throw stillThere(live);
@@ -133,9 +131,32 @@ async function applyOne(
   }
   // A Job that has run and was cleared away is no damage.
   if (live === undefined && isJob(object) && entry.uid !== undefined) return;
-  const applied = await api.apply(live === undefined ? object : await asAutoscaled(api, object, live), live);
+  const applied = await (live === undefined
+    ? create(pass, object, entry)
+    : update(pass, object, entry, live));
   entry.uid = applied.metadata.uid;
   drift.noteApplied(applied);
+}
+
+async function create({ api, drift }: Pass, object: KubeObject, entry: InventoryEntry): Promise<KubeObject> {
+  if (!drift.corrections.mayRecreate(object))
+    throw new NotYet(`a minute before recreating ${titleOf(object)}, which is being deleted repeatedly`);
+  const created = await api.apply(object, undefined);
+  if (entry.uid !== undefined) drift.corrections.recordRecreation(object);
+  return created;
+}
+
+async function update(
+  { api, drift }: Pass,
+  object: KubeObject,
+  entry: InventoryEntry,
+  live: KubeObject,
+): Promise<KubeObject> {
+  const ceded = drift.corrections.cededFields(live, entry.ceded ?? []);
+  const updated = await api.apply(await asAutoscaled(api, withoutFields(object, ceded), live), live);
+  drift.corrections.recordCorrection(live, updated);
+  entry.ceded = ceded.length > 0 ? ceded : undefined;
+  return updated;
 }
 
 /** With the present number of replicas, where an autoscaler decides it. */
@@ -151,7 +172,7 @@ async function asAutoscaled(api: AnyObjects, object: KubeObject, live: KubeObjec
   return isScaled ? { ...object, spec: { ...wanted, replicas: present?.replicas } } : object;
 }
 
-/** The inventory for a new revision, in which each Job may run once more. */
+/** The inventory for a new revision, in which each Job may run once more and no field is ceded. */
 function extended(inventory: readonly ObjectReference[], objects: readonly KubeObject[]): ObjectReference[] {
   const entries = new Map(inventory.map((each) => [keyOf(each), each]));
   for (const object of objects) {

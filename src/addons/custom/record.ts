@@ -38,6 +38,20 @@ export interface ObjectReference {
   uid?: string | undefined;
 }
 
+export interface InventoryEntry extends ObjectReference {
+  ceded?: CededField[] | undefined;
+}
+
+/** A field that drift correction leaves to another writer. */
+export interface CededField {
+  /** In FieldsV1 path elements. */
+  path: readonly string[];
+  /** The writer's field manager. Empty if the writer removes the field. */
+  manager: string;
+  /** Set if the manager does not identify one writer, as with kubectl. Any other value is still corrected. */
+  valueHash?: string;
+}
+
 export interface AddonStatus {
   /** The revision that `waitsFor`, `trouble` and `eventsDone` are about. */
   observedRevision: number;
@@ -47,7 +61,7 @@ export interface AddonStatus {
   trouble: string;
   eventsDone: string[];
   /** All that may have been made, noted beforehand. Nothing else is ever deleted. */
-  inventory: ObjectReference[];
+  inventory: InventoryEntry[];
 }
 
 export interface AddonRecord {
