@@ -112,6 +112,38 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
       /Namespace shop is kept: ConfigMap shop\/mine would be deleted/,
     );
   });
+
+  await context.test("charts share the CRDs in crds/, and leave an existing one unchanged", async () => {
+    const crd = readFileSync(`${root}/e2e/helm/chart/crds/offers.yaml`, "utf8").replaceAll(
+      "shop.example",
+      "shared.example",
+    );
+    const [name, chart] = [
+      "offers.shared.example",
+      (id: string) => `{apiVersion: v2, name: ${id}, version: 1.0.0}`,
+    ];
+    write({
+      "one/Chart.yaml": chart("one"),
+      "one/crds/offers.yaml": crd,
+      "two/Chart.yaml": chart("two"),
+      "two/charts/sub/Chart.yaml": chart("sub"),
+      "two/charts/sub/crds/offers.yaml": crd,
+    });
+    const read = (path: string) =>
+      kubectl.ok(["get", "crd", name, "--ignore-not-found", "-o", `jsonpath={${path}}`]);
+    await kubectl.ok(["create", "-f", `${home}/one/crds/offers.yaml`]);
+    const uid = await read(".metadata.uid");
+    assert.match(await trivet("enable ./one"), /use CustomResourceDefinition offers/);
+    assert.equal(await read(".metadata.labels"), "");
+    await trivet("disable one");
+    assert.equal(await read(".metadata.uid"), uid);
+
+    await kubectl.ok(["delete", "crd", name]);
+    assert.match(await trivet("enable ./one"), /add CustomResourceDefinition offers/);
+    assert.match(await trivet("enable ./two"), /use CustomResourceDefinition offers/);
+    await trivet("disable one");
+    await waitFor("the second chart's CRD", async () => (await read(".metadata.labels")).includes('"two"'));
+  });
 });
 
 test(

@@ -68,6 +68,7 @@ export class Keeper {
     const { client } = this.#ports;
     const record = recordIn(first);
     const { name, spec, status } = record;
+    const isNewRevision = status.appliedRevision !== spec.revision;
     let secret = first;
     // A conflict means a newer wish, which ends this pass.
     const save = async (): Promise<void> => {
@@ -87,6 +88,8 @@ export class Keeper {
     } finally {
       await save();
     }
+    // Another add-on may use a CRD or namespace that this revision has just removed, and must then create it.
+    if (isNewRevision) for (const other of this.#watches.keys()) if (other !== name) this.#queue.add(other);
     if (spec.operation !== "delete") return;
     const { name: secretName = "", resourceVersion = "" } = secret.metadata;
     await client.delete(secrets, stateNamespace, secretName, {

@@ -6,6 +6,9 @@ import type { ObjectReference } from "./record.ts";
 /** Its value is the add-on's name. */
 export const ownerLabel = "trivet.dev/addon";
 
+/** Marks an object from a chart's `crds/` directory. */
+export const sharedCrdAnnotation = "trivet.dev/shared-crd";
+
 export interface DefinitionSpec {
   group?: string;
   scope?: string;
@@ -50,6 +53,16 @@ export function isJob({ apiVersion, kind }: Typed): boolean {
 /** Other objects live in it, and go when it is deleted. */
 export function holdsObjects(object: Typed): boolean {
   return isNamespace(object) || isDefinition(object);
+}
+
+/** Several charts often ship the same CRD in `crds/`. Like Helm, an add-on uses the one that exists. */
+export function isSharedCrd({ metadata }: KubeObject): boolean {
+  return metadata.annotations?.[sharedCrdAnnotation] === "true";
+}
+
+/** Whether an existing object that the add-on does not own can be used, unchanged, in place of this one. */
+export function acceptsExisting(object: KubeObject): boolean {
+  return isNamespace(object) || isSharedCrd(object);
 }
 
 /** By its label; by the uid in the inventory where an edit has dropped the label. */

@@ -9,11 +9,11 @@ import { withoutFields } from "./contested-fields.ts";
 import type { DriftWatch } from "./drift.ts";
 import { hooksAt, removeSpentHooks, runHook } from "./hooks.ts";
 import {
+  acceptsExisting,
   holdsObjects,
   hookEventsOf,
   inStages,
   isJob,
-  isNamespace,
   isOwnedBy,
   keyOf,
   notOwned,
@@ -125,8 +125,7 @@ async function applyOne(pass: Pass, object: KubeObject, entry: InventoryEntry): 
   const live = await api.get(entry);
   if (live?.metadata.deletionTimestamp !== undefined) throw stillThere(live);
   if (live !== undefined && !isOwnedBy(name, [entry], live)) {
-    // Another's namespace is used as it is.
-    if (isNamespace(live)) return;
+    if (acceptsExisting(object)) return;
     throw new Error(notOwned(live));
   }
   // A Job that has run and was cleared away is no damage.

@@ -3,6 +3,10 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, statSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import type { AnyObjects } from "#addons/custom/any-objects.ts";
+import { groupVersionOf, sharedCrdAnnotation } from "#addons/custom/manifest.ts";
+import { StatusError } from "#base/errors.ts";
+import { isObject } from "#base/json.ts";
+import type { KubeObject } from "#kinds/object.ts";
 import { parseYaml } from "#wire/yaml/read.ts";
 import type { CommandContext } from "../context.ts";
 import { objectsOf } from "./documents.ts";
@@ -51,10 +55,19 @@ export async function openChart(
       ];
       await toolOutput(context, "helm", ["template", name, path, ...flags], kubeconfig);
       return filesBelow(output).flatMap((file) =>
-        objectsOf(readFileSync(file), `the output of ${relative(output, file)}`),
+        renderedObjects(readFileSync(file), relative(output, file)),
       );
     },
   };
+}
+
+/** `path` is relative to Helm's output directory, which mirrors the chart and its subcharts. */
+function renderedObjects(content: Uint8Array, path: string): KubeObject[] {
+  const objects = objectsOf(content, `the output of ${path}`);
+  if (/^[^/]+\/(charts\/[^/]+\/)*crds\//.test(path))
+    for (const { metadata } of objects)
+      metadata.annotations = { ...metadata.annotations, [sharedCrdAnnotation]: "true" };
+  return objects;
 }
 
 async function pull(
@@ -76,11 +89,25 @@ async function capabilities(api: AnyObjects): Promise<string[]> {
   const { gitVersion } = (await api.client.getPath("/version")) as { gitVersion: string };
   const flags = [`--kube-version=${gitVersion}`];
   for (const apiVersion of await api.apiVersions()) {
-    // As for Helm itself, an aggregated API that does not answer has no kinds.
-    const resources = await api.resourcesOf(apiVersion).catch(() => []);
+    const resources = await api.resourcesOf(apiVersion).catch(async (error: unknown) => {
+      // Like Helm, tolerate an aggregated API that is down. After any other failure, the chart would omit the
+      // objects that depend on these kinds, and those objects would be pruned.
+      if (error instanceof StatusError && (await isAggregated(api, apiVersion))) return [];
+      throw error;
+    });
     flags.push(
       `--api-versions=${[apiVersion, ...resources.map(({ kind }) => `${apiVersion}/${kind}`)].join(",")}`,
     );
   }
   return flags;
+}
+
+async function isAggregated(api: AnyObjects, apiVersion: string): Promise<boolean> {
+  const { group, version } = groupVersionOf(apiVersion);
+  const found = await api.get({
+    apiVersion: "apiregistration.k8s.io/v1",
+    kind: "APIService",
+    name: `${version}.${group}`,
+  });
+  return isObject(found?.["spec"]) && isObject(found["spec"]["service"]);
 }

@@ -109,23 +109,33 @@ async function prepare(
   const rendered = await opened.render({ name, namespace, isUpgrade }, cluster);
   if (rendered.length === 0) throw new Error(`${origin} has no Kubernetes objects`);
   const objects = await placed(api, rendered, { name, namespace });
-  await preflight(api, objects, { name, inventory });
+  const reused = await preflight(api, objects, { name, inventory });
   const spec = {
     ...wished,
     revision: (old?.spec.revision ?? 0) + 1,
     operation: isUpgrade ? "upgrade" : "install",
   } as const;
-  return { basis, spec, objects, changes: [...objectChanges(before, objects), ...hookRuns(objects, spec)] };
+  return {
+    basis,
+    spec,
+    objects,
+    changes: [...objectChanges(before, objects, reused), ...hookRuns(objects, spec)],
+  };
 }
 
-function objectChanges(before: readonly KubeObject[], after: readonly KubeObject[]): string[] {
+function objectChanges(
+  before: readonly KubeObject[],
+  after: readonly KubeObject[],
+  reused: ReadonlySet<string>,
+): string[] {
   const byKey = (objects: readonly KubeObject[]) =>
     new Map(objects.filter((each) => hookEventsOf(each).length === 0).map((each) => [keyOf(each), each]));
   const [old, wanted] = [byKey(before), byKey(after)];
   return [...new Map([...old, ...wanted])].flatMap(([key, object]) => {
     if (!wanted.has(key)) return [`remove ${titleOf(object)}`];
-    if (!old.has(key)) return [`${isNamespace(object) ? "use" : "add"} ${titleOf(object)}`];
-    return equalJson(old.get(key), object) ? [] : [`change ${titleOf(object)}`];
+    if (!old.has(key))
+      return [`${isNamespace(object) || reused.has(key) ? "use" : "add"} ${titleOf(object)}`];
+    return reused.has(key) || equalJson(old.get(key), object) ? [] : [`change ${titleOf(object)}`];
   });
 }
 

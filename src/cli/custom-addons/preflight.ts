@@ -1,11 +1,13 @@
 /** What is settled and checked before an add-on is stored, so that a mistake leaves the cluster as it was. */
 import type { AnyObjects } from "#addons/custom/any-objects.ts";
 import {
+  acceptsExisting,
   groupVersionOf,
   hookEventsOf,
   isDefinition,
   isNamespace,
   isOwnedBy,
+  isSharedCrd,
   keyOf,
   notOwned,
   ownerLabel,
@@ -37,26 +39,32 @@ export async function placed(
     const labels = { ...metadata.labels, [ownerLabel]: addon.name };
     const object = { ...given, metadata: { ...metadata, ...scope, labels } };
     const key = `${keyOf(object)} ${hookEventsOf(object).join()}`;
-    if (!equalJson(result.get(key) ?? object, object)) throw new Error(`${titleOf(object)} is defined twice`);
+    const earlier = result.get(key);
+    if (earlier !== undefined && isSharedCrd(object)) continue;
+    if (earlier !== undefined && !isSharedCrd(earlier) && !equalJson(earlier, object))
+      throw new Error(`${titleOf(object)} is defined twice`);
     result.set(key, object);
   }
   return [...result.values()];
 }
 
-/** Throws for the first object that is another's, or that the API refuses in a dry run. */
+/**
+ * Throws for the first object that has another owner, or that the API rejects in a dry run.
+ * Returns the keys of existing objects that the add-on will use without owning them.
+ */
 export async function preflight(
   api: AnyObjects,
   objects: readonly KubeObject[],
   addon: { name: string; inventory: readonly ObjectReference[] },
-): Promise<void> {
+): Promise<Set<string>> {
+  const reused = new Set<string>();
   const toBeMade = await namespacesToBeMade(api, objects);
   for (const object of objects) {
     const live = await api.get(referenceTo(object));
     if (live !== undefined && !isOwnedBy(addon.name, addon.inventory, live)) {
-      if (isNamespace(live)) continue;
-      throw new Error(
-        `${titleOf(live)}: ${notOwned(live)}; remove it, or hand it over with the label ${ownerLabel}=${addon.name}`,
-      );
+      if (!acceptsExisting(object)) throw ownershipConflict(live, addon.name);
+      reused.add(keyOf(object));
+      continue;
     }
     // Its schema comes with the add-on; a hook is replaced, not changed.
     if (definitionOf(object, objects) !== undefined || (live && hookEventsOf(object).length > 0)) continue;
@@ -73,6 +81,14 @@ export async function preflight(
         throw new Error(`${titleOf(object)}: ${cause.message}`, { cause });
     }
   }
+  return reused;
+}
+
+/** Never advises deletion, which for a CRD, a PVC or a Secret would destroy data. */
+function ownershipConflict(live: KubeObject, addon: string): Error {
+  return new Error(
+    `${titleOf(live)}: ${notOwned(live)}; leave it out of the add-on, or hand it over with the label ${ownerLabel}=${addon}`,
+  );
 }
 
 async function namespacesToBeMade(api: AnyObjects, objects: readonly KubeObject[]): Promise<Set<string>> {
