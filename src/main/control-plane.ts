@@ -39,6 +39,7 @@ import type { ApiFiles } from "./api-files.ts";
 import { apiFiles } from "./api-files.ts";
 import { auditAuthorsRoute, nodeAudit } from "./audit.ts";
 import { startBackups } from "./backups.ts";
+import { closeInReverse } from "./close-components.ts";
 import { backupSecrets, encryptionRoute, encryptionWarnings, nodeEncryption } from "./encryption.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
@@ -228,20 +229,17 @@ export async function startControlPlane(
     serving.hasStarted = true;
     logger.info("node is serving", { node: identity.name, api: api.port });
   } catch (error) {
-    await closeAll(running);
+    await closeInReverse(running).catch((failure: unknown) =>
+      logger.error("failed to clean up after a failed start", { error: String(failure) }),
+    );
     throw error;
   }
   return {
     async shutDown() {
       for (const each of running) await each.shutDown?.();
     },
-    close: () => closeAll(running),
+    close: () => closeInReverse(running),
   };
-}
-
-/** In the reverse order of their start: whatever uses a room ends before it. */
-async function closeAll(running: Running[]): Promise<void> {
-  for (const each of running.toReversed()) await each.close();
 }
 
 async function startApi(

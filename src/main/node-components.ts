@@ -21,6 +21,7 @@ import type { KnownMachines } from "#network/liveness/known-machines.ts";
 import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
+import { closeInReverse } from "./close-components.ts";
 import { startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
@@ -181,15 +182,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       agent.setCertificate(renewed.certificate, renewed.key);
     },
     shutDown: () => agent.shutDown(),
-    async close() {
-      await balancer.close();
-      await dns.close();
-      await agent.close();
-      await registry.close();
-      await ingress.close();
-      await network.close();
-      await containerd.close();
-    },
+    close: () => closeInReverse([containerd, network, ingress, registry, agent, dns, balancer]),
   };
 }
 

@@ -13,6 +13,7 @@ import type { WorkerPki } from "#cluster/pki.ts";
 import { readWorkerPki, writeWorkerPki } from "#cluster/pki.ts";
 import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { followApiEndpoints } from "./api-endpoints.ts";
+import { closeInReverse } from "./close-components.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
 import { startNodeComponents } from "./node-components.ts";
 import { nodeTransport } from "./node-transport.ts";
@@ -75,9 +76,7 @@ export async function startWorker(
     shutDown: async () => components.shutDown?.(),
     async close() {
       stopFollowing();
-      await certificates.close();
-      await components.close();
-      await transport.close();
+      await closeInReverse([transport, components, certificates]);
     },
   };
 }
