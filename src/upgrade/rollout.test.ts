@@ -10,7 +10,7 @@ import type { Health } from "./health.ts";
 import { readUpgrade, UpgradeLock } from "./lock.ts";
 import { rollOut } from "./rollout.ts";
 import type { RolloutNode } from "./rollout.ts";
-import { runTrial } from "./trial.ts";
+import { baselinePods, runTrial } from "./trial.ts";
 
 const [old, fresh] = ["1.0.0", "1.1.0"];
 const timeoutMs = 5_000;
@@ -128,4 +128,19 @@ test("the lock is refused while it is renewed, taken when it is not, and marks w
   await last.acquire();
   await last.release("settled");
   assert.equal(await readUpgrade(client, clock.nowMs()), undefined);
+});
+
+test("a failed pod listing is retried, and counts as no pods only with --force", async () => {
+  const clock = new SimulatedClock();
+  const baseline = (failures: number, isForced: boolean) =>
+    during(
+      clock,
+      baselinePods(clock, { id: "a", to: { version: fresh }, timeoutMs, isForced }, async () => {
+        if (failures-- > 0) throw new Error("no leader");
+        return [podOn("a")];
+      }),
+    );
+  assert.deepEqual(await baseline(2, false), [podOn("a")]);
+  await assert.rejects(baseline(Infinity, false), /failed to list the node's pods: no leader/);
+  assert.deepEqual(await baseline(Infinity, true), []);
 });

@@ -34,6 +34,8 @@ class MoveFailure extends Error {}
 
 /** A node may take this long to stop. */
 const stopMs = 30_000;
+/** Longer than a leader election. */
+const outageMs = 5_000;
 
 /**
  * Resolves with why the nodes went back, or with nothing when all have moved. Rejects where it is safe neither to go
@@ -74,7 +76,7 @@ async function moveAll(rollout: Rollout): Promise<void> {
 async function goBack(rollout: Rollout): Promise<void> {
   const moved = rollout.nodes.filter((each) => hasMoved(each) && each.facts.previous !== undefined);
   // The new release may be why nobody answers.
-  const health = await rollout.health().catch(() => ({ leader: "", members: [], nodes: [], pods: [] }));
+  const health = (await healthUnlessDown(rollout)) ?? { leader: "", members: [], nodes: [], pods: [] };
   for (const node of ordered(moved, health).toReversed())
     await rollout.step(`${node.facts.name}: back to ${node.facts.previous}`, async () => {
       await move(rollout, node, "previous");
@@ -85,25 +87,30 @@ async function goBack(rollout: Rollout): Promise<void> {
 }
 
 async function move(rollout: Rollout, node: RolloutNode, to: Move["to"]): Promise<void> {
-  const { clock, timeoutMs } = rollout;
+  const { clock, timeoutMs, isForced } = rollout;
   const { name } = node.facts;
   const risk = await outwait(clock, patienceMs(rollout), async () => {
     // A cluster that does not answer has no quorum to lose by going back.
     const isBack = to === "previous";
-    const health = await (isBack ? rollout.health().catch(() => undefined) : rollout.health());
+    const health = await (isBack ? healthUnlessDown(rollout) : rollout.health());
     if (health === undefined) return "";
     await rollout.confirmLock();
-    return rollout.isForced ? "" : quorumRisk(health, name);
+    return isForced ? "" : quorumRisk(health, name);
   });
   if (risk !== "") throw new Error(risk);
   const id = rollout.newId();
-  await insist(clock, patienceMs(rollout), () => node.steps.move({ id, to, timeoutMs }));
+  await insist(clock, patienceMs(rollout), () => node.steps.move({ id, to, timeoutMs, isForced }));
   // Time enough for the way there and the way back.
   node.facts = await insist(clock, 2 * (timeoutMs + stopMs) + recoveryMs, () => node.steps.inspect());
   const { lastMove, version } = node.facts;
   if (lastMove?.id !== id) throw new Error(`${name} was interrupted while it moved, and runs ${version}`);
   if (lastMove.failure !== undefined) throw new MoveFailure(lastMove.failure);
   if (to !== "previous" && !hasMoved(node)) throw new Error(`${name} runs ${version} after its move`);
+}
+
+/** Undefined only after several seconds of failures: one failed request must not skip the quorum check. */
+function healthUnlessDown(rollout: Rollout): Promise<Health | undefined> {
+  return insist(rollout.clock, outageMs, () => rollout.health()).catch(() => undefined);
 }
 
 function hasMoved({ facts, release }: RolloutNode): boolean {

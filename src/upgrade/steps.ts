@@ -32,6 +32,8 @@ export interface Move {
   to: ReleaseName | "previous";
   /** For the node to be Ready again. */
   timeoutMs: number;
+  /** Proceed even if the node's pods cannot be listed. Commands before 0.3.0 omit this field, and always proceed. */
+  isForced?: boolean;
 }
 
 export interface MoveOutcome {

@@ -6,7 +6,8 @@ import type { Clock } from "#base/ports.ts";
 import type { KeptReleases } from "#release/kept-releases.ts";
 import { podRegression } from "./health.ts";
 import type { PodHealth } from "./health.ts";
-import { pause, recoveryMs } from "./patience.ts";
+import { insist, pause, recoveryMs } from "./patience.ts";
+import type { Move } from "./steps.ts";
 
 export interface TrialNode {
   name: string;
@@ -52,6 +53,23 @@ export async function runTrial(trial: Trial): Promise<string | undefined> {
     () => failure,
     (error: Error) => `${failure}; so did ${from.version} after it: ${error.message}`,
   );
+}
+
+/** Returns the pods that must stay healthy during a move. Without them, the trial could not detect a regression. */
+export async function baselinePods(
+  clock: Clock,
+  { to, timeoutMs, isForced = true }: Move,
+  listPods: () => Promise<PodHealth[]>,
+): Promise<PodHealth[]> {
+  if (to === "previous") return [];
+  try {
+    return await insist(clock, Math.min(timeoutMs, isForced ? steadyMs : recoveryMs), listPods);
+  } catch (cause) {
+    if (isForced) return [];
+    throw new Error(`failed to list the node's pods: ${(cause as Error).message}; --force skips this check`, {
+      cause,
+    });
+  }
 }
 
 async function restartAs({ node, clock, pods, timeoutMs }: Trial, version: string): Promise<void> {

@@ -10,7 +10,7 @@ import type { KeptReleases } from "#release/kept-releases.ts";
 import { ownTree, versionOfTree } from "#release/tree.ts";
 import { keepWayBack, treeFor } from "#upgrade/staging.ts";
 import type { Move, MoveOutcome } from "#upgrade/steps.ts";
-import { runTrial } from "#upgrade/trial.ts";
+import { baselinePods, runTrial } from "#upgrade/trial.ts";
 import type { Trial } from "#upgrade/trial.ts";
 import type { CommandContext } from "../context.ts";
 import { findNode } from "../process-control.ts";
@@ -61,11 +61,8 @@ export async function moverCommand(
   writePrivateFile(releases.place(outcomeName), JSON.stringify({ id: move.id, failure }));
 }
 
-async function prepareTrial(
-  context: CommandContext,
-  dataDir: string,
-  { to, timeoutMs }: Move,
-): Promise<Trial> {
+async function prepareTrial(context: CommandContext, dataDir: string, move: Move): Promise<Trial> {
+  const { to, timeoutMs } = move;
   const site = siteOf(context, dataDir);
   const { releases } = site;
   const identity = identityOf(dataDir);
@@ -74,6 +71,7 @@ async function prepareTrial(
   const from = { version: site.running.version, tree: await keepWayBack(site) };
   const pods = async () =>
     identity.role === "witness" ? [] : withOwnApi(dataDir, identity, (api) => api.pods(identity.name));
+  const baseline = await baselinePods(systemClock, move, pods);
   await releases.point("installation", site.installed);
   if (to !== "previous") await releases.point("previous", from.tree);
   adoptEnvironment(dataDir);
@@ -88,8 +86,7 @@ async function prepareTrial(
     clock: systemClock,
     from,
     to: { version: versionOfTree(tree) ?? "", tree },
-    // A node that is moved by force may not answer.
-    pods: to === "previous" ? [] : await pods().catch(() => []),
+    pods: baseline,
     timeoutMs,
   };
 }

@@ -13,6 +13,8 @@ export interface ReleaseStatus {
   releases?: Record<string, string[]>;
   /** One that is running, unfinished or due. */
   upgrade?: string;
+  /** Why the other nodes' versions and the upgrade record could not be read. */
+  releasesNotChecked?: string;
 }
 
 const deadlineMs = 2_000;
@@ -25,16 +27,19 @@ export async function releaseStatus(
   asksCluster: boolean,
 ): Promise<ReleaseStatus> {
   const ofCluster = asksCluster
-    ? await withOwnApi(dataDir, identity, askCluster, { deadlineMs }).catch(() => ({}))
+    ? await withOwnApi(dataDir, identity, askCluster, { deadlineMs }).catch(({ message }: Error) => ({
+        releasesNotChecked: message,
+      }))
     : {};
   return { ...ofNode(dataDir, commandVersion), ...ofCluster };
 }
 
-export function releaseLines({ releases, upgrade }: ReleaseStatus): string[] {
+export function releaseLines({ releases, upgrade, releasesNotChecked }: ReleaseStatus): string[] {
   const mixed = Object.entries(releases ?? {}).map(([version, names]) => `${version} on ${names.join(", ")}`);
   return [
     ...(releases ? [`mixed releases: ${mixed.join("; ")}`] : []),
     ...(upgrade ? [`upgrade: ${upgrade}`] : []),
+    ...(releasesNotChecked ? [`node versions: not checked (${releasesNotChecked})`] : []),
   ];
 }
 
