@@ -69,7 +69,7 @@ test("wrong flags are refused before anything is made", options, async () => {
   refused(await trivet("up", "--address", "999.1.1.1"), 1, /--address takes an IPv4 address/);
   refused(await trivet("up", "--timeout", "soon"), 1, /--timeout takes a number of seconds/);
   refused(await trivet("up", "--cluster-cidr", "10.1"), 1, /--cluster-cidr takes an IPv4 block/);
-  refused(await trivet("up", "--name", "Not a name"), 1, /can't be a node's name/);
+  refused(await trivet("up", "--name", "Not a name"), 1, /is not a valid node name/);
   refused(await trivet("serve", "--no-create"), 73, /there is no node in/);
   assert.equal(existsSync(dataDir), false);
 });

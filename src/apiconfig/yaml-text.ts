@@ -1,4 +1,6 @@
 /** An administrator's YAML: scalars as they were typed, and the line of every place. */
+import type { Document } from "yaml";
+import { findUnusualSpace } from "./unusual-spaces.ts";
 import { yamlPackage } from "./yaml-package.ts";
 
 type Path = readonly (string | number)[];
@@ -15,12 +17,20 @@ export function readYaml(text: string, name: string): YamlText {
   const { isScalar, LineCounter, parseAllDocuments, visit } = yamlPackage();
   const lineCounter = new LineCounter();
   const lineAt = (offset: number): number => Math.max(1, lineCounter.linePos(offset).line);
-  const documents = parseAllDocuments(text.replaceAll(/\r\n?/g, "\n"), {
+  const source = text.replaceAll(/\r\n?/g, "\n");
+  const documents = parseAllDocuments(source, {
     lineCounter,
     merge: true,
     prettyErrors: false,
     logLevel: "error",
   });
+  let ranges: number[][] | undefined;
+  const space = findUnusualSpace(source, (offset) =>
+    (ranges ??= documents.flatMap(literalRanges)).some(
+      ([start = 0, end = 0]) => start <= offset && offset < end,
+    ),
+  );
+  if (space !== undefined) throw new Error(`${name}:${space.line}: invalid YAML: ${space.message}`);
   const [fault] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
   if (fault !== undefined) throw new Error(`${name}:${lineAt(fault.pos[0])}: invalid YAML: ${fault.message}`);
   const [document, second] = documents.filter(
@@ -46,6 +56,17 @@ export function readYaml(text: string, name: string): YamlText {
   } catch (cause) {
     throw new Error(`${name}: invalid YAML: ${(cause as Error).message}`, { cause });
   }
+}
+
+/** The offsets of quoted and block scalars, in which any character is the user's text. */
+function literalRanges(document: Document): number[][] {
+  const ranges: number[][] = [];
+  yamlPackage().visit(document, {
+    Scalar(_, { type, range }) {
+      if (type !== "PLAIN" && range) ranges.push(range);
+    },
+  });
+  return ranges;
 }
 
 function offsetOf(node: unknown, [step, ...rest]: Path, mark: unknown = node): number {

@@ -1,6 +1,5 @@
 /** The shapes of settings that have an entry per name: registries, runtimes and add-ons. */
 import { existsSync } from "node:fs";
-import { resolve } from "node:path";
 import { didYouMean } from "#apiconfig/did-you-mean.ts";
 import { checked, list, map, matching, orText, record, scalar } from "./shapes.ts";
 import * as value from "./values.ts";
@@ -71,10 +70,11 @@ const customName = checked(
 );
 
 /** Paths become absolute. "a/b" is a directory where there is one, and else a chart of Helm's repository "a". */
-const source = scalar("a path or a chart", { type: "string" }, (typed, { directory }) => {
-  const path = resolve(directory, typed);
+const source = scalar("a path or a chart", { type: "string" }, (typed, place) => {
+  if (typed === "") return undefined;
+  const path = value.path.read(typed, place);
   const isChart = /:\/\/|^[\w-]*$/.test(typed) || (/^\w[\w.-]*\/[\w-]+$/.test(typed) && !existsSync(path));
-  return isChart ? typed || undefined : path;
+  return isChart ? typed : path;
 });
 
 const customFields = record({

@@ -5,6 +5,7 @@ import { parse } from "yaml";
 import { configSchema, settingKeys } from "./settings.ts";
 import type { Sources } from "./sources.ts";
 import { gather } from "./sources.ts";
+import { nodeNameOfHost } from "./values.ts";
 
 const documentation = (name: string) => new URL(`../../docs/${name}`, import.meta.url);
 
@@ -116,11 +117,27 @@ test("a mistake is one line with its place and the remedy", () => {
     ["labels:\n\ta: b", "2: invalid YAML: Tabs"],
     ["tls-sans:\n- *.example", "2: invalid YAML: put *.example in quotes"],
     ["name: a\n---\nvoters: 3", "2: a second YAML document"],
+    ["backup-to: ~/backups", '1: backup-to begins with "~", which only a shell expands'],
+    ["token-file: $HOME/token", '1: token-file begins with "$HOME"'],
+    ["voters: 3\nname:\u00a0a", '2: invalid YAML: there is a no-break space (U+00A0) after "name:"'],
+    ["name\u00a0: a", '1: invalid YAML: there is a no-break space (U+00A0) after "name"'],
+    ["labels:\n\u00a0 a: b", "2: invalid YAML: there is a no-break space (U+00A0) in the indentation"],
+    ["addons:\n-\u200b metrics", '2: invalid YAML: there is a special space character (U+200B) after "-"'],
     ["name=a", '1: the file takes entries of the form "key: value"'],
   ];
   for (const [text, start] of cases)
     assert.throws(() => read(text), { message: new RegExp(`^/etc/c.yaml:${RegExp.escape(start)}.*$`) });
   assert.throws(() => read("", { environment: { TRIVET_API_PORT: "x" } }), /TRIVET_API_PORT takes a port/);
+});
+
+test("a no-break space inside a value or comment is text", () => {
+  assert.equal(read("# a:\u00a0b\ntoken-file: a\u00a0b").all["token-file"], "/etc/a\u00a0b");
+  assert.equal(read("token-file: |-\n  a:\u00a0b").all["token-file"], "/etc/a:\u00a0b");
+});
+
+test("an invalid host name is quoted as it is, with a name to use instead", () => {
+  assert.equal(nodeNameOfHost("Pi-4.lan"), "pi-4.lan");
+  assert.throws(() => nodeNameOfHost("Under_Score"), /host name "Under_Score" is not .*"--name under-score"/);
 });
 
 test("the schema for editors is the table's (UPDATE_GOLDEN=1 rewrites it)", () => {

@@ -20,9 +20,16 @@ export const text = scalar("a text", { type: ["string", "number", "boolean"] }, 
 export const yesOrNo = scalar("true or false", { type: "boolean" }, truthOf);
 export const port = scalar("a port number from 1 to 65535", { type: "integer", ...portRange }, portOf);
 
-export const path = scalar("a path", { ...string, minLength: 1 }, (typed, { directory }) =>
-  typed === "" ? undefined : resolve(directory, typed),
-);
+export const path = scalar("a path", { ...string, minLength: 1 }, (typed, place) => {
+  // Under sudo or cloud-init, it is unclear whose home directory or environment would be meant.
+  const [shellSyntax] = /^[~$][^/]*/.exec(typed) ?? [];
+  if (shellSyntax !== undefined)
+    throw new ShapeError(
+      place,
+      `begins with ${JSON.stringify(shellSyntax)}, which only a shell expands: give the full path`,
+    );
+  return typed === "" ? undefined : resolve(place.directory, typed);
+});
 
 export const pathOrOutput = scalar('a path or "-"', path.schema, (typed, place) =>
   typed === "-" ? typed : path.read(typed, place),
@@ -41,12 +48,22 @@ export const textOrOff = scalar("a text", text.schema, (typed) => (truthOf(typed
 
 export const nodeName = scalar("a name", { type: ["string", "number"] }, (typed, place) => {
   const name = typed.toLowerCase();
-  if (/^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$/.test(name)) return name;
+  if (dnsSubdomainErrors(name).length === 0) return name;
   throw new ShapeError(
     place,
-    `${JSON.stringify(name)} can't be a node's name: lower-case letters, digits, "-" and "." are allowed`,
+    `${JSON.stringify(typed)} is not a valid node name: use letters, digits, "-" and ".", and begin and end each part with a letter or digit`,
   );
 });
+
+/** Returns the default name of a node. Throws if the host name cannot be used. */
+export function nodeNameOfHost(hostName: string): string {
+  const name = hostName.toLowerCase();
+  if (dnsSubdomainErrors(name).length === 0) return name;
+  const suggestion = name.match(/[a-z0-9]+/g)?.join("-") ?? "node1";
+  throw new Error(
+    `the host name ${JSON.stringify(hostName)} is not a valid node name, which may contain only letters, digits, "-" and ".". Choose a name, for example with "--name ${suggestion}"`,
+  );
+}
 
 export const nodeAddress = scalar("an IPv4 address of this machine, or an IPv6 one", string, nodeAddressOf);
 

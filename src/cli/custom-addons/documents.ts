@@ -1,4 +1,5 @@
 /** Manifests as objects that can be applied again and again. They are read in kubectl's dialect of YAML. Pure. */
+import { findUnusualSpace } from "#apiconfig/unusual-spaces.ts";
 import { isObject } from "#base/json.ts";
 import type { JsonObject } from "#base/json.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -17,8 +18,10 @@ const setByServer = [
 /** Errors begin with `origin`. */
 export function objectsOf(bytes: Uint8Array, origin: string): KubeObject[] {
   let linesBefore = 0;
+  let current = "";
   try {
     return documentsOf(decodeText(bytes)).flatMap((document) => {
+      current = document;
       if ([/^kind:/gm, /^metadata:/gm].every((key) => (document.match(key)?.length ?? 0) > 1))
         throw new Error('two objects need a line "---" between them');
       const objects = itemsOf(parseYaml(Buffer.from(document)).value)
@@ -30,7 +33,9 @@ export function objectsOf(bytes: Uint8Array, origin: string): KubeObject[] {
   } catch (cause) {
     const { message } = cause as Error;
     const [, line = "1", problem = message] = /^yaml: line (\d+): (.*)/s.exec(message) ?? [];
-    throw new Error(`${origin}, line ${linesBefore + Number(line)}: ${problem}`, { cause });
+    const space = findUnusualSpace(current);
+    const hint = space ? `; on line ${linesBefore + space.line}, ${space.message}` : "";
+    throw new Error(`${origin}, line ${linesBefore + Number(line)}: ${problem}${hint}`, { cause });
   }
 }
 

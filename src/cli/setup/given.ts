@@ -10,8 +10,8 @@ import { readInput } from "#apiconfig/input-file.ts";
 import type { Settings } from "#config/settings.ts";
 import { machineConfigPath } from "#config/settings.ts";
 import type { Given } from "#config/sources.ts";
-import { gather, readTyped } from "#config/sources.ts";
-import { nodeName } from "#config/values.ts";
+import { gather } from "#config/sources.ts";
+import { nodeNameOfHost } from "#config/values.ts";
 import { defaultDataDir } from "../context.ts";
 import { defaultAddresses } from "../machine-addresses.ts";
 import { typedSettings } from "./setting-flags.ts";
@@ -35,7 +35,7 @@ export function readGiven(flags: { dataDir: string; config?: string }): Given {
 export function newNode(dataDir: string, settings: Settings): NewNode {
   return {
     dataDir,
-    name: settings.name ?? readTyped(nodeName, "--name is needed: the host name", [hostname()]),
+    name: settings.name ?? nodeNameOfHost(hostname()),
     ...(settings.address === undefined
       ? defaultAddresses()
       : { address: settings.address, addressGiven: true }),
