@@ -22,7 +22,7 @@ export function parseSchedule(text: string): Schedule | undefined {
     if (timeZone !== "UTC" && !isTimeZone(timeZone)) throw new RangeError(`unknown time zone ${timeZone}`);
     const interval = /^(?:@?every\s+)?(-?[\d.]\S*)$/.exec(rest)?.[1];
     if (interval !== undefined) return { everyMs: intervalMs(interval) };
-    const cron = /^[a-z]+ly$/.test(rest) ? `@${rest}` : rest;
+    const cron = /^[a-z]+ly$/.test(rest) ? `@${rest}` : withSundayAsZero(rest);
     parseCron(cron);
     if (nextTimeMs(cron, 0) === undefined) throw new RangeError("that day never comes");
     return { cron, timeZone };
@@ -30,6 +30,16 @@ export function parseSchedule(text: string): Schedule | undefined {
     const advice = 'give an interval such as 6h, a cron expression such as "0 3 * * *", or off';
     throw new RangeError(`"${text}" is no schedule (${(cause as Error).message}): ${advice}`, { cause });
   }
+}
+
+/** Rewrites crontab's day of week 7 as 0. The CronJob parser accepts only 0 for Sunday. */
+export function withSundayAsZero(schedule: string): string {
+  const sundayInLastField = /(?<=[\s,])(?:([0-7])-)?0?7(?:\/([1-7]))?(?=(?:,\S*)?$)/g;
+  return schedule.replace(sundayInLastField, (_, first: string = "7", step: string = "1") => {
+    const days: number[] = [];
+    for (let day = Number(first); day <= 7; day += Number(step)) days.push(day % 7);
+    return days.join(",");
+  });
 }
 
 /** The slot whose backup should exist by now. `sinceMs`, when the schedule was set, is one too. */

@@ -7,7 +7,7 @@ import { placeOf } from "./policy.ts";
 import { parseRetention, retentionText } from "./retention.ts";
 import type { BucketSettings } from "./s3/bucket-settings.ts";
 import { resolveBucket } from "./s3/bucket-settings.ts";
-import { parseSchedule } from "./schedule.ts";
+import { parseSchedule, withSundayAsZero } from "./schedule.ts";
 
 export interface BackupSettings extends BucketSettings {
   schedule?: string | undefined;
@@ -27,7 +27,8 @@ export function resolvePolicy(settings: BackupSettings, present: Policy, environ
   const { passphraseFile: file } = settings;
   const passphrase = file === "off" ? undefined : (readPassphrase(file) ?? present.passphrase);
   return {
-    schedule,
+    // Nodes before 0.3.0 must be able to parse the stored schedule.
+    schedule: withSundayAsZero(schedule),
     keep: settings.keep === undefined ? present.keep : parseRetention(String(settings.keep)),
     destination: resolveDestination(settings, present.destination, environment),
     ...(passphrase === undefined ? {} : { passphrase }),
