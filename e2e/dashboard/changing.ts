@@ -162,7 +162,10 @@ export function changingCases(scene: Scene): void {
     await scene.shop('patch configmap settings -p {"data":{"size":"12"}}');
     await alice.go("history");
     const card = (name: string) => alice.page.getByRole("listitem").filter({ hasText: name }).first();
-    await card("shop/settings").getByText("by kubectl-patch").first().waitFor();
+    await card("shop/settings")
+      .getByText(/by \S*admin \(field manager kubectl-patch\)/)
+      .first()
+      .waitFor();
     await card("shop/database")
       .getByText(/by \S*admin/)
       .first()

@@ -2,6 +2,7 @@
  * What every request handler of the server shares: the store, the registry, the ports and the options.
  * Made once by `createApiServer`; it owns no behaviour.
  */
+import type { AuthorRecorder } from "#audit/authors.ts";
 import type { AuditTrail } from "#audit/trail.ts";
 import type { Backend } from "#base/backend.ts";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
@@ -39,6 +40,8 @@ export interface ApiRequest {
   warnings: string[];
   /** Where the request is recorded; set by authentication. */
   audit?: AuditTrail | undefined;
+  /** Set by authorization, if the author of the request's writes is recorded. */
+  authorRecorder?: AuthorRecorder | undefined;
 }
 
 /** A request for a resource that exists. */

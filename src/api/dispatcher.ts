@@ -186,7 +186,9 @@ export class Dispatcher {
       this.#refusals.add(refusal);
       throw refusal;
     }
-    return { ...asked, user };
+    const authorRecorder =
+      asked.audit ?? this.#options.auditor?.authorRecorderOf(info, realUser, acting?.user);
+    return { ...asked, user, authorRecorder };
   }
 
   /** Once it is known who asks, or that nobody valid does, the request gets its audit trail. */

@@ -51,7 +51,7 @@ test("by default it says who touched a Secret and which revisions they made, and
   const send = await clientOf(t, auditor);
   const as = (name: string) => ({ user: { name, groups: ["system:masters"] } });
   const made = await send("POST", secrets, { metadata: { name: "s" }, data: { k: "aGlkZGVu" } }, as("maker"));
-  await send("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "other" } });
+  await send("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "other" } }, as("editor"));
   await send("PATCH", `${secrets}/s`, {}, as("idler"));
   await send("DELETE", `${secrets}/s?dryRun=All`, undefined, as("dreamer"));
   await send("GET", `${secrets}/s`, undefined, { user: { name: "stranger", groups: [] } });
@@ -72,6 +72,7 @@ test("by default it says who touched a Secret and which revisions they made, and
   const authors = await authorsOf([first, first + 1, first + 2]);
   assert.deepEqual(authors, [
     { revision: first, auditID: events()[0]?.auditID, user: "maker" },
+    { revision: first + 1, user: "editor" },
     { revision: first + 2, auditID: events()[4]?.auditID, user: "sweeper" },
   ]);
   assert.deepEqual(

@@ -1,7 +1,10 @@
 /** Decides which requests are recorded, hands their events to the log and the webhook, and counts them. */
+import type { RequestInfo } from "#auth/request-info.ts";
 import type { Family } from "#base/exposition.ts";
+import type { HttpUser } from "#base/http.ts";
 import type { Clock } from "#base/ports.ts";
-import type { Author } from "./authors.ts";
+import type { Author, AuthorRecorder } from "./authors.ts";
+import { defaultPolicy, isAuthoredWrite } from "./default-policy.ts";
 import { logLine } from "./event.ts";
 import type { Outbox } from "./outbox.ts";
 import { extentOf } from "./policy.ts";
@@ -46,9 +49,25 @@ export class Auditor {
     if (extent === undefined) return undefined;
     const outlet = {
       send: (text: string, stage: Stage) => this.#send(text, stage, request),
-      wrote: (author: Author) => options.authors.add(`${JSON.stringify(author)}\n`),
+      wrote: (author: Author) => this.#recordAuthor(author),
     };
     return new AuditTrail(request, extent, outlet, options.clock);
+  }
+
+  /** For a request without an audit event. An administrator's own policy alone decides what is recorded. */
+  authorRecorderOf(
+    info: RequestInfo,
+    user: HttpUser,
+    impersonated: HttpUser | undefined,
+  ): AuthorRecorder | undefined {
+    const options = this.#options;
+    if (!isAuthoredWrite(info, user) || options.policy() !== defaultPolicy || !options.isOn())
+      return undefined;
+    return { wrote: (revision) => this.#recordAuthor({ revision, user: user.name, as: impersonated?.name }) };
+  }
+
+  #recordAuthor(author: Author): void {
+    this.#options.authors.add(`${JSON.stringify(author)}\n`);
   }
 
   families(): Family[] {

@@ -10,10 +10,15 @@ export const authorsRoute = "audit-authors";
 
 export interface Author {
   revision: number;
-  auditID: string;
+  /** Absent if the write has no audit event. */
+  auditID?: string;
   user: string;
   /** Whom the user impersonated. */
   as?: string | undefined;
+}
+
+export interface AuthorRecorder {
+  wrote(revision: number): void;
 }
 
 /** A line that a crash has cut short is passed over. */

@@ -1,5 +1,7 @@
 /** What is recorded without a Policy of one's own: who read or changed Secrets and roles, and never their content. */
 import { serverUser } from "#auth/authenticate.ts";
+import type { RequestInfo } from "#auth/request-info.ts";
+import type { HttpUser } from "#base/http.ts";
 import { settingsName, settingsNamespace } from "#base/pod-failover.ts";
 import type { Policy } from "./policy.ts";
 
@@ -27,3 +29,15 @@ export const defaultPolicy: Policy = {
     },
   ],
 };
+
+/** Whether `history` and the dashboard should name the request's user. Routine writes would crowd out the others. */
+export function isAuthoredWrite(
+  { isResource, verb, resource, subresource }: RequestInfo,
+  user: HttpUser,
+): boolean {
+  if (!isResource || reads.includes(verb)) return false;
+  if (subresource === "status" || resource === "leases" || resource === "events") return false;
+  return (
+    user.name !== serverUser.name && user.name !== "system:trivet" && !user.groups.includes("system:nodes")
+  );
+}

@@ -151,7 +151,7 @@ async function storeCandidate(
       return await core.store.create(place, stored, {
         dryRun,
         fenceTerm,
-        witness: request.audit,
+        witness: request.authorRecorder,
         companions,
         writer,
       });

@@ -125,7 +125,7 @@ export async function deleteOne(
 ): Promise<{ entry: Entry; deleted: boolean }> {
   const { resource } = request;
   const place = placeOf(resource, request.namespace, name);
-  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
+  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.authorRecorder };
   const admission = {
     operation: "DELETE" as const,
     resource,

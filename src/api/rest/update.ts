@@ -144,7 +144,7 @@ async function updateStored(
 ): Promise<Entry> {
   const { resource, info } = request;
   const place = placeOf(resource, request.namespace, info.name);
-  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
+  const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.authorRecorder };
   const warningsBefore = request.warnings.length;
   const result = await core.store.update(place, control, async (current) => {
     request.warnings.length = warningsBefore;

@@ -58,7 +58,7 @@ export const bindingHandlers: MethodHandlers = {
     await admitPosted(core, request, { name, object: binding, speaks: expected, options });
     const pods = core.registry.builtIn("", "pods");
     const place = placeOf(pods, request.namespace, name);
-    const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.audit };
+    const control = { dryRun: options.dryRun, fenceTerm: options.fenceTerm, witness: request.authorRecorder };
     await core.store.update(place, control, (current) => {
       if (current === undefined) throw notFoundError(place.groupResource, name);
       const pod = current.object as PodObject;
@@ -174,7 +174,7 @@ async function markAsDisrupted(
   options: DeleteOptions,
 ): Promise<void> {
   const place = placeOf(request.resource, request.namespace, request.info.name);
-  await core.store.update(place, { witness: request.audit }, (current) => {
+  await core.store.update(place, { witness: request.authorRecorder }, (current) => {
     const pod = (current?.object ?? evicted) as PodObject;
     if (pod.metadata.uid !== evicted.metadata.uid) throw notFoundError(place.groupResource, place.name);
     checkPreconditions(request.resource, { object: pod }, options);

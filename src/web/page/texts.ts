@@ -366,7 +366,7 @@ export const texts = {
     same: "It is as it was then.",
     actions: { created: "Created", changed: "Changed", deleted: "Deleted" },
     by: (user: string | undefined, manager: string) =>
-      user ? `by ${user}${manager && ` with ${manager}`}` : manager && `by ${manager}`,
+      `${user ? `by ${user}` : "user not recorded"}${manager && ` (field manager ${manager})`}`,
     steps: (count: number) => `In ${count} steps`,
     bringBack: "Bring back",
     rollBack: "Roll back to then",
