@@ -1,5 +1,5 @@
 /**
- * One cluster through three releases: the last one, this one and a next one. Two control-plane nodes (n1, n2), a worker
+ * One cluster through three releases: an earlier one, this one and a next one. Two control-plane nodes (n1, n2), a worker
  * (n3) and a witness (n4), with a pod on each kubelet and a client that writes all the time.
  */
 import assert from "node:assert/strict";
@@ -27,6 +27,7 @@ import { bystanders, startBystanders, startKeeper } from "./upgrade/bystanders.t
 import {
   changedPackage,
   checkOut,
+  earlierReleases,
   lastRelease,
   nextVersion,
   packNextRelease,
@@ -49,7 +50,12 @@ const services = (by: string) =>
     spec: { ports: [{ port: 80 }] },
   }));
 
-describe("upgrades", { skip }, () => {
+for (const release of earlierReleases)
+  describe(`upgrades from ${release.version}`, { skip }, () => upgradeTests(release));
+
+function upgradeTests(earlier: typeof lastRelease): void {
+  // The upgrade to the next release does not depend on where the cluster began, so it is tested once.
+  const goesToNext = earlier === lastRelease;
   let directory: string;
   let last: string;
   let next: string;
@@ -74,11 +80,11 @@ describe("upgrades", { skip }, () => {
   before(async () => {
     // Where the lab's hosts see it.
     directory = mkdtempSync("/var/tmp/trivet-upgrade-");
-    last = await checkOut(lastRelease.commit, join(directory, "last"));
+    last = await checkOut(earlier.commit, join(directory, "last"));
     await TestLab.down();
     const [{ kubeconfig, nodes }, file] = await Promise.all([
       labUp({ nodes: 2, workers: 1, witnesses: 1, program: trivetProgram([last]) }),
-      packNextRelease(join(directory, "next")),
+      goesToNext ? packNextRelease(join(directory, "next")) : "",
     ]);
     next = file;
     lab = await openLab();
@@ -109,7 +115,10 @@ describe("upgrades", { skip }, () => {
     await Promise.all([old.apply(...services("old")), upgraded.apply(...services("new"))]);
     await upgraded.ok(["create", "secret", "generic", "new", "--from-literal=by=this release"]);
     const newer = ["run", "a", "--image=a", "--dry-run=server", '--overrides={"spec":{"hostUsers":false}}'];
-    assert.match((await upgraded.run(newer)).stderr, /^Warning: spec.hostUsers: .* upgrade all nodes first/);
+    assert.match(
+      (await upgraded.run(newer)).stderr,
+      earlier.version === "0.1.0" ? /^Warning: spec.hostUsers: .* upgrade all nodes first/ : /^$/,
+    );
     const stored = async (server: Kubectl) => ({
       addresses: (await server.ok(["get", "services", "-l", "mixed", "-o", clusterIPs])).split(" "),
       secret: await server.ok(["get", "secret", "new", "-o", "jsonpath={.data.by}"]),
@@ -118,15 +127,15 @@ describe("upgrades", { skip }, () => {
     assert.equal(new Set(written.addresses).size, 2 * servicesEach);
 
     await lab.must("n2", [last, "restart"], { timeoutMs: patienceMs });
-    assert.ok((await upgraded.ok(["get", "--raw", "/version"])).includes(`+trivet.${lastRelease.version}"`));
+    assert.ok((await upgraded.ok(["get", "--raw", "/version"])).includes(`+trivet.${earlier.version}"`));
     assert.deepEqual(await stored(upgraded), written);
   });
 
   test("the last release and this one work together, and each node opens what it had stored", async () => {
     assert.equal(await trivet("n2", "upgrade"), `n2 runs ${version}\n`);
     const status = await trivet("n1", "status");
-    assert.ok(status.includes(`mixed releases: ${lastRelease.version} on n1, n3; ${version} on n2`), status);
-    if (lastRelease.version === "0.1.0")
+    assert.ok(status.includes(`mixed releases: ${earlier.version} on n1, n3; ${version} on n2`), status);
+    if (earlier.version === "0.1.0")
       await assert.rejects(
         trivet("n2", "upgrade", "--cluster"),
         /n1 .*"trivet upgrade" on it\n.*n3 .* on it\n.*n4 .* on it/,
@@ -143,61 +152,69 @@ describe("upgrades", { skip }, () => {
     );
   });
 
-  test("the checks refuse half a file, and a release that removes what is in use", async () => {
-    const half = join(directory, "half.tgz");
-    writeFileSync(half, readFileSync(next).subarray(0, 100_000));
-    await assert.rejects(trivet("n1", "upgrade", half), /half.tgz is incomplete or damaged/);
-    const poorer = await changedPackage(next, "release.json", (text) =>
-      text.replace('"apps/v1/daemonsets",', ""),
-    );
-    await assert.rejects(
-      trivet("n1", "upgrade", poorer, "--cluster", "--dry-run"),
-      /removes apps\/v1\/daemonsets, which is used by default\/bystander \(written by .*kubectl.*started: \d+$/,
-    );
-  });
+  if (goesToNext) {
+    test("the checks refuse half a file, and a release that removes what is in use", async () => {
+      const half = join(directory, "half.tgz");
+      writeFileSync(half, readFileSync(next).subarray(0, 100_000));
+      await assert.rejects(trivet("n1", "upgrade", half), /half.tgz is incomplete or damaged/);
+      const poorer = await changedPackage(next, "release.json", (text) =>
+        text.replace('"apps/v1/daemonsets",', ""),
+      );
+      await assert.rejects(
+        trivet("n1", "upgrade", poorer, "--cluster", "--dry-run"),
+        /removes apps\/v1\/daemonsets, which is used by default\/bystander \(written by .*kubectl.*started: \d+$/,
+      );
+    });
 
-  test("when a node does not come up, it and those before it go back", { skip: skipUnlessLong }, async () => {
-    const crash = 'if (process.argv[2] === "serve") throw new Error("a bug in witnesses");\n';
-    const broken = await changedPackage(next, "src/main/witness.js", (text) => crash + text);
-    await assert.rejects(
-      trivet("n1", "upgrade", broken, "--cluster"),
-      /n[12]: back to .* failed on n4: it ended: a bug in witnesses; the upgrade was rolled back$/s,
-    );
-    assert.deepEqual(
-      await versions(),
-      names.map(() => version),
-    );
-    assert.deepEqual(
-      names.flatMap(kept).filter((name) => name.startsWith(nextVersion)),
-      [],
-    );
-  });
-
-  test("a second upgrade is refused, and after Ctrl-C the same command finishes the first", async () => {
-    const words = ["upgrade", nextVersion, "--cluster", "--release-source", dirname(next)];
-    const pid = await lab.spawn("n1", "upgrade", [launcher, ...words], { once: true });
-    await waitFor("the lock", () => kubectl.ok(["-n", "kube-system", "get", "lease", "trivet-upgrade"]));
-    await Promise.all(
-      ["n1", "n2"].map((node) => assert.rejects(trivet(node, ...words), /another upgrade is running/)),
-    );
-    for (const node of names)
-      await waitFor(`the release on ${node}`, () => kept(node).some((name) => name.startsWith(nextVersion)));
-    await waitFor("the witness's move", () => kept("n4").includes("previous"));
-    process.kill(pid, "SIGINT");
-    await waitFor("its end", () => !existsSync(`/proc/${pid}`));
-    assert.match(
-      await trivet("n1", "status", "--wait-ready"),
-      /^upgrade: to .*, started on n1, is unfinished/m,
+    test(
+      "when a node does not come up, it and those before it go back",
+      { skip: skipUnlessLong },
+      async () => {
+        const crash = 'if (process.argv[2] === "serve") throw new Error("a bug in witnesses");\n';
+        const broken = await changedPackage(next, "src/main/witness.js", (text) => crash + text);
+        await assert.rejects(
+          trivet("n1", "upgrade", broken, "--cluster"),
+          /n[12]: back to .* failed on n4: it ended: a bug in witnesses; the upgrade was rolled back$/s,
+        );
+        assert.deepEqual(
+          await versions(),
+          names.map(() => version),
+        );
+        assert.deepEqual(
+          names.flatMap(kept).filter((name) => name.startsWith(nextVersion)),
+          [],
+        );
+      },
     );
 
-    assert.equal(await trivet("n1", ...words), `n1, n2, n3, n4 run ${nextVersion}\n`);
-    assert.deepEqual(
-      await versions(),
-      names.map(() => nextVersion),
-    );
-    assert.doesNotMatch(await trivet("n1", "status"), /^(upgrade|mixed releases):/m);
-    assert.equal(await trivet("n3", "version"), `trivet ${nextVersion}\n`);
-  });
+    test("a second upgrade is refused, and after Ctrl-C the same command finishes the first", async () => {
+      const words = ["upgrade", nextVersion, "--cluster", "--release-source", dirname(next)];
+      const pid = await lab.spawn("n1", "upgrade", [launcher, ...words], { once: true });
+      await waitFor("the lock", () => kubectl.ok(["-n", "kube-system", "get", "lease", "trivet-upgrade"]));
+      await Promise.all(
+        ["n1", "n2"].map((node) => assert.rejects(trivet(node, ...words), /another upgrade is running/)),
+      );
+      for (const node of names)
+        await waitFor(`the release on ${node}`, () =>
+          kept(node).some((name) => name.startsWith(nextVersion)),
+        );
+      await waitFor("the witness's move", () => kept("n4").includes("previous"));
+      process.kill(pid, "SIGINT");
+      await waitFor("its end", () => !existsSync(`/proc/${pid}`));
+      assert.match(
+        await trivet("n1", "status", "--wait-ready"),
+        /^upgrade: to .*, started on n1, is unfinished/m,
+      );
+
+      assert.equal(await trivet("n1", ...words), `n1, n2, n3, n4 run ${nextVersion}\n`);
+      assert.deepEqual(
+        await versions(),
+        names.map(() => nextVersion),
+      );
+      assert.doesNotMatch(await trivet("n1", "status"), /^(upgrade|mixed releases):/m);
+      assert.equal(await trivet("n3", "version"), `trivet ${nextVersion}\n`);
+    });
+  }
 
   test("through all of it no container was restarted and no write refused or lost", async () => {
     assert.deepEqual(writer?.refusals, []);
@@ -236,4 +253,4 @@ describe("upgrades", { skip }, () => {
       "the last release",
     );
   });
-});
+}

@@ -19,7 +19,8 @@ const git = ["-c", `safe.directory=${root}`, "-C", root];
 export const nextVersion = version.replace(/\d+$/, (patch) => String(Number(patch) + 1));
 /** The rows of the table in CONTRIBUTING.md. `version` is empty for a format that no release has yet. */
 export const earlierCommits = readEarlierCommits();
-export const lastRelease = earlierCommits.findLast((each) => ![version, ""].includes(each.version))!;
+export const earlierReleases = earlierCommits.filter((each) => ![version, ""].includes(each.version));
+export const lastRelease = earlierReleases.at(-1)!;
 export const skipUnlessHistory = skipUnlessCommit(lastRelease.commit);
 
 export function skipUnlessCommit(commit: string): string | false {

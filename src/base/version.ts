@@ -1,12 +1,12 @@
 /** The one place that knows versions. */
 
 /** Trivet's own version. */
-export const version = "0.2.0";
+export const version = "0.3.0";
 
 /** The level of the Kubernetes API that Trivet serves. CONTRIBUTING.md says how to move to the next. */
 export const kubernetesLevel = "1.36";
 
-/** The oldest level beside which this release runs during an upgrade: that of the last release, which CI mixes it with. */
+/** The oldest level beside which this release runs during an upgrade: that of 0.1.0, which CI mixes it with. */
 export const kubernetesMin = "1.32";
 
 /** The release of Trivet's level whose behaviour was recorded, with Trivet's version as build metadata. */
