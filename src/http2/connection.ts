@@ -4,12 +4,20 @@
  */
 import type { Http2ErrorKind } from "./error.ts";
 import { errorCodes, Http2Error } from "./error.ts";
+import { FloodGuard } from "./flood-guard.ts";
+import { checkControlFrame, checkDependency, readSettings } from "./frame-checks.ts";
 import * as frames from "./frames.ts";
-import { flags, frame, frameTypes, numbersFrame } from "./frames.ts";
+import { flags, frame, frameTypes, numbersFrame, unpadded } from "./frames.ts";
 import { HeaderBlock } from "./header-block.ts";
 import { HeaderDecoder } from "./header-decoder.ts";
 import type { Headers } from "./header-decoder.ts";
 import { encodeHeader } from "./header-encoder.ts";
+import {
+  connectionHeaderProblem,
+  declaredBodyBytes,
+  hasRequestPseudoHeaders,
+  lengthMismatch,
+} from "./request-checks.ts";
 import { Http2Stream } from "./stream.ts";
 import type { StreamOwner, StreamReader } from "./stream.ts";
 
@@ -40,21 +48,17 @@ export interface ConnectionLimits {
   maxHeadersBytes?: number;
   /** Is told how much each holds in headers now, and may break off any of them. */
   headerMemory?: { hold(holder: { breakOff(): void }, sizeBytes: number): void };
+  /** Builds a short 400 response, which precedes the reset of a request whose headers contradict its framing. */
+  badRequest?: (problem: string) => { headers: Buffer; body: Buffer };
 }
 
 const connectionWindowBytes = 64 << 20;
-/**
- * Requests that a client gives up are work for nothing. So many it may give up at once, and so many a second for long
- * (Node's own HTTP/2 has the same): who opens and resets without end is left (CVE-2023-44487).
- */
-const resetsAtOnce = 1000;
-const resetsPerSecond = 33;
 /** No more data is given to the link while it has this much. */
 const fullLinkBytes = 1 << 20;
 /** So much need not wait for company. */
 const muchBytes = 64 << 10;
 /** Whoever asks and asks and does not read the answers is left. */
-const abandonedLinkBytes = 64 << 20;
+const abandonedLinkBytes = 16 << 20;
 /** The client's memory of headers isn't used; who has made it smaller wants to be told so first (RFC 7541, 4.2). */
 const noTable = Buffer.from([0x20]);
 const noData = Buffer.alloc(0);
@@ -63,6 +67,7 @@ export class Http2Connection implements StreamOwner {
   readonly #link: Link;
   readonly #accept: Accept;
   readonly #limits: ConnectionLimits;
+  readonly #guard: FloodGuard;
   readonly #maxHeadersBytes: number;
   readonly #blockHolder = { breakOff: () => this.#fail("calm", "too many large headers at once") };
   readonly #reader = new frames.FrameReader();
@@ -71,7 +76,12 @@ export class Http2Connection implements StreamOwner {
   /** Those whose data or trailers could not leave at once, in turn. */
   readonly #waiting = new Set<Http2Stream>();
   #prefaceAt = 0;
+  #hasSettings = false;
   #lastId = 0;
+  /** The highest stream that the server has reset. Frames for closed streams up to it may still be in flight. */
+  #lastResetId = 0;
+  /** The last stream named by the first GOAWAY, which a later GOAWAY must not exceed. */
+  #goAwayId: number | undefined;
   #sendWindowBytes = frames.firstWindowBytes;
   #streamWindowBytes = frames.firstWindowBytes;
   #peerFrameBytes = frames.frameBytes;
@@ -82,8 +92,8 @@ export class Http2Connection implements StreamOwner {
   #sentFrames = 0;
   #leavesSoon = false;
   #saidNoTable = false;
-  #resetsLeft = resetsAtOnce;
-  #resetsCountedMs = 0;
+  /** What the link had not sent after the last write. */
+  #backlogBytes = 0;
   #leaving = false;
   #closed = false;
 
@@ -91,6 +101,7 @@ export class Http2Connection implements StreamOwner {
     this.#link = link;
     this.#accept = accept;
     this.#limits = limits;
+    this.#guard = new FloodGuard(link, limits.maxStreams);
     this.#maxHeadersBytes = limits.maxHeadersBytes ?? 64 << 10;
     const { maxStreams: streams, windowBytes, headersBytes } = frames.settings;
     const settings = frames.settingsFrame([
@@ -142,9 +153,9 @@ export class Http2Connection implements StreamOwner {
 
   sendHeaders(stream: Http2Stream, block: Buffer, isLast: boolean): void {
     if (stream.answerEnded) return;
-    const whole = this.#saidNoTable ? block : Buffer.concat([noTable, block]);
-    this.#saidNoTable = true;
-    this.#push(frames.headerFrames(stream.id, whole, isLast));
+    if (!stream.hasResponded) this.#guard.onResponse();
+    stream.hasResponded = true;
+    this.#pushHeaders(stream.id, block, isLast);
     if (isLast) this.#answered(stream);
   }
 
@@ -158,7 +169,8 @@ export class Http2Connection implements StreamOwner {
   }
 
   breakOff(stream: Http2Stream): void {
-    this.#reset(stream, "internal");
+    this.#push(this.#resetFrame(stream.id, "internal"));
+    this.#forget(stream);
   }
 
   #afterPreface(chunk: Buffer): Buffer {
@@ -173,31 +185,24 @@ export class Http2Connection implements StreamOwner {
   #take(type: number, flag: number, id: number, body: Buffer): void {
     if (this.#block !== undefined && (type !== frameTypes.continuation || id !== this.#block.streamId))
       throw new Http2Error("protocol", "headers were not continued");
-    switch (type) {
-      case frameTypes.data:
-        return this.#onData(flag, id, body);
-      case frameTypes.headers:
-        this.#block = new HeaderBlock(id, (flag & flags.endStream) !== 0);
-        return this.#onHeaderPart(flag, unpadded(flag, body));
-      case frameTypes.continuation:
-        return this.#onHeaderPart(flag, body);
-      case frameTypes.resetStream:
-        return this.#onReset(id, body);
-      case frameTypes.settings:
-        return this.#onSettings(flag, id, body);
-      case frameTypes.ping:
-        if (body.length !== 8) throw new Http2Error("frameSize", "a ping of another size than 8");
-        if ((flag & flags.acknowledged) === 0)
-          this.#push(frame(frameTypes.ping, flags.acknowledged, 0, body));
-        return undefined;
-      case frameTypes.windowUpdate:
-        return this.#onWindow(id, body);
-      case frameTypes.pushPromise:
-        throw new Http2Error("protocol", "a client can't push");
-      // What a client says when it leaves, its priorities, and what is not known.
-      default:
-        return undefined;
-    }
+    if (!this.#hasSettings && (type !== frameTypes.settings || (flag & flags.acknowledged) !== 0))
+      throw new Http2Error("protocol", "the first frame must be SETTINGS");
+    if (type === frameTypes.data) this.#onData(flag, id, body);
+    else if (type === frameTypes.headers) this.#onHeadersFrame(flag, id, body);
+    else if (type === frameTypes.continuation) this.#onHeaderPart(flag, body);
+    else this.#onControl(type, flag, id, body);
+  }
+
+  /** GOAWAY, PRIORITY and unknown frames are only validated and counted. */
+  #onControl(type: number, flag: number, id: number, body: Buffer): void {
+    checkControlFrame(type, flag, id, body);
+    const isAck = (flag & flags.acknowledged) !== 0;
+    if (type === frameTypes.settings) this.#guard.onSettings();
+    else this.#guard.onOverhead();
+    if (type === frameTypes.windowUpdate) this.#onWindow(id, body);
+    else if (type === frameTypes.resetStream) this.#onReset(id);
+    else if (type === frameTypes.settings && !isAck) this.#onSettings(body);
+    else if (type === frameTypes.ping && !isAck) this.#reply(frame(type, flags.acknowledged, 0, body));
   }
 
   #onData(flag: number, id: number, body: Buffer): void {
@@ -206,20 +211,37 @@ export class Http2Connection implements StreamOwner {
       this.#push(numbersFrame(frameTypes.windowUpdate, 0, this.#receivedBytes));
       this.#receivedBytes = 0;
     }
-    const stream = this.#streams.get(id);
-    if (stream === undefined || stream.requestEnded) {
-      this.#checkKnown(id);
-      return;
-    }
     const data = unpadded(flag & ~flags.priority, body);
-    stream.heldBytes += body.length;
-    if (stream.heldBytes > this.#limits.streamWindowBytes) {
-      this.#reset(stream, "flowControl");
+    const isLast = (flag & flags.endStream) !== 0;
+    if (data.length === 0) this.#guard.onOverhead();
+    const stream = this.#streams.get(id);
+    if (stream === undefined) {
+      this.#checkKnown(id);
+      if (id > this.#lastResetId) this.#refuse(id, "streamClosed");
       return;
     }
-    if (data.length < body.length) stream.use(body.length - data.length);
-    if (data.length > 0) stream.reader?.onData(data);
-    if ((flag & flags.endStream) !== 0) this.#requestEnded(stream);
+    stream.heldBytes += body.length;
+    if (stream.expectedBytes !== undefined) stream.expectedBytes -= data.length;
+    if (stream.requestEnded) this.#streamError(stream, "streamClosed");
+    else if (stream.heldBytes > this.#limits.streamWindowBytes) this.#streamError(stream, "flowControl");
+    else if (hasWrongLength(stream, isLast)) this.#badRequest(stream, lengthMismatch);
+    else {
+      if (data.length < body.length) stream.use(body.length - data.length);
+      if (data.length > 0) stream.reader?.onData(data);
+      if (isLast) this.#requestEnded(stream);
+    }
+  }
+
+  #onHeadersFrame(flag: number, id: number, body: Buffer): void {
+    if (id % 2 === 0) throw new Http2Error("protocol", `a client must not open stream ${id}`);
+    const part = unpadded(flag, body);
+    if ((flag & flags.priority) !== 0) checkDependency(id, body, (flag & flags.padded) === 0 ? 0 : 1);
+    const isLast = (flag & flags.endStream) !== 0;
+    if ((flag & flags.endHeaders) !== 0) this.#onHeaders(id, isLast, part);
+    else {
+      this.#block = new HeaderBlock(id, isLast);
+      this.#onHeaderPart(flag, part);
+    }
   }
 
   #onHeaderPart(flag: number, part: Buffer): void {
@@ -228,9 +250,8 @@ export class Http2Connection implements StreamOwner {
     block.add(part, this.#maxHeadersBytes);
     const isWhole = (flag & flags.endHeaders) !== 0;
     this.#keepBlock(isWhole ? undefined : block);
-    if (!isWhole) return;
-    const headers = this.#headers.decode(block.whole(), this.#maxHeadersBytes);
-    this.#onHeaders(block.streamId, block.endsStream, headers);
+    if (isWhole) this.#onHeaders(block.streamId, block.endsStream, block.whole());
+    else this.#guard.onHeaderFragment(part.length);
   }
 
   #keepBlock(block: HeaderBlock | undefined): void {
@@ -238,75 +259,76 @@ export class Http2Connection implements StreamOwner {
     this.#limits.headerMemory?.hold(this.#blockHolder, block?.sizeBytes ?? 0);
   }
 
-  #onHeaders(id: number, isLast: boolean, headers: Headers): void {
-    const known = this.#streams.get(id);
-    if (known !== undefined || id <= this.#lastId) {
-      this.#checkKnown(id);
-      if (known !== undefined && isLast) this.#requestEnded(known);
-      return;
-    }
-    if (id % 2 === 0) throw new Http2Error("protocol", `a client can't have the stream ${id}`);
+  #onHeaders(id: number, isLast: boolean, block: Buffer): void {
+    const headers = this.#headers.decode(block, this.#maxHeadersBytes);
+    this.#guard.onHeadersDecoded(block.length, this.#headers.sizeBytes);
+    if (id <= this.#lastId) return this.#onTrailers(id, isLast);
     this.#lastId = id;
-    const stream = new Http2Stream(id, this, this.#streamWindowBytes);
-    if (this.#leaving || this.#streams.size >= this.#limits.maxStreams) {
-      this.#push(numbersFrame(frameTypes.resetStream, id, errorCodes.refused));
-      return;
-    }
+    if (this.#leaving || this.#streams.size >= this.#limits.maxStreams) return this.#refuse(id, "refused");
+    const stream = new Http2Stream(id, this, this.#streamWindowBytes, this.#link.nowMs());
+    stream.requestEnded = isLast;
+    stream.expectedBytes = declaredBodyBytes(headers);
     this.#streams.set(id, stream);
-    const { sizeBytes } = this.#headers;
-    if (sizeBytes > this.#maxHeadersBytes) stream.respond(encodeHeader(":status", "431"), true);
-    else this.#limits.headerMemory?.hold(stream, sizeBytes);
-    if (stream.answerEnded) return;
+    this.#admit(stream, headers);
+    if (stream.answerEnded) return undefined;
+    this.#guard.onRequest();
     stream.reader = this.#accept(stream, headers);
-    if (isLast) this.#requestEnded(stream);
+    if (isLast && !stream.answerEnded) stream.reader?.onEnd();
+    return undefined;
   }
 
-  #onReset(id: number, body: Buffer): void {
-    if (body.length !== 4) throw new Http2Error("frameSize", "a reset of another size than 4");
+  /** Ends the stream if its headers are too large or malformed. */
+  #admit(stream: Http2Stream, headers: Headers): void {
+    const { sizeBytes, isMalformed, pseudoCount } = this.#headers;
+    const problem = connectionHeaderProblem(headers);
+    if (sizeBytes > this.#maxHeadersBytes) stream.respond(encodeHeader(":status", "431"), true);
+    else if (isMalformed || !hasRequestPseudoHeaders(headers, pseudoCount))
+      this.#streamError(stream, "protocol");
+    else if (problem !== undefined) this.#badRequest(stream, problem);
+    else if (hasWrongLength(stream, stream.requestEnded)) this.#badRequest(stream, lengthMismatch);
+    else this.#limits.headerMemory?.hold(stream, sizeBytes);
+  }
+
+  /** Trailers end a request. Their fields are discarded. */
+  #onTrailers(id: number, isLast: boolean): void {
+    const stream = this.#streams.get(id);
+    const { isMalformed, pseudoCount } = this.#headers;
+    if (stream === undefined) {
+      if (id > this.#lastResetId) throw new Http2Error("protocol", `HEADERS frame on closed stream ${id}`);
+      this.#guard.onOverhead();
+    } else if (stream.requestEnded) this.#streamError(stream, "streamClosed");
+    else if (!isLast || isMalformed || pseudoCount > 0) this.#streamError(stream, "protocol");
+    else if (hasWrongLength(stream, true)) this.#badRequest(stream, lengthMismatch);
+    else this.#requestEnded(stream);
+  }
+
+  #onReset(id: number): void {
     this.#checkKnown(id);
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
-    this.#countReset();
+    this.#guard.onCancel(stream);
     this.#forget(stream);
   }
 
-  #countReset(): void {
-    const now = this.#link.nowMs();
-    const regained = ((now - this.#resetsCountedMs) / 1000) * resetsPerSecond;
-    this.#resetsCountedMs = now;
-    this.#resetsLeft = Math.min(resetsAtOnce, this.#resetsLeft + regained) - 1;
-    if (this.#resetsLeft < 0) throw new Http2Error("calm", "too many requests were given up");
-  }
-
-  #onSettings(flag: number, id: number, body: Buffer): void {
-    if (id !== 0) throw new Http2Error("protocol", "settings of a stream");
-    const acknowledges = (flag & flags.acknowledged) !== 0;
-    if (body.length % 6 !== 0 || (acknowledges && body.length > 0))
-      throw new Http2Error("frameSize", "settings of no proper size");
-    if (acknowledges) return;
-    for (let at = 0; at < body.length; at += 6) {
-      const setting = body.readUInt16BE(at);
-      const value = body.readUInt32BE(at + 2);
-      if (setting === frames.settings.windowBytes) this.#onWindowSetting(value);
-      if (setting === frames.settings.frameBytes) {
-        if (value < frames.frameBytes || value >= 1 << 24)
-          throw new Http2Error("protocol", `frames of at most ${value} bytes`);
-        this.#peerFrameBytes = Math.min(value, 64 << 10);
-      }
-    }
-    this.#push(frame(frameTypes.settings, flags.acknowledged, 0, noData));
+  #onSettings(body: Buffer): void {
+    this.#hasSettings = true;
+    const { windowBytes, frameBytes } = readSettings(body);
+    if (windowBytes !== undefined) this.#onWindowSetting(windowBytes);
+    if (frameBytes !== undefined) this.#peerFrameBytes = Math.min(frameBytes, 64 << 10);
+    this.#reply(frame(frameTypes.settings, flags.acknowledged, 0, noData));
     this.#pump();
   }
 
   #onWindowSetting(sizeBytes: number): void {
-    if (sizeBytes > frames.maxWindowBytes) throw new Http2Error("flowControl", "a window is too large");
-    for (const stream of this.#streams.values())
+    for (const stream of this.#streams.values()) {
       stream.sendWindowBytes += sizeBytes - this.#streamWindowBytes;
+      if (stream.sendWindowBytes > frames.maxWindowBytes)
+        throw new Http2Error("flowControl", `the window of stream ${stream.id} is too large`);
+    }
     this.#streamWindowBytes = sizeBytes;
   }
 
   #onWindow(id: number, body: Buffer): void {
-    if (body.length !== 4) throw new Http2Error("frameSize", "a window of another size than 4");
     const more = body.readUInt32BE(0) & frames.maxWindowBytes;
     if (id === 0) {
       this.#sendWindowBytes += more;
@@ -320,14 +342,14 @@ export class Http2Connection implements StreamOwner {
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
     stream.sendWindowBytes += more;
-    if (more === 0) this.#reset(stream, "protocol");
-    else if (stream.sendWindowBytes > frames.maxWindowBytes) this.#reset(stream, "flowControl");
+    if (more === 0) this.#streamError(stream, "protocol");
+    else if (stream.sendWindowBytes > frames.maxWindowBytes) this.#streamError(stream, "flowControl");
     else if (this.#waiting.has(stream)) this.#pump();
   }
 
   /** It is open, or was. */
   #checkKnown(id: number): void {
-    if (id === 0 || id > this.#lastId) throw new Http2Error("protocol", `there is no stream ${id}`);
+    if (id % 2 === 0 || id > this.#lastId) throw new Http2Error("protocol", `there is no stream ${id}`);
   }
 
   #requestEnded(stream: Http2Stream): void {
@@ -340,13 +362,38 @@ export class Http2Connection implements StreamOwner {
   #answered(stream: Http2Stream): void {
     stream.answerEnded = true;
     // The client need not say the rest (RFC 9113, 8.1).
-    if (!stream.requestEnded) this.#push(numbersFrame(frameTypes.resetStream, stream.id, errorCodes.none));
+    if (!stream.requestEnded) this.#push(this.#resetFrame(stream.id, "none"));
     this.#forget(stream);
   }
 
-  #reset(stream: Http2Stream, kind: Http2ErrorKind): void {
-    this.#push(numbersFrame(frameTypes.resetStream, stream.id, errorCodes[kind]));
+  /** A response may precede the reset of a malformed request (RFC 9113, 8.1.1). It never waits for a window. */
+  #badRequest(stream: Http2Stream, problem: string): void {
+    const response = stream.hasResponded ? undefined : this.#limits.badRequest?.(problem);
+    const windowBytes = Math.min(this.#sendWindowBytes, stream.sendWindowBytes);
+    if (response !== undefined && response.body.length <= windowBytes) {
+      this.#pushHeaders(stream.id, response.headers, false);
+      this.#push(frame(frameTypes.data, flags.endStream, stream.id, response.body));
+      this.#sendWindowBytes -= response.body.length;
+    }
+    this.#streamError(stream, "protocol");
+  }
+
+  /** Every reset of an open stream that the client's frames cause goes through here, so that it is counted. */
+  #streamError(stream: Http2Stream, kind: Http2ErrorKind): void {
+    this.#guard.onWastedRequest();
+    this.#reply(this.#resetFrame(stream.id, kind));
     this.#forget(stream);
+  }
+
+  /** Resets a stream that is not open. */
+  #refuse(id: number, kind: Http2ErrorKind): void {
+    this.#guard.onOverhead();
+    this.#reply(this.#resetFrame(id, kind));
+  }
+
+  #resetFrame(id: number, kind: Http2ErrorKind): Buffer {
+    this.#lastResetId = Math.max(this.#lastResetId, id);
+    return numbersFrame(frameTypes.resetStream, id, errorCodes[kind]);
   }
 
   #forget(stream: Http2Stream): void {
@@ -405,9 +452,22 @@ export class Http2Connection implements StreamOwner {
     this.#push(head, stream.isFinished);
     this.#push(data, stream.isFinished);
     this.#sentFrames++;
+    this.#guard.onDataSent(data.length, room);
     stream.sendWindowBytes -= data.length;
     this.#sendWindowBytes -= data.length;
     if (isLast) this.#answered(stream);
+  }
+
+  #pushHeaders(id: number, block: Buffer, isLast: boolean): void {
+    const whole = this.#saidNoTable ? block : Buffer.concat([noTable, block]);
+    this.#saidNoTable = true;
+    this.#push(frames.headerFrames(id, whole, isLast));
+  }
+
+  /** Queues a control frame that a received frame requires. Flow control does not bound these. */
+  #reply(bytes: Buffer): void {
+    if (this.#link.unsentBytes() > 0) this.#guard.onUnreadReply();
+    this.#push(bytes);
   }
 
   /** Somebody waits for an answer; events may wait for those that come right after them. */
@@ -427,13 +487,16 @@ export class Http2Connection implements StreamOwner {
     this.#out = [];
     this.#outBytes = 0;
     this.#leavesSoon = false;
+    if (this.#link.unsentBytes() < this.#backlogBytes) this.#guard.onOutputRead();
     this.#link.send(out);
-    if (this.#link.unsentBytes() > abandonedLinkBytes) this.#end();
+    this.#backlogBytes = this.#link.unsentBytes();
+    if (this.#backlogBytes > abandonedLinkBytes) this.#end();
   }
 
   /** GOAWAY: what comes after the last request is not looked at. */
   #leave(kind: Http2ErrorKind, why: string): void {
-    const start = numbersFrame(frameTypes.goAway, 0, this.#lastId, errorCodes[kind]);
+    this.#goAwayId ??= this.#lastId;
+    const start = numbersFrame(frameTypes.goAway, 0, this.#goAwayId, errorCodes[kind]);
     const text = Buffer.from(why);
     this.#push(frame(frameTypes.goAway, 0, 0, Buffer.concat([start.subarray(frames.headBytes), text])));
   }
@@ -456,4 +519,6 @@ export class Http2Connection implements StreamOwner {
   }
 }
 
-const { unpadded } = frames;
+function hasWrongLength({ expectedBytes }: Http2Stream, isComplete: boolean): boolean {
+  return expectedBytes !== undefined && (isComplete ? expectedBytes !== 0 : expectedBytes < 0);
+}

@@ -4,6 +4,7 @@ import { Http2Error } from "./error.ts";
 export const frameTypes = {
   data: 0,
   headers: 1,
+  priority: 2,
   resetStream: 3,
   settings: 4,
   pushPromise: 5,
@@ -15,7 +16,13 @@ export const frameTypes = {
 
 export const flags = { endStream: 1, acknowledged: 1, endHeaders: 4, padded: 8, priority: 0x20 } as const;
 
-export const settings = { maxStreams: 3, windowBytes: 4, frameBytes: 5, headersBytes: 6 } as const;
+export const settings = {
+  enablePush: 2,
+  maxStreams: 3,
+  windowBytes: 4,
+  frameBytes: 5,
+  headersBytes: 6,
+} as const;
 
 /** What every peer must take, and the most that this one takes, for it asks for nothing else. */
 export const frameBytes = 16_384;
@@ -98,13 +105,15 @@ export class FrameReader {
 
 /** The body of DATA or HEADERS without its padding and without what HEADERS may say of priorities. */
 export function unpadded(flag: number, body: Buffer): Buffer {
+  if ((flag & (flags.padded | flags.priority)) === 0) return body;
   let start = 0;
   let end = body.length;
   if ((flag & flags.padded) !== 0) {
-    end -= body[0] ?? Infinity;
+    end -= body[0] ?? 0;
     start = 1;
   }
   if ((flag & flags.priority) !== 0) start += 5;
+  if (start > body.length) throw new Http2Error("frameSize", "frame is too short for its flags");
   if (start > end) throw new Http2Error("protocol", "more padding than there are bytes");
   return body.subarray(start, end);
 }

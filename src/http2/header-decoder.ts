@@ -6,10 +6,21 @@ import { Http2Error } from "./error.ts";
 import { decodeHuffman } from "./huffman.ts";
 
 export type Headers = Map<string, string>;
-type Field = readonly [name: string, value: string];
+type Pair = readonly [name: string, value: string];
+
+interface Field {
+  name: string;
+  value: string;
+  /** Sizes count octets, as the peer does, not the characters that they decode to. */
+  nameBytes: number;
+  sizeBytes: number;
+  /** Cached, because two bytes of input can refer to a name of 4 KiB. */
+  isNameValid: boolean;
+  isValid: boolean;
+}
 
 /** RFC 7541, appendix A, from 1 on. */
-const staticFields: readonly Field[] = [
+const staticPairs: readonly Pair[] = [
   [":authority", ""],
   [":method", "GET"],
   [":method", "POST"],
@@ -17,7 +28,7 @@ const staticFields: readonly Field[] = [
   [":path", "/index.html"],
   [":scheme", "http"],
   [":scheme", "https"],
-  ...["200", "204", "206", "304", "400", "404", "500"].map((status): Field => [":status", status]),
+  ...["200", "204", "206", "304", "400", "404", "500"].map((status): Pair => [":status", status]),
   ["accept-charset", ""],
   ["accept-encoding", "gzip, deflate"],
   ...(
@@ -29,12 +40,21 @@ const staticFields: readonly Field[] = [
     "via www-authenticate"
   )
     .split(" ")
-    .map((name): Field => [name, ""]),
+    .map((name): Pair => [name, ""]),
 ];
 
-/** What a peer may have us remember when it was told nothing else; each field costs 32 more than its characters. */
+/** What a peer may have us remember when it was told nothing else; each field costs 32 more than its octets. */
 const tableBytes = 4096;
 const fieldBytes = 32;
+const staticFields = staticPairs.map(([name, value]): Field => ({
+  name,
+  value,
+  nameBytes: name.length,
+  sizeBytes: name.length + value.length + fieldBytes,
+  isNameValid: true,
+  isValid: true,
+}));
+const colon = 0x3a;
 const noBlock = Buffer.alloc(0);
 
 const isHeaderName = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
@@ -48,8 +68,17 @@ export class HeaderDecoder {
   #limitBytes = tableBytes;
   #buffer: Buffer = noBlock;
   #at = 0;
+  /** The octets of the last string that was read. */
+  #textBytes = 0;
   /** Of all headers of the last block, unpacked. */
   sizeBytes = 0;
+  /** The number of pseudo-headers in the last block. */
+  pseudoCount = 0;
+  /**
+   * The last block had forbidden characters, or a repeated or misplaced pseudo-header (RFC 9113, 8.2.1 and 8.3).
+   * Such fields are omitted. The table stays valid, so only that stream has to fail.
+   */
+  isMalformed = false;
 
   /**
    * A whole block. Headers that come more than once are one, with commas; those beyond `maxBytes` are only counted,
@@ -60,34 +89,48 @@ export class HeaderDecoder {
     this.#at = 0;
     const headers: Headers = new Map();
     let sizeBytes = 0;
+    this.pseudoCount = 0;
+    this.isMalformed = false;
     while (this.#at < block.length) {
       const first = block[this.#at] as number;
       if (first >= 0x20 && first < 0x40) {
-        if (headers.size > 0) throw malformed("a size of the table amid headers");
+        if (sizeBytes > 0) throw malformed("a size of the table amid headers");
         this.#resize(this.#integer(0x1f));
         continue;
       }
       const field = this.#field(first);
-      sizeBytes += costOf(field);
-      if (sizeBytes > maxBytes) continue;
-      const [name, value] = field;
-      const before = headers.get(name);
-      if (before === undefined) headers.set(name, value);
-      else headers.set(name, joined(name, before, value));
+      sizeBytes += field.sizeBytes;
+      if (sizeBytes <= maxBytes) this.#add(headers, field);
     }
     this.#buffer = noBlock;
     this.sizeBytes = sizeBytes;
     return headers;
   }
 
+  #add(headers: Headers, { name, value, isValid }: Field): void {
+    const before = headers.get(name);
+    const isPseudo = name.charCodeAt(0) === colon;
+    if (!isValid || (isPseudo && (before !== undefined || headers.size > this.pseudoCount))) {
+      this.isMalformed = true;
+      return;
+    }
+    if (isPseudo) this.pseudoCount++;
+    headers.set(name, before === undefined ? value : `${before}${name === "cookie" ? "; " : ", "}${value}`);
+  }
+
   #field(first: number): Field {
     if (first >= 0x80) return this.#known(this.#integer(0x7f));
     const isRemembered = first >= 0x40;
     const nameAt = this.#integer(isRemembered ? 0x3f : 0x0f);
-    const name = nameAt === 0 ? this.#text() : this.#known(nameAt)[0];
-    const field: Field = [name, this.#text()];
+    const indexed = nameAt === 0 ? undefined : this.#known(nameAt);
+    const name = indexed?.name ?? this.#text();
+    const nameBytes = indexed?.nameBytes ?? this.#textBytes;
+    const value = this.#text();
     // Who passes a header on over HTTP/1.1 must be able to trust that it ends where its line does.
-    if (!isHeaderName.test(name) || hasControls.test(field[1])) throw malformed("characters that none has");
+    const isNameValid = indexed?.isNameValid ?? isHeaderName.test(name);
+    const isValid = isNameValid && !hasControls.test(value);
+    const sizeBytes = nameBytes + this.#textBytes + fieldBytes;
+    const field = { name, value, nameBytes, sizeBytes, isNameValid, isValid };
     if (isRemembered) this.#remember(field);
     return field;
   }
@@ -100,7 +143,7 @@ export class HeaderDecoder {
 
   #remember(field: Field): void {
     this.#remembered.unshift(field);
-    this.#rememberedBytes += costOf(field);
+    this.#rememberedBytes += field.sizeBytes;
     this.#forget();
   }
 
@@ -112,7 +155,7 @@ export class HeaderDecoder {
 
   #forget(): void {
     while (this.#rememberedBytes > this.#limitBytes)
-      this.#rememberedBytes -= costOf(this.#remembered.pop() as Field);
+      this.#rememberedBytes -= (this.#remembered.pop() as Field).sizeBytes;
   }
 
   /** `mask`: the bits of the first byte that belong to it; with all of them set, more follows. */
@@ -133,9 +176,11 @@ export class HeaderDecoder {
     const start = this.#at;
     this.#at = start + length;
     if (this.#at > this.#buffer.length) throw malformed("a text ends early");
-    return isPacked
-      ? decodeHuffman(this.#buffer, start, this.#at)
-      : this.#buffer.toString("utf8", start, this.#at);
+    this.#textBytes = length;
+    if (!isPacked) return this.#buffer.toString("utf8", start, this.#at);
+    const { text, sizeBytes } = decodeHuffman(this.#buffer, start, this.#at);
+    this.#textBytes = sizeBytes;
+    return text;
   }
 
   #byte(): number {
@@ -143,15 +188,6 @@ export class HeaderDecoder {
     if (byte === undefined) throw malformed("the block ends early");
     return byte;
   }
-}
-
-function joined(name: string, before: string, value: string): string {
-  if (name.startsWith(":")) throw malformed(`${name} comes twice`);
-  return `${before}${name === "cookie" ? "; " : ", "}${value}`;
-}
-
-function costOf([name, value]: Field): number {
-  return name.length + value.length + fieldBytes;
 }
 
 function malformed(what: string): Http2Error {

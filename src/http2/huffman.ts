@@ -29,8 +29,12 @@ const endOfString = 256;
 /** The tree of codes: at 2 x node + bit stands the next node, or ~byte at the end of a code. */
 const tree = plant();
 
-/** The text in bytes [start, end) of the buffer, one character per byte. Throws Http2Error for what is no such code. */
-export function decodeHuffman(buffer: Buffer, start: number, end: number): string {
+/** Decodes bytes [start, end) of the buffer as UTF-8 text of `sizeBytes` octets. Throws Http2Error for an invalid code. */
+export function decodeHuffman(
+  buffer: Buffer,
+  start: number,
+  end: number,
+): { text: string; sizeBytes: number } {
   // No code has fewer than five bits.
   const text = Buffer.allocUnsafe(Math.ceil(((end - start) * 8) / 5));
   let length = 0;
@@ -57,7 +61,7 @@ export function decodeHuffman(buffer: Buffer, start: number, end: number): strin
     }
   }
   if (bits > 7 || !isPadding) throw malformed();
-  return text.toString("utf8", 0, length);
+  return { text: text.toString("utf8", 0, length), sizeBytes: length };
 }
 
 function plant(): Int16Array {

@@ -22,12 +22,17 @@ export interface StreamOwner {
 
 export class Http2Stream {
   readonly id: number;
+  readonly openedMs: number;
   readonly #owner: StreamOwner;
   reader: StreamReader | undefined;
   /** How much the client takes at present; below 0 when it has made its windows smaller. */
   sendWindowBytes: number;
   /** Received and not used up yet. */
   heldBytes = 0;
+  /** The part of Content-Length that has not arrived. Undefined without that header. */
+  expectedBytes: number | undefined;
+  /** The response headers have been sent. */
+  hasResponded = false;
   /** The request is whole; the answer is. */
   requestEnded = false;
   answerEnded = false;
@@ -41,7 +46,8 @@ export class Http2Stream {
   #usedBytes = 0;
   #whenSent: (() => void)[] = [];
 
-  constructor(id: number, owner: StreamOwner, sendWindowBytes: number) {
+  constructor(id: number, owner: StreamOwner, sendWindowBytes: number, openedMs: number) {
+    this.openedMs = openedMs;
     this.id = id;
     this.#owner = owner;
     this.sendWindowBytes = sendWindowBytes;

@@ -33,7 +33,7 @@ export function handle(
 }
 
 /** For a request that does not get as far as the handler. */
-export function refusal(status: StatusError): HttpResponse {
+export function refusal(status: StatusError): HttpResponse & { body: Buffer } {
   const body = Buffer.from(`${JSON.stringify(status.toStatus())}\n`);
   const headers = { "content-type": "application/json", "cache-control": "no-cache, private" };
   return { status: status.code, headers, body };

@@ -12,7 +12,6 @@ import type { BodyOutcome, IncomingBody, RequestBodies } from "./request-bodies.
 
 /** An answer that is made while it is sent waits when this much of it has not left. */
 const waitingBytes = 64 * 1024;
-const connectionHeaders = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 
 export class Http2Exchange implements StreamReader {
   readonly #stream: Http2Stream;
@@ -55,12 +54,6 @@ export class Http2Exchange implements StreamReader {
   }
 
   #answer(body: BodyOutcome): void {
-    const isWhole = body !== "late" && this.#stream.requestEnded;
-    const problem = framingProblem(this.#request.headers, isWhole ? body : undefined);
-    if (problem !== undefined) {
-      this.#respond(refusal(badRequest(problem)));
-      return;
-    }
     handle(this.#request, this.#peer, body, this.#handlers).then(
       (response) => this.#respond(response),
       () => this.#stream.breakOff(),
@@ -130,13 +123,10 @@ class Http2Request implements HttpRequest {
   }
 }
 
-/** In HTTP/2 frames alone say where a request ends; headers may not say otherwise (RFC 9113, 8.1.1 and 8.2.2). */
-function framingProblem(headers: HttpRequest["headers"], body: Uint8Array | undefined): string | undefined {
-  for (const name of connectionHeaders)
-    if (headers[name] !== undefined) return `request header "${name}" is not valid in HTTP/2`;
-  const length = headers["content-length"];
-  if (length === undefined || body === undefined || Number(length) === body.byteLength) return undefined;
-  return "the body is not as long as Content-Length says";
+/** The encoded Status for a request that the connection rejects as malformed. */
+export function encodeBadRequest(problem: string): { headers: Buffer; body: Buffer } {
+  const response = refusal(badRequest(problem));
+  return { headers: encodeHeaders(fieldsOf(response)), body: response.body };
 }
 
 function plainHeaders(headers: Headers): Record<string, string> {

@@ -10,8 +10,8 @@ import { HeadMemory } from "#base/request-heads.ts";
 import { until } from "#base/until.test-suite.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
-import { frameBytes, headBytes, headerFrames } from "#http2/frames.ts";
-import { encodeHeaders } from "#http2/header-encoder.ts";
+import { frameBytes, headBytes, headerFrames, settingsFrame } from "#http2/frames.ts";
+import { clientMagic, requestBlock } from "#http2/client.test-suite.ts";
 import { listen } from "./listener.ts";
 import type { Listener } from "./listener.ts";
 import type { RequestHandlers } from "./exchange.ts";
@@ -180,10 +180,10 @@ test("many slow bodies share a bounded memory, and others are served", { timeout
   assert.deepEqual(new Set(statuses), new Set([408]));
 });
 
-const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+const preface = Buffer.concat([clientMagic, settingsFrame([])]);
 const http1Head = (sizeBytes: number) => `GET /?${"q".repeat(sizeBytes)} HTTP/1.1\r\nhost: x\r\n\r\n`;
 const http2Head = (id: number, sizeBytes: number) =>
-  headerFrames(id, encodeHeaders([[":path", `/?${"q".repeat(sizeBytes)}`]]), true);
+  headerFrames(id, requestBlock([], `/?${"q".repeat(sizeBytes)}`), true);
 
 test("a head may have 1 MiB, again and again; more is refused", { timeout: 60_000 }, async (t) => {
   const { port, ca } = await start(t, ({ query }) =>

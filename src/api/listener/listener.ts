@@ -15,7 +15,7 @@ import type { ListenOptions } from "../options.ts";
 import { InFlightRequests } from "./drain.ts";
 import { http1Server } from "./http1-requests.ts";
 import type { Http1Handlers } from "./http1-requests.ts";
-import { Http2Exchange } from "./http2-requests.ts";
+import { encodeBadRequest, Http2Exchange } from "./http2-requests.ts";
 import { peerOf } from "./peer.ts";
 import type { RequestBodies } from "./request-bodies.ts";
 
@@ -37,7 +37,7 @@ export async function listen(
   bodies: RequestBodies,
   headerMemory = new HeadMemory(),
 ): Promise<Listener> {
-  const limits = { ...http2Limits, headerMemory };
+  const limits = { ...http2Limits, headerMemory, badRequest: encodeBadRequest };
   const inFlight = new InFlightRequests();
   const handlers = inFlight.counting(uncounted);
   const http2Connections = new WeakMap<Socket, Http2Connection>();

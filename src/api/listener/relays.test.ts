@@ -129,7 +129,7 @@ async function overHttp2(method: string, path: string, body: string) {
 /** With headers that no library would send. Resolves to the message of the Status, or the server's "done". */
 async function overRawHttp2(path: string, headers: [string, string][]): Promise<string | undefined> {
   const socket = tls.connect({ ...client, ALPNProtocols: ["h2"] });
-  const block = encodeHeaders([[":method", "DELETE"], [":path", path], ...headers]);
+  const block = encodeHeaders([[":method", "DELETE"], [":scheme", "https"], [":path", path], ...headers]);
   socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
   socket.write(settingsFrame([]));
   socket.write(frame(frameTypes.headers, flags.endHeaders, 1, block));
