@@ -4,6 +4,7 @@
  * bytes and nothing of HTTP.
  */
 import type { Clock, Timer } from "#base/ports.ts";
+import { appendChunk } from "#http2/chunks.ts";
 import { maxBodyBytes } from "#wire/body.ts";
 
 export interface BodyLimits {
@@ -80,8 +81,8 @@ export class RequestBodies {
     if (!this.#pending.has(pending)) return;
     // A small piece must not keep alive all that came with it.
     const isPiece = chunk.length * 4 < chunk.buffer.byteLength;
-    pending.chunks.push(isPiece ? Buffer.from(chunk) : chunk);
     pending.sizeBytes += chunk.length;
+    appendChunk(pending.chunks, isPiece ? Buffer.from(chunk) : chunk, pending.sizeBytes);
     this.#bytes += chunk.length;
     if (pending.sizeBytes > this.#limits.sizeBytes) this.#complete(pending);
     for (const oldest of this.#pending) {

@@ -1,5 +1,6 @@
 /** Cuts the data of a gRPC call into its messages: each has a byte that says whether it is compressed, and its length. */
 import { gunzipSync } from "node:zlib";
+import { appendChunk } from "../chunks.ts";
 import { CallError } from "./status.ts";
 
 export const prefixBytes = 5;
@@ -22,8 +23,8 @@ export class MessageReader {
   }
 
   add(chunk: Buffer): void {
-    this.#parts.push(chunk);
     this.#sizeBytes += chunk.length;
+    appendChunk(this.#parts, chunk, this.#sizeBytes);
   }
 
   /**
@@ -44,14 +45,15 @@ export class MessageReader {
     if (whole.length === sizeBytes) this.#parts.shift();
     else this.#parts[0] = whole.subarray(sizeBytes);
     this.#sizeBytes -= sizeBytes;
-    return { message: whole[0] === 0 ? body : this.#unpack(body), sizeBytes };
+    return { message: whole[0] === 0 ? body : this.#unpack(whole[0] as number, body), sizeBytes };
   }
 
   #join(): void {
     this.#parts = [Buffer.concat(this.#parts)];
   }
 
-  #unpack(body: Buffer): Buffer {
+  #unpack(flag: number, body: Buffer): Buffer {
+    if (flag !== 1) throw new CallError("internal", `grpc: received unexpected payload format ${flag}`);
     if (this.#encoding === "identity")
       throw new CallError("internal", "grpc: compressed flag set with identity or empty encoding");
     if (this.#encoding !== "gzip")
