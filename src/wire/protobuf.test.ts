@@ -1,6 +1,8 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
 import { schemaNameOfKind } from "#kinds/protobuf.ts";
+import { jsonSchemaProps } from "#kinds/special-definitions.ts";
+import { WireWriter } from "./protobuf-writer.ts";
 import { decodeProtobufBody } from "./protobuf.ts";
 
 /** Field number and content to wire bytes: strings and nested messages are length-delimited, numbers varints. */
@@ -93,4 +95,38 @@ test("what is not a protobuf message is refused", () => {
   assert.throws(() => decodeProtobufBody(torn, schemaNameOfKind), /unexpected EOF/);
   const late = envelope("v1", "ConfigMap", message([1, message([8, message([1, 2 ** 40])])]));
   assert.throws(() => decodeProtobufBody(late, schemaNameOfKind), /year outside of range/);
+});
+
+function decodeAs(name: string, raw: Uint8Array): Record<string, unknown> {
+  return decodeProtobufBody(envelope("", "", raw), () => name);
+}
+
+test("a wrong wire type or field number is rejected instead of being read as zero", () => {
+  const context = "io.k8s.api.core.v1.PodSecurityContext";
+  assert.throws(() => decodeAs(context, message([2, "1000"])), /wrong wireType = 2 for field 2/);
+  assert.throws(() => decodeAs(context, message([1, 5])), /wrong wireType = 0 for field 1/);
+  assert.throws(() => decodeAs(context, message([0, 5])), /illegal tag 0/);
+});
+
+test("repeated integers may be packed", () => {
+  const raw = message([4, 5], [4, Uint8Array.of(...varint(1000), 7)]);
+  assert.deepEqual(
+    decodeAs("io.k8s.api.core.v1.PodSecurityContext", raw)["supplementalGroups"],
+    [5, 1000, 7],
+  );
+});
+
+test("nanoseconds outside a second carry into the seconds", () => {
+  const renewTime = (nanos: number) =>
+    decodeAs("io.k8s.api.coordination.v1.LeaseSpec", message([4, message([1, 10], [2, nanos])]))["renewTime"];
+  assert.equal(renewTime(1_500_000_000), "1970-01-01T00:00:11.500000Z");
+  assert.equal(renewTime(2 ** 32 - 1000), "1970-01-01T00:00:09.999999Z");
+});
+
+test("a number that JSON cannot represent is rejected", () => {
+  for (const maximum of [NaN, Infinity])
+    assert.throws(
+      () => decodeAs(jsonSchemaProps, new WireWriter().double(9, maximum).finish()),
+      /unsupported value/,
+    );
 });

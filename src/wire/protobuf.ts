@@ -11,7 +11,8 @@ import { isProtobufEnvelope, messageFields } from "#kinds/protobuf.ts";
 import type { MessageField } from "#kinds/protobuf.ts";
 import { jsonSchemaProps } from "#kinds/special-definitions.ts";
 import { maxDepth } from "./depth.ts";
-import { ProtobufError, WireReader } from "./protobuf-reader.ts";
+import { ProtobufError, WireReader, wireTypes } from "./protobuf-reader.ts";
+import type { WireField } from "./protobuf-reader.ts";
 
 type Json = Record<string, unknown>;
 
@@ -38,9 +39,9 @@ function decodeEnvelope(
   if (!isProtobufEnvelope(body)) throw new StatusError("", notProtobuf);
   let type = { apiVersion: "", kind: "" };
   let raw: Uint8Array = new Uint8Array();
-  for (const { number, bytes } of new WireReader(body.subarray(4))) {
-    if (number === 1) type = decodeType(bytes);
-    if (number === 2) raw = bytes;
+  for (const field of new WireReader(body.subarray(4))) {
+    if (field.number === 1) type = decodeType(bytesOf(field));
+    if (field.number === 2) raw = bytesOf(field);
   }
   const { apiVersion, kind } = type;
   const schemaName = schemaNameOf(apiVersion, kind);
@@ -55,8 +56,8 @@ function decodeEnvelope(
 function decodeType(bytes: Uint8Array): { apiVersion: string; kind: string } {
   const type = { apiVersion: "", kind: "" };
   for (const field of new WireReader(bytes)) {
-    if (field.number === 1) type.apiVersion = text(field.bytes);
-    if (field.number === 2) type.kind = text(field.bytes);
+    if (field.number === 1) type.apiVersion = text(bytesOf(field));
+    if (field.number === 2) type.kind = text(bytesOf(field));
   }
   return type;
 }
@@ -66,49 +67,61 @@ function decodeMessage(name: string, bytes: Uint8Array, depth = 0): Json {
   const fields = messageFields(name);
   if (fields === undefined) throw new ProtobufError(`proto: the message ${name} is not known`);
   const object: Json = {};
-  for (const { number, bytes: content, value } of new WireReader(bytes)) {
-    const field = fields.get(number);
+  for (const wire of new WireReader(bytes)) {
+    const field = fields.get(wire.number);
     if (field === undefined) continue;
     if (field.form === "inline") {
-      Object.assign(object, decodeMessage(field.type, content, depth + 1));
+      Object.assign(object, decodeMessage(field.type, bytesOf(wire), depth + 1));
       continue;
     }
     if (field.form === "map") {
       const map = (object[field.name] ??= {}) as Json;
-      const [key, entry] = decodeMapEntry(field.type, content, depth + 1);
+      const [key, entry] = decodeMapEntry(field.type, bytesOf(wire), depth + 1);
       setMember(map, key, entry);
       continue;
     }
-    const decoded = decodeValue(field.type, content, value, depth + 1);
-    if (field.form === "list") ((object[field.name] ??= []) as unknown[]).push(decoded);
-    else if (!isAbsent(field, decoded)) object[field.name] = decoded;
+    if (field.form === "list") {
+      appendItems((object[field.name] ??= []) as unknown[], field.type, wire, depth + 1);
+      continue;
+    }
+    const decoded = decodeValue(field.type, wire, depth + 1);
+    if (!isAbsent(field, decoded)) object[field.name] = decoded;
   }
   return object;
+}
+
+/** Go writes one field per item, but other encoders may pack integers and booleans into a single field. */
+function appendItems(list: unknown[], type: string, field: WireField, depth: number): void {
+  if (field.wireType === wireTypes.delimited && (type === "i" || type === "b")) {
+    for (const value of new WireReader(field.bytes).packedVarints())
+      list.push(decodeValue(type, { ...field, wireType: wireTypes.varint, value }, depth));
+  } else list.push(decodeValue(type, field, depth));
 }
 
 function decodeMapEntry(type: string, bytes: Uint8Array, depth: number): [string, unknown] {
   let key = "";
   let entry: unknown = type === "s" || type === "y" ? "" : {};
   for (const field of new WireReader(bytes)) {
-    if (field.number === 1) key = text(field.bytes);
-    if (field.number === 2) entry = decodeValue(type, field.bytes, field.value, depth);
+    if (field.number === 1) key = text(bytesOf(field));
+    if (field.number === 2) entry = decodeValue(type, field, depth);
   }
   return [key, entry];
 }
 
-function decodeValue(type: string, bytes: Uint8Array, value: bigint, depth: number): unknown {
+function decodeValue(type: string, field: WireField, depth: number): unknown {
   switch (type) {
     case "s":
-      return text(bytes);
+      return text(bytesOf(field));
     case "i":
-      return Number(BigInt.asIntN(64, value));
+      return Number(integerOf(field));
     case "b":
-      return value !== 0n;
+      return integerOf(field) !== 0n;
     case "d":
-      return Buffer.from(new BigUint64Array([value]).buffer).readDoubleLE();
+      return doubleOf(field);
     case "y":
-      return Buffer.from(bytes).toString("base64");
+      return Buffer.from(bytesOf(field)).toString("base64");
     default: {
+      const bytes = bytesOf(field);
       const decode = special[type.slice(type.lastIndexOf(".") + 1)];
       return decode === undefined ? decodeMessage(type, bytes, depth) : decode(bytes, depth);
     }
@@ -120,7 +133,7 @@ const special: Readonly<Record<string, (bytes: Uint8Array, depth: number) => unk
   Time: (bytes) => decodeTime(bytes, 0),
   MicroTime: (bytes) => decodeTime(bytes, 6),
   Quantity: (bytes) => {
-    for (const field of new WireReader(bytes)) if (field.number === 1) return text(field.bytes);
+    for (const field of new WireReader(bytes)) if (field.number === 1) return text(bytesOf(field));
     return "0";
   },
   IntOrString: (bytes) => {
@@ -128,13 +141,13 @@ const special: Readonly<Record<string, (bytes: Uint8Array, depth: number) => unk
     let number = 0;
     let string = "";
     for (const field of new WireReader(bytes)) {
-      if (field.number === 1) isString = field.value !== 0n;
-      if (field.number === 2) number = Number(BigInt.asIntN(64, field.value));
-      if (field.number === 3) string = text(field.bytes);
+      if (field.number === 1) isString = integerOf(field) !== 0n;
+      if (field.number === 2) number = Number(integerOf(field));
+      if (field.number === 3) string = text(bytesOf(field));
     }
     return isString ? string : number;
   },
-  ExtraValue: (bytes) => [...new WireReader(bytes)].map((field) => text(field.bytes)),
+  ExtraValue: (bytes) => contentsOf(bytes, 1).map(text),
   RawExtension: decodeRaw,
   FieldsV1: decodeRaw,
   JSON: decodeRaw,
@@ -142,12 +155,12 @@ const special: Readonly<Record<string, (bytes: Uint8Array, depth: number) => unk
     const [schema, schemas] = [1, 2].map((number) =>
       contentsOf(bytes, number).map((each) => decodeMessage(jsonSchemaProps, each, depth)),
     );
-    return schemas?.length === 0 ? schema?.[0] : schemas;
+    return schemas?.length === 0 ? (schema?.[0] ?? null) : schemas;
   },
   JSONSchemaPropsOrBool: (bytes, depth) => {
     const [schema] = contentsOf(bytes, 2);
     if (schema !== undefined) return decodeMessage(jsonSchemaProps, schema, depth);
-    return [...new WireReader(bytes)].some((field) => field.number === 1 && field.value !== 0n);
+    return [...new WireReader(bytes)].some((field) => field.number === 1 && integerOf(field) !== 0n);
   },
   JSONSchemaPropsOrStringArray: (bytes, depth) => {
     const [schema] = contentsOf(bytes, 1);
@@ -156,20 +169,21 @@ const special: Readonly<Record<string, (bytes: Uint8Array, depth: number) => unk
       : decodeMessage(jsonSchemaProps, schema, depth);
   },
   Duration: (bytes) => {
-    for (const field of new WireReader(bytes)) if (field.number === 1) return `${Number(field.value) / 1e9}s`;
+    for (const field of new WireReader(bytes))
+      if (field.number === 1) return `${Number(integerOf(field)) / 1e9}s`;
     return "0s";
   },
 };
 
 function contentsOf(message: Uint8Array, number: number): Uint8Array[] {
-  return [...new WireReader(message)].filter((each) => each.number === number).map((each) => each.bytes);
+  return [...new WireReader(message)].filter((each) => each.number === number).map(bytesOf);
 }
 
 function decodeRaw(bytes: Uint8Array): unknown {
   for (const field of new WireReader(bytes)) {
     if (field.number !== 1) continue;
     try {
-      return JSON.parse(text(field.bytes));
+      return JSON.parse(text(bytesOf(field)));
     } catch (cause) {
       throw new StatusError("BadRequest", "a raw field of the protobuf message is not JSON", { cause });
     }
@@ -181,16 +195,20 @@ function decodeRaw(bytes: Uint8Array): unknown {
 function decodeTime(bytes: Uint8Array, digits: 0 | 6): string | null {
   let seconds: bigint | undefined;
   let nanos = 0n;
-  for (const { number, value } of new WireReader(bytes)) {
-    if (number === 1) seconds = BigInt.asIntN(64, value);
-    if (number === 2) nanos = value;
+  for (const field of new WireReader(bytes)) {
+    if (field.number === 1) seconds = integerOf(field);
+    if (field.number === 2) nanos = BigInt.asIntN(32, integerOf(field));
   }
   if (seconds === undefined) return null;
+  // Go carries a fraction that is negative or too large into the seconds.
+  const micros = digits === 0 ? 0 : Number(nanos / 1000n);
+  const carry = Math.floor(micros / 1e6);
+  seconds += BigInt(carry);
   // JSON has no times after the year 9999, and none before Christ.
   if (seconds < -62167219200n || seconds > 253402300799n)
     throw new ProtobufError("Time.MarshalJSON: year outside of range [0,9999]");
   const whole = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
-  return digits === 0 ? `${whole}Z` : `${whole}.${String(nanos / 1000n).padStart(6, "0")}Z`;
+  return digits === 0 ? `${whole}Z` : `${whole}.${String(micros - carry * 1e6).padStart(6, "0")}Z`;
 }
 
 function isAbsent(field: MessageField, value: unknown): boolean {
@@ -198,6 +216,29 @@ function isAbsent(field: MessageField, value: unknown): boolean {
   // Messages are there or not, whatever is in them.
   if (field.keepsZero || field.type.length > 1) return false;
   return value === "" || value === 0 || value === false;
+}
+
+function bytesOf(field: WireField): Uint8Array {
+  checkWireType(field, wireTypes.delimited);
+  return field.bytes;
+}
+
+function integerOf(field: WireField): bigint {
+  checkWireType(field, wireTypes.varint);
+  return BigInt.asIntN(64, field.value);
+}
+
+function doubleOf(field: WireField): number {
+  checkWireType(field, wireTypes.fixed64);
+  const value = Buffer.from(new BigUint64Array([field.value]).buffer).readDoubleLE();
+  if (!Number.isFinite(value)) throw new ProtobufError(`json: unsupported value: ${value}`);
+  return value;
+}
+
+/** A field of the wrong wire type would otherwise read as zero, which is a meaningful user ID or replica count. */
+function checkWireType({ number, wireType }: WireField, expected: number): void {
+  if (wireType !== expected)
+    throw new ProtobufError(`proto: wrong wireType = ${wireType} for field ${number}`);
 }
 
 function text(bytes: Uint8Array): string {
