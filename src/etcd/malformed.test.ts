@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { StatusError } from "#base/errors.ts";
+import { fuzzOptions } from "#base/fuzz.test-suite.ts";
 import { MemoryBackend } from "#base/memory-backend.ts";
 import { MalformedError } from "#store/bytes.ts";
 import { loadServices } from "./definitions.ts";
@@ -55,7 +56,7 @@ test("any bytes at any method end in a typed error or an answer", async () => {
         }
       },
     ),
-    { numRuns: 3000 },
+    fuzzOptions(3000),
   );
 });
 
@@ -68,7 +69,7 @@ test("any bytes as a watch's request are read or refused", () => {
         assert.ok(error instanceof MalformedError, String(error));
       }
     }),
-    { numRuns: 3000 },
+    fuzzOptions(3000),
   );
 });
 
