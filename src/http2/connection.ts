@@ -76,6 +76,8 @@ export class Http2Connection implements StreamOwner {
   /** Those whose data or trailers could not leave at once, in turn. */
   readonly #waiting = new Set<Http2Stream>();
   #prefaceAt = 0;
+  /** When the current chunk arrived. Its requests share one reading of the clock. */
+  #receivedMs = 0;
   #hasSettings = false;
   #lastId = 0;
   /** The highest stream that the server has reset. Frames for closed streams up to it may still be in flight. */
@@ -116,6 +118,7 @@ export class Http2Connection implements StreamOwner {
   /** Whatever it is, this throws nothing: a peer that breaks the protocol is told so and left. */
   receive(chunk: Buffer): void {
     if (this.#closed) return;
+    this.#receivedMs = this.#link.nowMs();
     try {
       const rest = this.#afterPreface(chunk);
       if (rest.length > 0)
@@ -265,7 +268,7 @@ export class Http2Connection implements StreamOwner {
     if (id <= this.#lastId) return this.#onTrailers(id, isLast);
     this.#lastId = id;
     if (this.#leaving || this.#streams.size >= this.#limits.maxStreams) return this.#refuse(id, "refused");
-    const stream = new Http2Stream(id, this, this.#streamWindowBytes, this.#link.nowMs());
+    const stream = new Http2Stream(id, this, this.#streamWindowBytes, this.#receivedMs);
     stream.requestEnded = isLast;
     stream.expectedBytes = declaredBodyBytes(headers);
     this.#streams.set(id, stream);

@@ -80,11 +80,13 @@ export function numbersFrame(type: number, stream: number, ...numbers: number[])
   return frame(type, 0, stream, body);
 }
 
+const noBytes = Buffer.alloc(0);
+
 type Take = (type: number, flag: number, stream: number, body: Buffer) => void;
 
 /** Cuts a connection's bytes into frames. Bodies share memory with the chunks that came. */
 export class FrameReader {
-  #rest: Buffer = Buffer.alloc(0);
+  #rest: Buffer = noBytes;
 
   /** Throws Http2Error for a frame that is too large, and what `take` throws. */
   read(chunk: Buffer, take: Take): void {
@@ -99,7 +101,8 @@ export class FrameReader {
       take(bytes[at + 3] as number, bytes[at + 4] as number, stream, bytes.subarray(at + headBytes, end));
       at = end;
     }
-    this.#rest = bytes.subarray(at);
+    // Even an empty view would keep the whole chunk in memory.
+    this.#rest = at === bytes.length ? noBytes : bytes.subarray(at);
   }
 }
 
