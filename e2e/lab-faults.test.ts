@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
+import { shutDownImage } from "#lab/disk-shutdown.ts";
 import { createLab, openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { execute, waitUntil } from "#lab/processes.ts";
@@ -133,6 +134,27 @@ test("a full disk takes nothing, and has room again", options, async () => {
   await lab.kill("n1");
   await lab.start("n1");
   assert.equal((await lab.must("n1", ["wc", "-c", "/var/lib/file"])).trim(), "100000 /var/lib/file");
+});
+
+test("a power cut drops unflushed data and keeps flushed data", options, async () => {
+  const script = `cd /var/lib; truncate -s 1M raw; losetup --find raw
+    echo kept > flushed; : > unflushed; sync flushed unflushed .; echo lost >> unflushed`;
+  await lab.must("n1", ["sh", "-ec", script]);
+  await lab.kill("n1", { power: true });
+  assert.equal(readFileSync(lab.pathOf("n1", "/var/lib/flushed"), "utf8"), "kept\n");
+  await lab.start("n1");
+  assert.equal(
+    await lab.must("n1", ["sh", "-ec", "cd /var/lib; echo new >> unflushed; cat unflushed"]),
+    "new\n",
+  );
+});
+
+test("a file system is shut down only if it is on the given image", options, async () => {
+  await assert.rejects(
+    shutDownImage(`${dir}/disks/n1.img`, lab.pathOf("n2", "/var/lib")),
+    /refusing to drop unflushed data/,
+  );
+  await lab.must("n2", ["sh", "-ec", "echo text > /var/lib/file; sync /var/lib/file"]);
 });
 
 test("a clock is set for one node, in all of its threads", options, async () => {

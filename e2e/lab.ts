@@ -16,6 +16,9 @@ export interface LabNode {
 
 const keptLogs = join(tmpdir(), "trivet-lab-logs");
 
+/** Flags of `lab up` that give each node a sparse disk image, so that `kill --power` drops unflushed data. */
+export const ownDisks = ["--disk-size", "4096"];
+
 export class TestLab {
   kubectl: Kubectl;
   readonly kubeconfig: string;

@@ -3,18 +3,20 @@
  * that a file has taken all the room, which is given back when that file goes.
  */
 import { existsSync } from "node:fs";
-import { mkdir, open, rm, statfs } from "node:fs/promises";
+import { mkdir, open, rm, rmdir, statfs } from "node:fs/promises";
 import { join } from "node:path";
 
-import { execute, must } from "./processes.ts";
+import { loopDevices, loopDevicesOf } from "./loop-devices.ts";
+import { execute, must, waitUntil } from "./processes.ts";
 import type { HostState, LabState } from "./state.ts";
 
 const fillerName = "trivet-lab-filler";
+const releaseTimeoutMs = 30_000;
 
 /** Makes the image where it is missing, and mounts it at this path of the machine unless it is. */
 export async function mountDisk(lab: LabState, host: HostState, path: string): Promise<void> {
   if (lab.diskSizeMiB === undefined || (await isMounted(path))) return;
-  const image = join(lab.dir, "disks", `${host.name}.img`);
+  const image = imageOf(lab, host);
   if (!existsSync(image)) {
     await mkdir(join(lab.dir, "disks"), { recursive: true });
     await must("truncate", ["-s", `${lab.diskSizeMiB}M`, image]);
@@ -22,6 +24,31 @@ export async function mountDisk(lab: LabState, host: HostState, path: string): P
     await must("mkfs.ext4", ["-q", "-m", "0", image]);
   }
   await must("mount", ["-o", "loop", image, path]);
+}
+
+/** Discards what the host has written but not flushed. The disk is unusable until `remountDisk`. */
+export async function dropUnflushedData(lab: LabState, host: HostState, path: string): Promise<void> {
+  const { shutDownImage } = await import("./disk-shutdown.ts");
+  await shutDownImage(imageOf(lab, host), path);
+}
+
+/** Mounts the disk of a host that is off with an empty page cache, which replays its journal. May be repeated. */
+export async function remountDisk(lab: LabState, host: HostState, path: string): Promise<void> {
+  const image = imageOf(lab, host);
+  const own = new Set((await loopDevicesOf(image)).map(({ device }) => device));
+  // The loop devices of block volumes keep the file system busy.
+  for (const loop of await loopDevices())
+    if (own.has(loop.backingDevice) && !loop.isAutoclear) await must("losetup", ["--detach", loop.path]);
+  if (await isMounted(path)) await must("umount", ["--lazy", path]);
+  // Removing the mount point also detaches the copies of the mount in other mount namespaces.
+  if (existsSync(path)) await rmdir(path);
+  await mkdir(path);
+  // While the loop device exists, mount(8) would reuse it, and with it the file system that was shut down.
+  if (!(await waitUntil(async () => (await loopDevicesOf(image)).length === 0, releaseTimeoutMs)))
+    throw new Error(
+      `failed to remount the disk of ${host.name}: a process still uses ${path}. End it, then run \`lab start ${host.name}\``,
+    );
+  await mountDisk(lab, host, path);
 }
 
 export async function unmountDisk(path: string): Promise<void> {
@@ -63,6 +90,10 @@ async function append(file: Awaited<ReturnType<typeof open>>, bytes: Buffer): Pr
     if (!isFull(error)) throw error;
     return false;
   }
+}
+
+function imageOf(lab: LabState, host: HostState): string {
+  return join(lab.dir, "disks", `${host.name}.img`);
 }
 
 function isFull(error: unknown): boolean {

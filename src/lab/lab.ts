@@ -7,7 +7,7 @@ import { rm, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { processesOf, processesOutsideContainers, removeCgroups } from "./cgroups.ts";
-import { fillDisk, freeDisk, unmountDisk } from "./disk.ts";
+import { dropUnflushedData, fillDisk, freeDisk, remountDisk, unmountDisk } from "./disk.ts";
 import {
   attachOn,
   boot,
@@ -39,7 +39,7 @@ export interface PartitionOptions {
 }
 
 export interface KillOptions {
-  /** Cut the cable first: peers get silence instead of closed connections, as when a machine loses power. */
+  /** A power cut: peers get silence instead of closed connections, and a disk image (`diskSizeMiB`) loses its unflushed data. */
   power?: boolean;
   /** Kill what runs beside the containers, but leave those, their shims and the ingress's proxy running. */
   keepPods?: boolean;
@@ -174,7 +174,7 @@ export class Lab {
   /** Switches the host on if it is off and runs its services that don't run. */
   async start(name: string): Promise<void> {
     const host = this.#host(name);
-    if (!isAlive(host.init)) await this.switchOn(name);
+    if (!isAlive(host.init) || host.needsRemount) await this.switchOn(name);
     this.#followNode(host);
     for (const service of Object.values(host.services)) {
       if (!service.once && !isAlive(service.process))
@@ -202,9 +202,14 @@ export class Lab {
     if (!options.power) this.#signalAll(host, "SIGKILL");
     // Before the namespace goes: to unplug it while the kernel takes it down lasts seconds.
     await unplug(this.#state, host);
-    await powerOff(this.#state, host);
-    host.paused = false;
-    await saveHost(this.#state, host);
+    try {
+      if (options.power) await this.#dropUnflushedData(host);
+    } finally {
+      await powerOff(this.#state, host);
+      host.paused = false;
+      await saveHost(this.#state, host);
+    }
+    await this.#remountAfterPowerCut(host);
   }
 
   /** Stops every process of the host where it stands; connections stay open and silent. */
@@ -295,7 +300,7 @@ export class Lab {
         "the lab's nodes have the machine's clock: make the lab with `lab up --movable-clocks`",
       );
     if (!Number.isFinite(offsetMs)) throw new Error("the clock's offset must be a number of milliseconds");
-    await writeFile(onDisk(this.#state, this.#host(name), clockFile), `${offsetMs}\n`);
+    await writeFile(onDisk(this.#state, this.#host(name), clockFile), `${offsetMs}\n`, { flush: true });
   }
 
   /** Removes all faults of the network that the host has a part in. */
@@ -334,6 +339,7 @@ export class Lab {
     for (const host of this.#state.hosts) {
       await attempt(() => unplug(this.#state, host));
       await attempt(() => powerOff(this.#state, host));
+      await attempt(() => this.#remountAfterPowerCut(host));
     }
     for (const { name } of this.#state.hosts) await attempt(() => unmountDisk(this.pathOf(name, "/var/lib")));
     await attempt(() => removeSwitch(this.#state));
@@ -349,6 +355,7 @@ export class Lab {
     const host = this.#host(name);
     await unplug(this.#state, host);
     await powerOff(this.#state, host); // what an interrupted boot may have left
+    await this.#remountAfterPowerCut(host);
     await this.#keepSwitch();
     host.init = await boot(this.#state, host);
     host.paused = false;
@@ -375,6 +382,22 @@ export class Lab {
     if (service === undefined || isAlive(service.process)) return;
     const found = findNodeProcess(this.#state.id, host.name);
     if (found !== undefined) service.process = found;
+  }
+
+  /** The processes are stopped, not killed: their exit would unmount overlays and volumes, which flushes the disk. */
+  async #dropUnflushedData(host: HostState): Promise<void> {
+    if (this.#state.diskSizeMiB === undefined || !isAlive(host.init) || host.needsRemount) return;
+    host.needsRemount = true;
+    await this.pause(host.name);
+    await dropUnflushedData(this.#state, host, this.pathOf(host.name, "/var/lib"));
+  }
+
+  /** The machine reads files such as the kubeconfig from the disk, even while the host is off. */
+  async #remountAfterPowerCut(host: HostState): Promise<void> {
+    if (!host.needsRemount) return;
+    await remountDisk(this.#state, host, this.pathOf(host.name, "/var/lib"));
+    delete host.needsRemount;
+    await saveHost(this.#state, host);
   }
 
   #mustBeOn(host: HostState): void {

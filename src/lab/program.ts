@@ -27,7 +27,10 @@ export function addLabCommands(program: Command, context: CommandContext): void 
     .option("--timeout <seconds>", "how long to wait for each node", "120")
     .option(...podFailoverFlag)
     .option("--delay <ms>", "every frame between nodes takes this long; also makes `lab delay` possible (0)")
-    .option("--disk-size <MiB>", "a disk of this size for each node; makes `lab disk-full` possible")
+    .option(
+      "--disk-size <MiB>",
+      "a disk of this size for each node; enables `lab disk-full`, and data loss by `lab kill --power`",
+    )
     .option("--ip-families <families>", "of hosts and cluster: ipv4, ipv6, or both, the primary one first")
     .option("--movable-clocks", "makes `lab clock` possible")
     .option("--format <format>", "pretty or json", "pretty")
@@ -83,7 +86,7 @@ export function addLabCommands(program: Command, context: CommandContext): void 
   lab
     .command("kill <node>")
     .description("kill -9 of everything of the node")
-    .option("--power", "cut its cable first, as when a machine loses power")
+    .option("--power", "a power cut: peers get silence, and with `lab up --disk-size` unflushed data is lost")
     .option("--keep-pods", "leave its containers running")
     .action(async (node, flags) => {
       await (await use()).labKill(node, { power: flags.power === true, keepPods: flags.keepPods === true });

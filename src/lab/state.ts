@@ -30,6 +30,8 @@ export interface HostState {
   /** The first process of the host's namespaces; while it lives the host is on. */
   init?: ProcessId;
   paused: boolean;
+  /** A power cut has shut down the file system of its disk image, or was about to. */
+  needsRemount?: boolean;
   /** What the host runs, by name, and what `start` runs again. */
   services: Record<string, ServiceState>;
 }

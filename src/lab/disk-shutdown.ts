@@ -1,0 +1,34 @@
+/**
+ * Drops the unflushed data of a lab node's disk image, as a power cut does. The same ioctl on any other file system would
+ * destroy real data, so this file is its only user, and checks the target on the very descriptor that gets the ioctl.
+ */
+import { dlopen, getInt32 } from "node:ffi";
+import { constants, open } from "node:fs/promises";
+import { getSystemErrorName } from "node:util";
+
+import { loopDevicesOf } from "./loop-devices.ts";
+
+const { functions: libc } = dlopen(null, {
+  ioctl: { arguments: ["int32", "uint64", "buffer"], return: "int32" },
+  __errno_location: { arguments: [], return: "pointer" },
+});
+const errnoAddress = libc.__errno_location();
+
+/** EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH */
+const shutdown = { request: 0x8004587dn, noLogFlush: 2 };
+
+/** All I/O then fails until the image is mounted again. Rejects, and changes nothing, unless `image` is mounted at `mountPoint`. */
+export async function shutDownImage(image: string, mountPoint: string): Promise<void> {
+  // The open descriptor pins the file system, so its loop device can't be reassigned after the check.
+  await using root = await open(
+    mountPoint,
+    constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW,
+  );
+  const { dev } = await root.stat({ bigint: true });
+  if (!(await loopDevicesOf(image)).some(({ device }) => device === dev))
+    throw new Error(`refusing to drop unflushed data: ${mountPoint} is not a mount of ${image}`);
+  const flags = Buffer.alloc(4);
+  flags.writeUInt32LE(shutdown.noLogFlush);
+  if (libc.ioctl(root.fd, shutdown.request, flags) < 0)
+    throw new Error(`failed to shut down ${mountPoint}: ${getSystemErrorName(-getInt32(errnoAddress))}`);
+}

@@ -1,0 +1,39 @@
+/** Finds loop devices by the inode of their backing file. Paths are ambiguous: each mount namespace has its own. */
+import { lstat } from "node:fs/promises";
+
+import { must } from "./processes.ts";
+
+export interface LoopDevice {
+  path: string;
+  /** Device numbers are encoded as in stat(2). */
+  device: bigint;
+  backingDevice: bigint;
+  backingInode: bigint;
+  /** The kernel detaches the device when its last user closes it. */
+  isAutoclear: boolean;
+}
+
+/** A symbolic link is not followed, so it has no loop devices. */
+export async function loopDevicesOf(image: string): Promise<LoopDevice[]> {
+  const { dev, ino } = await lstat(image, { bigint: true });
+  return (await loopDevices()).filter((loop) => loop.backingDevice === dev && loop.backingInode === ino);
+}
+
+export async function loopDevices(): Promise<LoopDevice[]> {
+  const columns = "NAME,MAJ:MIN,BACK-MAJ:MIN,BACK-INO,AUTOCLEAR";
+  const table = await must("losetup", ["--list", "--noheadings", "--output", columns]);
+  // A device that is being detached has empty columns, and does not match.
+  return [...table.matchAll(/^(\S+) +(\d+:\d+) +(\d+:\d+) +(\d+) +([01]) *$/gm)].map((row) => ({
+    path: row[1]!,
+    device: deviceNumber(row[2]!),
+    backingDevice: deviceNumber(row[3]!),
+    backingInode: BigInt(row[4]!),
+    isAutoclear: row[5] === "1",
+  }));
+}
+
+/** Encodes "MAJOR:MINOR" as makedev(3) does. */
+function deviceNumber(text: string): bigint {
+  const [major = 0n, minor = 0n] = text.split(":").map(BigInt);
+  return ((minor >> 8n) << 20n) | (major << 8n) | (minor & 0xffn);
+}
