@@ -1,6 +1,6 @@
 /** What is written into cgroup trees of both versions, which plain directories stand in for. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -91,4 +91,11 @@ test("v2: a pod with processors of its own has no quota, and its huge pages are 
     "+hugetlb",
     "4194304",
   ]);
+});
+
+test("an unreadable cgroup file is not taken for a missing one", async (context) => {
+  const { cgroups, root } = treeOf(context, "cpu memory pids");
+  assert.equal(await cgroups.canLimitSwap(), false);
+  mkdirSync(join(root, "kubepods/memory.swap.max"), { recursive: true });
+  await assert.rejects(cgroups.canLimitSwap(), { code: "EISDIR" });
 });

@@ -7,9 +7,11 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdir, readFile, readdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { podControllers } from "#client/host-cgroups.ts";
 import { sendSignal } from "#client/host-processes.ts";
 import type { HugePageLimit } from "#hardware/huge-pages.ts";
 import { qosClassOf } from "#kinds/core/pod-requests.ts";
+import { readKernelFile } from "#files/kernel-file.ts";
 import { ignoring } from "#files/pinned.ts";
 import type { Pod } from "./types.ts";
 import { claimed } from "./plan/admission.ts";
@@ -19,7 +21,6 @@ import type { CgroupLimits } from "./plan/resources.ts";
 import { Semaphore } from "./semaphore.ts";
 import type { CgroupFiles } from "./stats/cgroup-usage.ts";
 
-const controllers = ["cpu", "memory", "pids"];
 const classDirectories = ["", "burstable", "besteffort"];
 
 /** What is left out stays as it is. A limit that is not positive is none. */
@@ -62,8 +63,7 @@ export class Cgroups {
   }
 
   files(path: string): CgroupFiles {
-    return (controller, file) =>
-      readFile(join(this.#root, this.#within(controller, path), file), "utf8").catch(() => "");
+    return (controller, file) => readKernelFile(join(this.#root, this.#within(controller, path), file));
   }
 
   /** Only v2 limits swap by itself, and only where the kernel counts it. */
@@ -219,7 +219,7 @@ export class Cgroups {
    * On v2 a controller reaches a cgroup only if every ancestor passes it on. The cgroup passes them on itself, too: then
    * the kernel doesn't let systemd take away at the root those that none of its units uses.
    */
-  async #delegate(path: string, wanted = controllers): Promise<void> {
+  async #delegate(path: string, wanted = podControllers): Promise<void> {
     const available = (await readFile(join(this.#root, "cgroup.controllers"), "utf8")).split(/\s/);
     const missing = wanted.find((each) => !available.includes(each));
     if (missing)

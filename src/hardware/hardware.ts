@@ -176,7 +176,11 @@ export class Hardware {
     this.#abort.abort();
     this.resources.close();
     this.drivers.close();
-    await this.#context.save().catch(() => undefined);
+    await this.#context
+      .save()
+      .catch((error: unknown) =>
+        this.#options.logger.warn("failed to write the device checkpoint", { error: String(error) }),
+      );
   }
 
   #serverOf(directory: SocketDirectory): (socket: Socket) => void {

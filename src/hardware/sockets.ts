@@ -59,7 +59,8 @@ function answers(path: string): Promise<boolean> {
   return once(socket, "connect")
     .then(
       () => true,
-      () => false,
+      // After any other error, such as a full backlog, a listener may exist.
+      ({ code }: NodeJS.ErrnoException) => code !== "ENOENT" && code !== "ECONNREFUSED",
     )
     .finally(() => socket.destroy());
 }

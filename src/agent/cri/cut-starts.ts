@@ -26,7 +26,14 @@ export class CutStarts {
 
   /** Right after the runtime has left the start unanswered. */
   async note(id: string): Promise<void> {
-    const pid = Number(await readFile(join(this.#bundles, id, "init.pid"), "utf8").catch(() => ""));
+    let pid: number;
+    try {
+      pid = Number(await readFile(join(this.#bundles, id, "init.pid"), "utf8"));
+    } catch (error) {
+      // Only a missing file proves that the container has not run.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") this.#begunMs.set(id, this.#clock.nowMs());
+      return;
+    }
     if (!pid) return;
     await new Promise<void>((resolve) => void this.#clock.setTimer(givingUpMs, resolve));
     // It is runc's until it is told to start. Under another runtime it may always have begun.

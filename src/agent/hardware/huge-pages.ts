@@ -10,6 +10,8 @@ import { compareQuantities, quantityValue } from "#kinds/quantity.ts";
 import { isStatic } from "../plan/static-pod.ts";
 import type { Pod } from "../types.ts";
 
+const lastSettings = new WeakMap<Client, boolean>();
+
 /**
  * Of a container, which without its own has the pod's, or of the whole pod. In clusters older than these limits, who asks for
  * none is not limited: programs may have taken pages without asking ever since.
@@ -22,9 +24,19 @@ export async function hugePagesFor(
   if (!Object.values(hugePages).some(Boolean)) return [];
   const limits = formatQuantities(podLimits(pod.spec));
   const asks = Object.keys(limits).some(isHugePages);
-  if (!asks && !isStatic(pod) && !(await isSwitchedOn(client, hugePageLimitsKey).catch(() => false)))
-    return [];
+  if (!asks && !isStatic(pod) && !(await areLimitsOn(client))) return [];
   return hugePageLimits(hugePages, ...(container ? [container, pod.spec] : [{ resources: { limits } }]));
+}
+
+/** While the API is unavailable, the last known setting applies, so that containers can restart. Without one, this rejects. */
+async function areLimitsOn(client: Client): Promise<boolean> {
+  try {
+    lastSettings.set(client, await isSwitchedOn(client, hugePageLimitsKey));
+  } catch (cause) {
+    if (!lastSettings.has(client))
+      throw new Error(`failed to read the cluster setting ${hugePageLimitsKey}: ${String(cause)}`, { cause });
+  }
+  return lastSettings.get(client)!;
 }
 
 /** For an emptyDir of the medium HugePages or HugePages-SIZE. Throws in the kubelet's words. */

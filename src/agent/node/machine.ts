@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
+import { readKernelFile } from "#files/kernel-file.ts";
 import { readHugePages } from "#hardware/huge-pages.ts";
 import type { HugePages } from "#hardware/huge-pages.ts";
 import type { Supplies, Supply } from "../plan/pressure.ts";
@@ -23,22 +24,22 @@ export interface Machine {
 }
 
 export async function readMachine(dataDir: string): Promise<Machine> {
-  const osRelease = await readText("/etc/os-release");
-  const machineId = (await readText("/etc/machine-id")).trim();
+  const osRelease = await readKernelFile("/etc/os-release");
+  const machineId = (await readKernelFile("/etc/machine-id")).trim();
   return {
     cpuCount: cpus().length,
     memoryBytes: totalmem(),
     hugePages: readHugePages(),
     ephemeralBytes: (await diskUsage(dataDir)).capacityBytes,
     machineId,
-    systemUuid: (await readText("/sys/class/dmi/id/product_uuid")).trim() || machineId,
-    bootId: (await readText("/proc/sys/kernel/random/boot_id")).trim(),
+    systemUuid: (await readKernelFile("/sys/class/dmi/id/product_uuid")).trim() || machineId,
+    bootId: (await readKernelFile("/proc/sys/kernel/random/boot_id")).trim(),
     kernelVersion: release(),
     osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? "Linux",
     architecture: arch() === "x64" ? "amd64" : arch(),
     hasAppArmor:
       existsSync("/sys/kernel/security/apparmor") &&
-      (await readText("/sys/module/apparmor/parameters/enabled")).startsWith("Y"),
+      (await readKernelFile("/sys/module/apparmor/parameters/enabled")).startsWith("Y"),
   };
 }
 
@@ -60,7 +61,7 @@ export async function diskSupplies(name: "nodefs" | "imagefs", path: string): Pr
 }
 
 export async function readMemory() {
-  const text = await readText("/proc/meminfo");
+  const text = await readFile("/proc/meminfo", "utf8");
   const bytesOf = (name: string) => (numberOf(text, name) || 0) * 1024;
   return {
     memoryBytes: bytesOf("MemTotal"),
@@ -74,13 +75,8 @@ export async function readMemory() {
 
 /** Each thread takes a process id. */
 export async function readTasks(): Promise<Supply> {
-  const limit = async (name: string) => Number(await readText(`/proc/sys/kernel/${name}`)) || Infinity;
+  const limit = async (name: string) => Number(await readKernelFile(`/proc/sys/kernel/${name}`)) || Infinity;
   const capacity = Math.min(await limit("pid_max"), await limit("threads-max"), 2 ** 22);
-  const tasks = Number(/\/(\d+) /.exec(await readText("/proc/loadavg"))?.[1] ?? 0);
+  const tasks = Number(/\/(\d+) /.exec(await readKernelFile("/proc/loadavg"))?.[1] ?? 0);
   return { available: capacity - tasks, capacity };
-}
-
-/** Empty when the file can't be read: on some machines these files don't exist. */
-export async function readText(path: string): Promise<string> {
-  return readFile(path, "utf8").catch(() => "");
 }

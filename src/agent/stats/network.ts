@@ -1,5 +1,5 @@
 /** What went over the network devices that a process sees, as the kernel counts it. */
-import { readFile } from "node:fs/promises";
+import { readKernelFile } from "#files/kernel-file.ts";
 
 export interface DeviceUsage {
   device: string;
@@ -25,7 +25,7 @@ const columns = [
 
 /** Without the loopback and the host's ends of pods' devices. Empty where the process has gone. */
 export async function networkUsage(pid: number): Promise<DeviceUsage[]> {
-  const text = await readFile(`/proc/${pid}/net/dev`, "utf8").catch(() => "");
+  const text = await readKernelFile(`/proc/${pid}/net/dev`);
   return [...text.matchAll(/^\s*(\S+):(.*)$/gm)]
     .map(([, device = "", numbers = ""]) => {
       const values = numbers.trim().split(/\s+/).map(Number);

@@ -2,7 +2,8 @@
 import { dirname } from "node:path";
 import { findDaemon } from "../containerd-processes.ts";
 import type { AgentContext } from "../context.ts";
-import { readTasks, readText } from "../node/machine.ts";
+import { readTasks } from "../node/machine.ts";
+import { readKernelFile } from "#files/kernel-file.ts";
 import { reservedBy } from "../plan/allocatable.ts";
 import { findContainer } from "../plan/containers.ts";
 import { containerLimits, podLimits } from "../plan/resources.ts";
@@ -159,7 +160,9 @@ async function useOf({ context, details, time }: Survey, used: Usage, limitBytes
   const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults } = used;
   const read = details && path !== undefined ? context.cgroups.files(path) : undefined;
   const stalls = async (resource: string) =>
-    path === "/" ? stallsOf(await readText(`/proc/pressure/${resource}`)) : cgroupStalls(read!, resource);
+    path === "/"
+      ? stallsOf(await readKernelFile(`/proc/pressure/${resource}`))
+      : cgroupStalls(read!, resource);
   const [cpu, memory, io] = read ? await Promise.all(["cpu", "memory", "io"].map(stalls)) : [];
   const swapLimit = read && (await swapLimitBytes(context.cgroups.version, read));
   return {

@@ -5,7 +5,8 @@
 import { cpus, uptime } from "node:os";
 import type { AgentContext } from "../context.ts";
 import { podUidLabel } from "../cri/labels.ts";
-import { readMemory, readText } from "../node/machine.ts";
+import { readMemory } from "../node/machine.ts";
+import { readKernelFile } from "#files/kernel-file.ts";
 import type { Pod } from "../types.ts";
 import { cpuNanoSeconds, memoryUsage, numberOf, swapBytes } from "./cgroup-usage.ts";
 import type { MemoryUsage } from "./cgroup-usage.ts";
@@ -101,7 +102,7 @@ export class UsageReader {
   }
 
   async machine(): Promise<MachineUsage> {
-    const [memory, counts] = await Promise.all([readMemory(), readText("/proc/vmstat")]);
+    const [memory, counts] = await Promise.all([readMemory(), readKernelFile("/proc/vmstat")]);
     const busyMs = cpus().reduce(
       (sum, { times }) => sum + times.user + times.nice + times.sys + times.irq,
       0,
@@ -136,8 +137,8 @@ export class UsageReader {
   /** Undefined where it has ended. */
   async process(pid: number): Promise<Usage | undefined> {
     const [stat, status] = await Promise.all([
-      readText(`/proc/${pid}/stat`),
-      readText(`/proc/${pid}/status`),
+      readKernelFile(`/proc/${pid}/stat`),
+      readKernelFile(`/proc/${pid}/status`),
     ]);
     if (stat === "" || status === "") return undefined;
     // By their numbers in proc_pid_stat(5). The second, the name, may have blanks.

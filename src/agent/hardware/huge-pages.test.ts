@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { hugePageLimitsKey, writeSetting } from "#client/cluster-settings.ts";
+import { MemoryClient } from "../memory-client.test-suite.ts";
+import { podOf } from "../plan/pod-fixture.test-suite.ts";
+import { hugePagesFor } from "./huge-pages.ts";
+
+const limitsWith = (client: MemoryClient) =>
+  hugePagesFor({ client, hugePages: { "hugepages-2Mi": 2 ** 21 } }, podOf({}));
+const unavailable = () => Promise.reject(new Error("connection refused"));
+
+test("no container starts while it is unknown whether huge pages are limited", async () => {
+  await assert.rejects(
+    limitsWith(Object.assign(new MemoryClient(), { get: unavailable })),
+    /connection refused/,
+  );
+});
+
+for (const [setting, count] of Object.entries({ on: 1, off: 0 }))
+  test(`limits that were ${setting} stay so while the API is unavailable`, async () => {
+    const client = new MemoryClient();
+    await writeSetting(client, hugePageLimitsKey, setting);
+    assert.equal((await limitsWith(client)).length, count);
+    client.get = unavailable;
+    assert.equal((await limitsWith(client)).length, count);
+  });
