@@ -5,6 +5,7 @@ import { keptFileName, taintsOf } from "#agentconfig/settings.ts";
 import { kubernetesVersion } from "#base/version.ts";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
+import { cgroupProblem } from "#client/host-cgroups.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
 import { systemClock } from "#client/system-clock.ts";
@@ -331,6 +332,7 @@ class NodeAgent implements Agent {
       agentPort: this.port,
       allocatable: allocatableOf(this.#machine, this.#context.settings.current),
       swapBytes: (await readMemory()).swapBytes,
+      cgroupProblem: cgroupProblem(),
       isShuttingDown: this.#shutdown.hasBegun,
       runtimeVersion: this.#runtimeVersion,
       version: version ?? kubernetesVersion,

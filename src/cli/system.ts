@@ -8,6 +8,7 @@ import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { FatalError } from "#base/errors.ts";
+import { cgroupProblem } from "#client/host-cgroups.ts";
 import { carriedRuntime, findCniPlugins, findProgram, systemDirectories } from "#client/host-paths.ts";
 import { readIfThere } from "#cluster/files.ts";
 
@@ -40,6 +41,11 @@ export function requireLinux(): void {
     );
   if (process.arch !== "x64" && process.arch !== "arm64")
     throw new FatalError("unsupported", `this processor is ${process.arch}; Trivet runs on x64 and arm64`);
+}
+
+export function requireCgroups(): void {
+  const problem = cgroupProblem();
+  if (problem !== undefined) throw new FatalError("unsupported", problem);
 }
 
 /** Debian packages of requirements that are not there. */

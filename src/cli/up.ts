@@ -24,6 +24,7 @@ import {
   installPackages,
   missingPackages,
   parseTimeoutMs,
+  requireCgroups,
   requireDisk,
   requirePort,
 } from "./system.ts";
@@ -55,8 +56,9 @@ export async function equipUsers(context: CommandContext, flags: NodeFlags): Pro
   return copyKubeconfig(context, flags.dataDir, kubectlUsers());
 }
 
-/** Packages and disk: the same for `up` and `join`. */
+/** Cgroups, disk and packages: the same for `up` and `join`. */
 export async function prepareMachine(context: CommandContext, dataDir: string): Promise<void> {
+  requireCgroups();
   requireDisk(dataDir);
   await context.progress.step("containerd, runc, CNI plugins, nftables", async (report) => {
     const missing = missingPackages();

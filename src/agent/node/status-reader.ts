@@ -1,22 +1,28 @@
 /** Looks at the machine and at the runtime for the node's status. */
 import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import type { AgentContext } from "../context.ts";
+import { errorText } from "../cri/runtime-client.ts";
 import { isNodeReady, nodeStatus, runtimeProblem } from "../plan/node-status.ts";
 import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
 import type { Pressure } from "../plan/pressure.ts";
 import { toldAbilities } from "../plan/runtime-abilities.ts";
 
+const runtimeDown = "container runtime is down";
+
 /** `old`: what the API has, for the times of transitions. */
 export async function readNodeStatus(
   context: AgentContext,
-  facts: NodeFactsInput & { isShuttingDown: boolean },
+  facts: NodeFactsInput & { isShuttingDown: boolean; cgroupProblem: string | undefined },
   pressures: readonly Pressure[],
   old: NodeStatus | undefined,
 ): Promise<NodeStatus> {
   const problem = facts.isShuttingDown
     ? "node is shutting down"
-    : await findProblem(context, isNodeReady(old));
-  const images = problem?.includes("runtime") ? [] : await largestImages(context);
+    : (facts.cgroupProblem ?? (await findProblem(context, isNodeReady(old))));
+  // The scheduler and the check of workers' imports rely on this list, so the last one stays while there is no new one.
+  const images =
+    (problem?.startsWith(runtimeDown) ? undefined : await largestImages(context)) ??
+    (old?.images ?? []).map(({ names = [], sizeBytes = 0 }) => ({ names, sizeBytes }));
   const status = nodeStatus(
     facts,
     { problem, pressures },
@@ -35,18 +41,25 @@ export async function readNodeStatus(
 
 /** Why the node can't run pods now, in upstream's words. */
 async function findProblem({ runtime, cache }: AgentContext, wasReady: boolean): Promise<string | undefined> {
-  const conditions = await runtime.conditions().catch(() => undefined);
+  // gRPC puts times into its errors, and each new text would be another write of the Node.
+  const conditions = await runtime
+    .conditions()
+    .catch((error: unknown) => errorText(error).replace(/ \(\d{4}-[^)]*\)| after [\d.]+s.*/g, ""));
   // containerd may be restarting, and containers go on meanwhile: as upstream, half a minute of that is borne.
-  if (!conditions) return wasReady && cache.healthy ? undefined : "container runtime is down";
+  if (typeof conditions === "string")
+    return wasReady && cache.healthy ? undefined : `${runtimeDown}: ${conditions}`;
   if (!cache.healthy) return "PLEG is not healthy: pleg was last seen active too long ago";
   return runtimeProblem(conditions);
 }
 
-async function largestImages({ runtime, settings }: AgentContext): Promise<NodeImage[]> {
+async function largestImages({ runtime, settings, logger }: AgentContext): Promise<NodeImage[] | undefined> {
   const { nodeStatusMaxImages } = settings.current;
-  const list = await runtime.listImages().catch(() => []);
+  const list = await runtime.listImages().catch((error: unknown) => {
+    logger.warn("failed to list images", { error: errorText(error) });
+    return undefined;
+  });
   return list
-    .map((image) => ({ names: [...image.repoDigests, ...image.repoTags], sizeBytes: Number(image.size) }))
+    ?.map((image) => ({ names: [...image.repoDigests, ...image.repoTags], sizeBytes: Number(image.size) }))
     .filter((image) => image.names.length > 0)
     .sort((a, b) => b.sizeBytes - a.sizeBytes)
     .slice(0, nodeStatusMaxImages < 0 ? undefined : nodeStatusMaxImages);
