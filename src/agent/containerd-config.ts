@@ -4,9 +4,11 @@ import { existsSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
-import { FatalError } from "#base/errors.ts";
 import { findCniPlugins, findProgram, programDirectories } from "#client/host-paths.ts";
 import { readHugePages } from "#hardware/huge-pages.ts";
+import { parserWrapper } from "./containerd-apparmor.ts";
+import { chooseContainerd } from "./containerd-choice.ts";
+import type { Choice } from "./containerd-choice.ts";
 import { findRuntimes, runtimeTables } from "./containerd-runtimes.ts";
 import type { RuntimeSettings } from "./containerd-runtimes.ts";
 
@@ -37,6 +39,10 @@ export interface ContainerdSettings {
 
 export interface ContainerdSetup {
   program: string;
+  /** Undefined if the settings name the binary. */
+  choice: Choice | undefined;
+  /** Scripts to write before the start, by path. */
+  scripts: Record<string, string>;
   config: string;
   environment: NodeJS.ProcessEnv;
   /** Of all that containerd reads only when it starts. */
@@ -48,24 +54,32 @@ export async function containerdSetup(
   settings: ContainerdSettings,
   socket: string,
 ): Promise<ContainerdSetup> {
-  const program = findProgram(settings.containerdPath ?? "containerd");
-  if (program === undefined)
-    throw new FatalError("unsupported", 'containerd is not installed: "trivet up" installs it');
   const config = containerdConfig(settings, socket, await canRaisePriority());
   const file = settings.environmentFile;
   const variables = file !== undefined && existsSync(file) ? parseEnv(await readFile(file, "utf8")) : {};
+  const choice =
+    settings.containerdPath === undefined
+      ? await chooseContainerd(settings.dir, variables["TRIVET_CONTAINERD"] === "host")
+      : undefined;
+  const program = settings.containerdPath ?? choice!.program;
+  const parser = findProgram("apparmor_parser");
+  const wrappers = join(settings.dir, "bin");
+  const scripts = parser === undefined ? {} : { [join(wrappers, "apparmor_parser")]: parserWrapper(parser) };
+  const path = variables["PATH"] ?? (choice?.searchPath ?? programDirectories()).join(":");
   const facts = [
     config,
     variables,
     (await stat(program)).mtimeMs,
     settings.wrapper !== undefined,
-    findProgram("apparmor_parser") !== undefined,
+    parser !== undefined && scripts,
   ];
   return {
     program,
+    choice,
+    scripts,
     config,
     // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
-    environment: { ...process.env, PATH: programDirectories().join(":"), ...variables },
+    environment: { ...process.env, ...variables, PATH: parser === undefined ? path : `${wrappers}:${path}` },
     digest: createHash("sha256").update(JSON.stringify(facts)).digest("hex"),
   };
 }

@@ -12,6 +12,8 @@ import { FatalError } from "#base/errors.ts";
 import type { Clock, Logger, Timer } from "#base/ports.ts";
 import { readTail } from "#client/file-tail.ts";
 import { systemClock } from "#client/system-clock.ts";
+import { recordChoice } from "./containerd-choice.ts";
+import type { Choice } from "./containerd-choice.ts";
 import type { ContainerdSettings } from "./containerd-config.ts";
 import { containerdSetup, networkNamespacesOf } from "./containerd-config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
@@ -19,6 +21,7 @@ import { Sweeper } from "./containerd-sweeper.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
 import { visibleMountsBelow } from "#files/host-mounts.ts";
+import { ignoring } from "#files/pinned.ts";
 
 export interface ContainerdOptions extends ContainerdSettings {
   logger: Logger;
@@ -140,10 +143,23 @@ class Supervisor implements Containerd {
 
   async #isUpToDate(): Promise<boolean> {
     const { dir, logger } = this.#options;
-    const { digest } = await containerdSetup(this.#options, this.socket);
-    if (digest === (await readFile(join(dir, "started-with"), "utf8").catch(() => ""))) return true;
+    const { choice, digest } = await containerdSetup(this.#options, this.socket);
+    if (digest === (await readFile(join(dir, "started-with"), "utf8").catch(ignoring("ENOENT")))) {
+      if (choice) await this.#record(choice);
+      return true;
+    }
     logger.info("containerd is started again with new settings; containers go on");
     return false;
+  }
+
+  async #record(choice: Choice): Promise<void> {
+    const { dir, logger, environmentFile } = this.#options;
+    await recordChoice(dir, choice);
+    if (choice.newerOnHost !== undefined)
+      logger.warn(
+        `the host has a newer containerd: to use it, set TRIVET_CONTAINERD=host in ${environmentFile} and reboot`,
+        { inUse: choice.version, onHost: choice.newerOnHost },
+      );
   }
 
   /** containerd expects its state to vanish with the processes and mounts that it tells of, as /run does at a reboot. */
@@ -156,10 +172,18 @@ class Supervisor implements Containerd {
 
   async #launch(): Promise<void> {
     const { dir, wrapper } = this.#options;
-    const { program, config, environment, digest } = await containerdSetup(this.#options, this.socket);
+    const { program, choice, scripts, config, environment, digest } = await containerdSetup(
+      this.#options,
+      this.socket,
+    );
     await writeFile(join(dir, "config.toml"), config);
     await stopDaemon(dir);
     await this.#dropStaleState();
+    if (choice) await this.#record(choice);
+    for (const [path, text] of Object.entries(scripts)) {
+      await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+      await writeFile(path, text, { mode: 0o700 });
+    }
     await writeFile(join(dir, "started-with"), digest, { mode: 0o600 });
     const log = openSync(join(dir, "containerd.log"), "a");
     const [command, ...words] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];

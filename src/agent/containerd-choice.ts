@@ -1,0 +1,116 @@
+/**
+ * Chooses between the host's containerd and the archive's. A new node takes the host's unless that is older. A node then keeps
+ * its choice: containerd migrates its database forward only, and Trivet 0.2.0 would start the archive's after a rollback.
+ */
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { promisify } from "node:util";
+import { FatalError } from "#base/errors.ts";
+import { carriedRuntime, isProgram, programDirectories } from "#client/host-paths.ts";
+import { flushPath } from "#files/flush.ts";
+import { ignoring } from "#files/pinned.ts";
+import { replaceFile } from "#files/replace-file.ts";
+
+export interface Installation {
+  source: "host" | "archive";
+  program: string;
+  /** MAJOR.MINOR.PATCH */
+  version: string;
+  /** Where containerd finds its shim and runc. */
+  searchPath: string[];
+}
+
+export interface Choice extends Installation {
+  /** The version of the host's containerd, if that is newer and unused. */
+  newerOnHost?: string;
+}
+
+type LastUse = Pick<Installation, "source" | "version">;
+
+const run = promisify(execFile);
+const recordName = "last-version";
+const unknownVersion = "0.0.0";
+
+/** Rejects if every installed containerd is of an older minor release than the one that last opened the state in `dir`. */
+export async function chooseContainerd(dir: string, prefersHost: boolean): Promise<Choice> {
+  const [installed, last] = await Promise.all([findInstallations(), readLastUse(dir)]);
+  if (installed.length === 0)
+    throw new FatalError("unsupported", 'containerd is not installed: "trivet up" installs it');
+  const minimum = last?.version.replace(/\.\d+$/, "") ?? "0";
+  const usable = installed
+    .filter(({ version }) => compare(version, minimum) >= 0)
+    .sort((a, b) => compare(b.version, a.version));
+  const [newest] = usable;
+  if (!newest)
+    throw new FatalError(
+      "unsupported",
+      `failed to start containerd: version ${last?.version} wrote ${dir}, and ${installed[0]!.program} ` +
+        `is the older ${installed[0]!.version}. Install containerd ${minimum} or later`,
+    );
+  const chosen = usable.find(({ source }) => source === (prefersHost ? "host" : last?.source)) ?? newest;
+  const isBehind = newest.source === "host" && compare(newest.version, chosen.version) > 0;
+  return isBehind ? { ...chosen, newerOnHost: newest.version } : chosen;
+}
+
+/** Must be called before that containerd opens the state. */
+export async function recordChoice(dir: string, { source, version }: Installation): Promise<void> {
+  const text = `${source} ${version}\n`;
+  if (text === (await readRecord(dir))) return;
+  await replaceFile(join(dir, recordName), text);
+  await flushPath(dir);
+}
+
+/** The host's comes first. */
+async function findInstallations(): Promise<Installation[]> {
+  const all = programDirectories();
+  const ofArchive = all.filter((each) => dirname(each) === carriedRuntime());
+  const ofHost = all.filter((each) => !ofArchive.includes(each));
+  const find = (directories: string[], name: string) =>
+    directories.map((each) => join(each, name)).find(isProgram);
+  const [host, archive] = [find(ofHost, "containerd"), find(ofArchive, "containerd")];
+  const found: Installation[] = [];
+  // A broken or partial installation on the host must not stop a node that has the archive's.
+  if (host && (!archive || find(ofHost, "containerd-shim-runc-v2"))) {
+    const version = await versionOf(host).catch((error: unknown) =>
+      archive ? undefined : Promise.reject(error),
+    );
+    if (version)
+      found.push({ source: "host", program: host, version, searchPath: [...ofHost, ...ofArchive] });
+  }
+  if (archive)
+    found.push({ source: "archive", program: archive, version: await versionOf(archive), searchPath: all });
+  return found;
+}
+
+async function versionOf(program: string): Promise<string> {
+  return versionIn((await run(program, ["--version"], { timeout: 60_000 })).stdout);
+}
+
+async function readLastUse(dir: string): Promise<LastUse | undefined> {
+  if (!existsSync(join(dir, "root"))) return undefined;
+  const record = await readRecord(dir);
+  // Releases up to 0.2.0 kept no record, and always preferred the archive's containerd.
+  const source = record?.startsWith("host") ? "host" : "archive";
+  return { source, version: versionIn(record ?? (await lastLoggedStart(join(dir, "containerd.log")))) };
+}
+
+function readRecord(dir: string): Promise<string | undefined> {
+  return readFile(join(dir, recordName), "utf8").catch(ignoring("ENOENT"));
+}
+
+/** The log is never rotated, so it is searched outside this process. */
+async function lastLoggedStart(log: string): Promise<string> {
+  const script = `grep -as '^time="[^"]*" level=info msg="starting containerd"' "$0" | tail -n 1`;
+  return (await run("/bin/sh", ["-c", script, log])).stdout.split(" version=")[1] ?? "";
+}
+
+function versionIn(text: string): string {
+  return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? unknownVersion;
+}
+
+function compare(one: string, other: string): number {
+  const [a, b] = [one.split(".").map(Number), other.split(".").map(Number)];
+  return a.map((part, index) => part - (b[index] ?? 0)).find(Boolean) ?? 0;
+}
