@@ -40,7 +40,7 @@ export async function startContainers(dir: string, subnet: string): Promise<Scra
     cniConfDir: cni,
     logger: quiet,
   });
-  await ensurePauseImage(containerd.socket);
+  await ensurePauseImage(containerd.socket, quiet);
   await importArchive(containerd.socket, await buildDemoImage());
   return {
     containerd,

@@ -75,6 +75,7 @@ export async function startScratchNode(stack: AsyncDisposableStack, subnet: stri
   await waitFor("the default ServiceAccount", () => client.get(serviceAccounts, "default", "default"));
   return {
     directory,
+    containerd,
     varLog,
     tls,
     client,

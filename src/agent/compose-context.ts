@@ -143,7 +143,7 @@ export function composeContext(
       preempt: (uid) => owner.workers().get(uid)?.preempt(),
       onChange: (claims) => owner.onClaims(claims),
     }),
-    images: nodePuller({ client, clock, paths, runtime, settings, tokens }, imageSharing, options),
+    images: nodePuller({ client, clock, logger, paths, runtime, settings, tokens }, imageSharing, options),
     onImageUse: (id) => owner.upkeep().images.use(id),
     swapLimitBytes: (pod, container) => owner.upkeep().swapLimitBytes(pod, container),
     fencing: options.fencing,

@@ -56,7 +56,11 @@ export interface Hooks {
 
 export interface ImageHooks {
   /** Imports a docker or OCI archive on this node; returns the names of its images. */
-  importArchive(dataDir: string, file: string): Promise<string[]>;
+  importArchive(
+    dataDir: string,
+    file: string,
+    options: { name: string | undefined; warn: (text: string) => void },
+  ): Promise<string[]>;
   exportArchive(dataDir: string, file: string, names: string[]): Promise<void>;
   list(dataDir: string): Promise<{ name: string; sizeBytes: number }[]>;
   /** Shared images from all nodes, others from this one. */

@@ -4,6 +4,7 @@ import { describeOutcome, describeOverview, mebibytes } from "./image-texts.ts";
 
 interface Flags {
   dataDir: string;
+  name?: string;
   local?: boolean;
   format?: string;
 }
@@ -11,8 +12,9 @@ interface Flags {
 export function imageCommands(context: CommandContext, images: ImageHooks) {
   return {
     /** Succeeds once this node has the images. Standard output has their names only, for scripts. */
-    async import(file: string, { dataDir, local }: Flags): Promise<void> {
-      const names = await images.importArchive(dataDir, file);
+    async import(file: string, { dataDir, local, name: given }: Flags): Promise<void> {
+      const warn = (text: string) => process.stderr.write(`warning: ${text}\n`);
+      const names = await images.importArchive(dataDir, file, { name: given, warn });
       for (const name of names) context.print(`imported ${name}`);
       for (const outcome of await images.share(dataDir, local ? [] : names, file))
         process.stderr.write(`${describeOutcome(outcome)}\n`);

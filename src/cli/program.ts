@@ -179,6 +179,7 @@ function addImageCommands(program: Command, context: CommandContext): void {
   const use = async () => (await import("./images.ts")).imageCommands(context, await context.hooks.images());
   command("import <file>", "take the images of a docker or OCI archive, and share them with all nodes")
     .option("--local", "for this node only")
+    .option("--name <name>", "import the archive's only image under this name")
     .action(async (file, flags) => (await use()).import(file, flags));
   command("export <file> <names...>", "write images to an OCI archive").action(async (file, names, flags) =>
     (await use()).export(file, names, flags),

@@ -4,7 +4,9 @@ import { existsSync } from "node:fs";
 import type { Containerd } from "#agent/containerd.ts";
 import { startContainerd } from "#agent/containerd.ts";
 import { shareMounts } from "#volumes/mounts.ts";
-import { pauseImageName } from "#agent/images/images.ts";
+import { stopDaemon } from "#agent/containerd-processes.ts";
+import { ensurePauseImage, pauseImageName } from "#agent/images/images.ts";
+import { qualifyShortNames } from "#agent/images/short-names.ts";
 import type { Logger } from "#base/ports.ts";
 import { inContainerdScope } from "#cli/systemd-units.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
@@ -30,4 +32,17 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
     logger,
   });
+}
+
+/** Must finish before any pod starts. */
+export async function prepareImages(containerd: Containerd, paths: NodePaths, logger: Logger): Promise<void> {
+  await containerd
+    .withRestarts(async () => {
+      // The supervisor restarts containerd, and containers keep running.
+      if (await qualifyShortNames(containerd.socket, logger)) await stopDaemon(paths.containerd);
+    })
+    .catch((error: unknown) =>
+      logger.warn("failed to rename images with short names", { error: String(error) }),
+    );
+  await containerd.withRestarts(() => ensurePauseImage(containerd.socket, logger));
 }

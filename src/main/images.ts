@@ -5,6 +5,7 @@ import {
   importArchive as importInto,
   listImages as listOf,
   removeImage,
+  resolveNames,
 } from "#agent/images/images.ts";
 import { removeName } from "#agent/images/ctr.ts";
 import { fullImageName } from "#agent/plan/image-policy.ts";
@@ -25,12 +26,16 @@ export const imageHooks: ImageHooks = {
   overview: imageOverview,
 };
 
-async function importArchive(dataDir: string, file: string): Promise<string[]> {
+async function importArchive(
+  dataDir: string,
+  file: string,
+  options: Parameters<ImageHooks["importArchive"]>[2],
+): Promise<string[]> {
   if (!existsSync(file)) throw new Error(`there is no file ${file}`);
   if (!statSync(file).isFile()) throw new Error(`${file} is not a file: give a docker or OCI archive`);
   const socket = socketOf(dataDir);
   try {
-    return await importInto(socket, file);
+    return await importInto(socket, file, options);
   } catch (cause) {
     throw new Error(
       `${file} could not be imported as a docker or OCI archive: ${cause instanceof Error ? cause.message : String(cause)}`,
@@ -43,7 +48,8 @@ async function exportArchive(dataDir: string, file: string, names: string[]): Pr
   const socket = socketOf(dataDir);
   const isNew = !existsSync(file);
   try {
-    await exportImages(socket, file, names);
+    const resolved = await Promise.all(names.map((name) => resolveNames(socket, name)));
+    await exportImages(socket, file, resolved.flat());
   } catch (error) {
     if (isNew) rmSync(file, { force: true });
     throw error;
@@ -52,14 +58,19 @@ async function exportArchive(dataDir: string, file: string, names: string[]): Pr
 
 async function listImages(dataDir: string): Promise<{ name: string; sizeBytes: number }[]> {
   const images = await listOf(socketOf(dataDir));
-  return images.map(({ id, names, sizeBytes }) => ({ name: names[0] ?? id, sizeBytes }));
+  return images
+    .flatMap(({ id, names, sizeBytes }) =>
+      (names.length > 0 ? names : [id]).map((name) => ({ name, sizeBytes })),
+    )
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 async function removeImages(dataDir: string, names: string[]): Promise<void> {
   const socket = socketOf(dataDir);
-  for (const name of names) {
-    const fullName = fullImageName(name);
-    if (await removeShared(dataDir, fullName)) await removeName(socket, fullName);
+  const resolved = new Set((await Promise.all(names.map((name) => resolveNames(socket, name)))).flat());
+  // Digests come first, because removing an image's last tag removes them too.
+  for (const name of [...resolved].sort((a, b) => Number(b.includes("@")) - Number(a.includes("@")))) {
+    if (await removeShared(dataDir, name)) await removeName(socket, name);
     else await removeImage(socket, name);
     await tellNode(dataDir);
   }

@@ -7,7 +7,7 @@ import { startAgent } from "#agent/agent.ts";
 import { stopSandboxes } from "#agent/cri/stop-sandboxes.ts";
 import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { readHostDns } from "#agent/host-dns.ts";
-import { ensureDemoImage, ensurePauseImage } from "#agent/images/images.ts";
+import { ensureDemoImage } from "#agent/images/images.ts";
 import { machineKubeletDir } from "#agent/paths.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
@@ -22,7 +22,7 @@ import { startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { closeInReverse } from "./close-components.ts";
-import { startContainerRuntime } from "./container-runtime.ts";
+import { prepareImages, startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
 import { clientOver, componentMetrics, meterCertificate, pageOf } from "./metrics.ts";
@@ -78,7 +78,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const systemClient = clientOver(options.system.transport, options.system.program, metrics.proxy);
   const unit = process.env["TRIVET_UNIT"];
-  await containerd.withRestarts(() => ensurePauseImage(containerd.socket));
+  await prepareImages(containerd, paths, logger);
   const storage = nodeStorage(paths.storage, logger);
   const agent = await startAgent({
     client: clientOver(options.agentTransport, "kubelet", metrics.agent),
@@ -173,7 +173,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     agent.services,
   );
   const balancer = followBalancer(options, systemClient, agent.services, network.ready);
-  const demo = containerd.withRestarts(() => ensureDemoImage(containerd.socket));
+  const demo = containerd.withRestarts(() => ensureDemoImage(containerd.socket, logger));
   demo.catch((error: unknown) => logger.warn("the demo image can't be made", { error: String(error) }));
   return {
     renewalFailed: meterCertificate(metrics.agent, () => agentCertificate.certificate),

@@ -29,19 +29,25 @@ import type {
   SnapshotMount,
 } from "./messages.ts";
 
+/** containerd's verbose status of an image. */
+interface ImageInfo {
+  chainID?: string;
+  imageSpec?: { rootfs: { diff_ids: string[] | null } };
+}
+
 const pullDeadlineMs = 30 * 60_000;
 
 export class RuntimeClient {
   /** As the runtime has told them with its last `conditions`. */
   abilities: RuntimeAbilities = noAbilities;
   wasNetworkReady = false;
+  readonly socketPath: string;
   #runtime: Service;
   #images: Service;
   #events: Service;
   #containers: Service | undefined;
   #tasks: Service | undefined;
   #snapshots: Service | undefined;
-  readonly #socketPath: string;
   readonly #deadlineMs: () => number;
 
   /**
@@ -54,7 +60,7 @@ export class RuntimeClient {
     deadlineMs = () => defaultSettings.runtimeRequestTimeout,
   ) {
     this.#deadlineMs = deadlineMs;
-    this.#socketPath = socketPath;
+    this.socketPath = socketPath;
     this.#runtime = metered(this.#open("cri.proto", "runtime.v1.RuntimeService"), meter);
     this.#images = metered(this.#open("cri.proto", "runtime.v1.ImageService"), meter);
     this.#events = this.#open("containerd-events.proto", "containerd.services.events.v1.Events");
@@ -236,11 +242,18 @@ export class RuntimeClient {
   }
 
   /** Undefined when the image isn't on this node. */
-  async imageStatus(image: string): Promise<RuntimeImage | undefined> {
+  async imageStatus(name: string): Promise<RuntimeImage | undefined> {
+    // containerd would take a name such as "db" for the beginning of another image's ID.
+    const image = /^[0-9a-f]{1,11}$/.test(name) ? `${name}:latest` : name;
     const response = await orMissing(
       this.#call<{ image: RuntimeImage | null }>(this.#images, "ImageStatus", { image: { image } }),
     );
     return response?.image ?? undefined;
+  }
+
+  /** The digests of the image's uncompressed layers, the lowest first. Empty if the image is not on this node. */
+  async imageDiffIds(image: string): Promise<string[]> {
+    return (await this.#imageInfo(image)).imageSpec?.rootfs.diff_ids ?? [];
   }
 
   /** Pulls, and returns the image's reference. */
@@ -269,9 +282,7 @@ export class RuntimeClient {
 
   /** Makes a read-only snapshot of the image's files, which keeps them until `removeSnapshot`, whatever becomes of the image. */
   async viewImage(key: string, image: string): Promise<SnapshotMount[]> {
-    const request = { image: { image }, verbose: true };
-    const { info } = await this.#call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
-    const { chainID } = JSON.parse(info.info ?? "{}") as { chainID?: string };
+    const { chainID } = await this.#imageInfo(image);
     if (chainID === undefined) throw new Error(`image ${JSON.stringify(image)} is not present`);
     const labels = { "containerd.io/gc.root": "trivet" };
     return (await this.#askSnapshots("View", { key, parent: chainID, labels })).mounts;
@@ -367,6 +378,12 @@ export class RuntimeClient {
     }
   }
 
+  async #imageInfo(image: string): Promise<ImageInfo> {
+    const request = { image: { image }, verbose: true };
+    const { info } = await this.#call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
+    return JSON.parse(info.info ?? "{}") as ImageInfo;
+  }
+
   #call<T>(
     service: Service,
     method: string,
@@ -398,7 +415,7 @@ export class RuntimeClient {
   }
 
   #open(file: string, name: string): Service {
-    return openService({ file: join(import.meta.dirname, file), name }, this.#socketPath);
+    return openService({ file: join(import.meta.dirname, file), name }, this.socketPath);
   }
 
   #watch(topics: string, onEvent: (envelope: Envelope) => void, onEnd: () => void): () => void {
@@ -460,7 +477,7 @@ function keepingLargeNumbers(_: string, value: unknown, context?: { source: stri
   return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(context!.source);
 }
 
-function inCriNamespace(): grpc.Metadata {
+export function inCriNamespace(): grpc.Metadata {
   const metadata = new grpc.Metadata();
   metadata.set("containerd-namespace", "k8s.io");
   return metadata;

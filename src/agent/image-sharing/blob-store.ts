@@ -2,11 +2,14 @@
  * A directory of blobs, named by their digests. Other nodes are served from one that has imported content only, and never
  * from containerd's, so no digest leads to what was pulled. Its files are hard links to containerd's and take no room.
  */
+import { hash } from "node:crypto";
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { copyFile, link, open, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "#base/assert.ts";
 import type { Descriptor } from "#base/shared-images.ts";
+import { flushPath } from "#files/flush.ts";
+import { ignoring } from "#files/pinned.ts";
 import { digestOf, readLarge } from "../images/archive-file.ts";
 import { isDigest } from "./manifests.ts";
 
@@ -29,6 +32,22 @@ export class BlobStore {
   text({ digest, size }: Descriptor): Promise<string> {
     if (bytesOf(this.path(digest)) !== size) throw new Error(`${digest} is missing or has not ${size} bytes`);
     return readFile(this.path(digest), "utf8");
+  }
+
+  /** Undefined if the blob is missing or does not match its digest. */
+  async intactText({ digest }: Descriptor): Promise<string | undefined> {
+    const bytes = await readFile(this.path(digest)).catch(ignoring("ENOENT"));
+    return bytes && `sha256:${hash("sha256", bytes)}` === digest ? bytes.toString() : undefined;
+  }
+
+  /** The blobs that exist but do not match their digests. */
+  async findCorrupt(digests: Iterable<string>): Promise<string[]> {
+    const corrupt: string[] = [];
+    for (const digest of new Set(digests)) {
+      const actual = await digestOf(readLarge(this.path(digest))).catch(ignoring("ENOENT"));
+      if (actual !== undefined && actual !== digest) corrupt.push(digest);
+    }
+    return corrupt;
   }
 
   missingBytes({ digest, size }: Descriptor): number {
@@ -64,6 +83,7 @@ export class BlobStore {
     } catch {
       if (this.has(digest)) return;
       await copyFile(other.path(digest), linked);
+      await flushPath(linked);
     }
     await rename(linked, this.path(digest));
     // Renaming does nothing where both are the same file already.
@@ -81,7 +101,7 @@ export class BlobStore {
   }
 }
 
-/** For reading only. The place is the same from containerd 1.0 to 2. */
+/** The place is the same from containerd 1.0 to 2. */
 export function containerdBlobs(containerdDir: string): BlobStore {
   return new BlobStore(join(containerdDir, "root/io.containerd.content.v1.content/blobs/sha256"));
 }

@@ -4,8 +4,9 @@
  */
 import { hash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { ImportedImage } from "#base/shared-images.ts";
+import { flushPathSync } from "#files/flush.ts";
 import { BlobStore, filesIn } from "./blob-store.ts";
 
 export interface Holding {
@@ -73,6 +74,7 @@ export class Holdings {
     try {
       for (const digest of holding.blobs) await parcel.linkFrom(from, digest);
       writeHolding(join(parcel.dir, inboxRecord), holding);
+      flushPathSync(this.#inbox);
     } catch (error) {
       rmSync(parcel.dir, { recursive: true, force: true });
       throw error;
@@ -88,6 +90,7 @@ export class Holdings {
         this.set(holding);
         for (const digest of holding.blobs)
           if (parcel.has(digest)) renameSync(parcel.path(digest), this.blobs.path(digest));
+        flushPathSync(this.blobs.dir);
       }
       if (holding || nowMs - statSync(parcel.dir).mtimeMs > abandonedMs)
         rmSync(parcel.dir, { recursive: true });
@@ -113,4 +116,5 @@ function readHolding(path: string): Holding | undefined {
 function writeHolding(path: string, holding: Holding): void {
   writeFileSync(`${path}.new`, JSON.stringify(holding), { mode: 0o600, flush: true });
   renameSync(`${path}.new`, path);
+  flushPathSync(dirname(path));
 }

@@ -1,10 +1,13 @@
 /** Shared images in containerd: puts them there under their names, and takes them away. */
-import { setTimeout } from "node:timers/promises";
+import { rm } from "node:fs/promises";
 import { pipeline } from "node:stream/promises";
 import { pack } from "tar-stream";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { readLarge } from "../images/archive-file.ts";
-import { imageRoots, importTar, removeName } from "../images/ctr.ts";
+import { imageRoots, removeName } from "../images/ctr.ts";
+import { ImageStore } from "../images/image-store.ts";
+import { imageNameAnnotation } from "../images/import-plan.ts";
+import { awaitImageId, importTar } from "../images/import-tar.ts";
 import { bytesOf, containerdBlobs } from "./blob-store.ts";
 import type { BlobStore } from "./blob-store.ts";
 import type { Holding } from "./holdings.ts";
@@ -28,27 +31,23 @@ export function containerdInstaller(
   blobs: BlobStore,
   closed: AbortSignal,
 ): Installer {
-  /** CRI learns of a change a moment later, by an event. An image's id is the digest of its configuration. */
-  async function untilCriHas(name: string, ids: readonly (string | undefined)[]): Promise<void> {
-    for (let pauseMs = 5; !ids.includes((await runtime.imageStatus(name))?.id); pauseMs *= 2) {
-      if (pauseMs > 5_000) throw new Error("containerd does not offer it to pods");
-      await setTimeout(pauseMs, undefined, { signal: closed });
-    }
-  }
   return {
     roots: () => imageRoots(socket),
     async install(holding) {
+      const corrupt = await blobs.findCorrupt(holding.blobs);
+      for (const digest of corrupt) await rm(blobs.path(digest));
+      if (corrupt.length > 0) throw new Error("a blob was corrupt and will be copied again");
+      using store = new ImageStore(socket);
       await importTar(
-        socket,
-        ociArchive(holding, blobs),
+        store,
+        { bytes: ociArchive(holding, blobs), names: [holding.image.name], digests: holding.blobs },
         AbortSignal.any([closed, AbortSignal.timeout(installMs)]),
       );
       for (const digest of holding.blobs) await blobs.linkFrom(containerdBlobs(containerdDir), digest);
-      await untilCriHas(holding.image.name, holding.blobs);
     },
     async removeName(name) {
       await removeName(socket, name);
-      await untilCriHas(name, [undefined]);
+      await awaitImageId(runtime, name, [undefined], closed);
     },
     async discard(holding) {
       const nameless = (await runtime.listImages()).find(
@@ -66,7 +65,7 @@ export function containerdInstaller(
 /** The index is made here, so that the image gets the catalogue's name and no other. */
 async function* ociArchive({ image, blobs }: Holding, store: BlobStore): AsyncGenerator<Uint8Array> {
   const archive = pack();
-  const manifests = [{ ...image.root, annotations: { "io.containerd.image.name": image.name } }];
+  const manifests = [{ ...image.root, annotations: { [imageNameAnnotation]: image.name } }];
   async function fill(): Promise<void> {
     archive.entry({ name: "oci-layout" }, JSON.stringify({ imageLayoutVersion: "1.0.0" }));
     for (const digest of blobs) {

@@ -7,6 +7,11 @@ export interface Contents {
   architectures: string[];
 }
 
+export interface Manifest {
+  config: Descriptor;
+  layers: Descriptor[];
+}
+
 /** An index, a manifest or a configuration. */
 interface Document {
   manifests?: unknown[];
@@ -17,7 +22,7 @@ interface Document {
 }
 
 /** What registries accept as a manifest. */
-const documentBytesMax = 4 * 1024 * 1024;
+export const documentBytesMax = 4 * 1024 * 1024;
 const documentsMax = 128;
 const blobsMax = 4096;
 
@@ -41,7 +46,7 @@ export async function contentsOf(
   for (const blob of documents) {
     if (blob.size > documentBytesMax) throw new Error(`${blob.digest} is too large for a manifest`);
     const document = JSON.parse(await read(blob)) as Document;
-    if (/\.(index|manifest\.list)\.v\d\+json$/.test(blob.mediaType)) {
+    if (isIndex(blob)) {
       for (const each of document.manifests ?? []) documents.push(note(each));
     } else if (/\.manifest\.v\d\+json$/.test(blob.mediaType)) {
       documents.push(note(document.config));
@@ -49,6 +54,26 @@ export async function contentsOf(
     } else if (document.os === "linux" && document.architecture) architectures.add(document.architecture);
   }
   return { blobs: [...blobs.values()], architectures: [...architectures] };
+}
+
+/** The manifests that `read` has. A pulled image has only the manifest of the node's platform. */
+export async function manifestsOf(
+  root: Descriptor,
+  read: (blob: Descriptor) => Promise<string | undefined>,
+): Promise<Manifest[]> {
+  const documents = [root];
+  const found: Manifest[] = [];
+  for (const blob of documents) {
+    if (!isDescriptor(blob) || blob.size > documentBytesMax || !blob.mediaType.endsWith("json")) continue;
+    const { manifests, config, layers } = JSON.parse((await read(blob)) ?? "{}") as Document;
+    if (isDescriptor(config)) found.push({ config, layers: (layers ?? []).filter(isDescriptor) });
+    else documents.push(...(manifests ?? []).filter(isDescriptor).slice(0, blobsMax - documents.length));
+  }
+  return found;
+}
+
+export function isIndex({ mediaType }: Descriptor): boolean {
+  return /\.(index|manifest\.list)\.v\d\+json$/.test(mediaType);
 }
 
 export function sizeOf(blobs: readonly Descriptor[]): number {

@@ -1,37 +1,91 @@
-/** An image archive on disk, read as a stream: it may be larger than the machine's memory. */
-import { createHash } from "node:crypto";
+/** An image archive, read as a stream: a file may be larger than the machine's memory. */
+import { createHash, hash } from "node:crypto";
 import { createReadStream } from "node:fs";
+import { normalize } from "node:path";
 import type { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
+import { documentBytesMax } from "../image-sharing/manifests.ts";
+import { tar } from "./docker-archive.ts";
+
+/** The path of a plain or gzipped tar, or the bytes of a plain one. */
+export type Archive = string | Uint8Array;
+
+export interface ArchiveContents {
+  /** The digests of the files by path. */
+  files: Map<string, string>;
+  /** The files that look like JSON, by digest. */
+  documents: Map<string, string>;
+  /** Where the last entry of the uncompressed tar ends. */
+  endOffset: number;
+}
 
 const gzipMagic = "1f8b";
+const blockBytes = 512;
+const allDocumentsBytesMax = 128 * 1024 * 1024;
 
-/** The tar, decompressed where it is gzipped. */
-export async function* readArchive(path: string): AsyncGenerator<Uint8Array> {
-  const magic = await buffer(createReadStream(path, { end: 1 }));
-  const file = readLarge(path);
+export async function scanArchive(archive: Archive): Promise<ArchiveContents> {
+  const entries = (await import("tar-stream")).extract();
+  const contents: ArchiveContents = { files: new Map(), documents: new Map(), endOffset: 0 };
+  let documentsBytes = 0;
+  async function readSmall(entry: AsyncIterable<Uint8Array>): Promise<string> {
+    const bytes = await buffer(entry);
+    const digest = `sha256:${hash("sha256", bytes)}`;
+    if (!/^\s*[[{]/.test(bytes.toString("latin1", 0, 64))) return digest;
+    documentsBytes += bytes.length;
+    if (documentsBytes > allDocumentsBytesMax) throw new Error("the archive has too many manifests");
+    contents.documents.set(digest, bytes.toString());
+    return digest;
+  }
+  async function scan(): Promise<void> {
+    for await (const entry of entries) {
+      const { name, size, type, byteOffset } = entry.header as typeof entry.header & { byteOffset: number };
+      const digest = await (size > documentBytesMax ? digestOf : readSmall)(
+        entry as AsyncIterable<Uint8Array>,
+      );
+      if (type === "file") contents.files.set(normalize(name), digest);
+      contents.endOffset = byteOffset + Math.ceil(size / blockBytes) * blockBytes;
+    }
+  }
+  await Promise.all([scan(), pipeline(readArchive(archive), entries)]);
+  return contents;
+}
+
+/** The digests of the archive's files. */
+export async function digestsInArchive(path: string): Promise<Set<string>> {
+  return new Set((await scanArchive(path)).files.values());
+}
+
+/** The uncompressed tar with more files at its end. Of two entries with the same path, the later one counts. */
+export async function* appendToArchive(
+  archive: Archive,
+  { endOffset }: ArchiveContents,
+  files: ReadonlyMap<string, string>,
+): AsyncGenerator<Uint8Array> {
+  let leftBytes = endOffset;
+  for await (const chunk of readArchive(archive)) {
+    if (leftBytes > 0) yield chunk.subarray(0, leftBytes);
+    leftBytes -= chunk.length;
+  }
+  if (leftBytes > 0) throw new Error("the archive changed during the import");
+  yield await tar([...files].map(([path, data]) => ({ path, type: "file", data })));
+}
+
+async function* readArchive(archive: Archive): AsyncGenerator<Uint8Array> {
+  if (typeof archive !== "string") return yield archive;
+  const magic = await buffer(createReadStream(archive, { end: 1 }));
+  const file = readLarge(archive);
   yield* magic.toString("hex") === gzipMagic ? file.compose(createGunzip()) : file;
 }
 
-/** The digests of the files in it. */
-export async function digestsInArchive(path: string): Promise<Set<string>> {
-  const entries = (await import("tar-stream")).extract();
-  const [digests] = await Promise.all([
-    Array.fromAsync(entries, (entry) => digestOf(entry as AsyncIterable<Uint8Array>)),
-    pipeline(readArchive(path), entries),
-  ]);
-  return new Set(digests);
-}
-
 /** In few pieces: on a busy machine each waits for its turn in another thread. */
-export function readLarge(path: string, start = 0): Readable {
+export function readLarge(path: string | Buffer, start = 0): Readable {
   return createReadStream(path, { start, highWaterMark: 512 * 1024 });
 }
 
 export async function digestOf(bytes: AsyncIterable<Uint8Array>): Promise<string> {
-  const hash = createHash("sha256");
-  for await (const chunk of bytes) hash.update(chunk);
-  return `sha256:${hash.digest("hex")}`;
+  const hasher = createHash("sha256");
+  for await (const chunk of bytes) hasher.update(chunk);
+  return `sha256:${hasher.digest("hex")}`;
 }

@@ -37,14 +37,13 @@ export async function ctr(
   throw unreadable ?? new Error(complaint.replace(/^ctr: /, "") || `ctr ended with ${child.exitCode}`);
 }
 
-/** Imports and unpacks an uncompressed archive. Returns the names in it. */
-export async function importTar(socket: string, tar: Bytes, signal?: AbortSignal): Promise<string[]> {
-  // From 2.0 on, imports otherwise go through the transfer service, which shortens names in its output.
+/** Imports and unpacks an uncompressed archive. Nothing is flushed or verified: see `importTar`. */
+export async function unpackTar(socket: string, tar: Bytes, signal?: AbortSignal): Promise<void> {
+  // From 2.0 on, imports otherwise go through the transfer service, which has other rules for names and platforms.
   const local = (await ctr(socket, ["images", "import", "--help"], [], signal)).includes("--local")
     ? ["--local"]
     : [];
-  const output = await ctr(socket, ["images", "import", ...local, "--all-platforms", "-"], tar, signal);
-  return [...new Set([...output.matchAll(/^unpacking (\S+) /gm)].map((match) => match[1]!))];
+  await ctr(socket, ["images", "import", ...local, "--all-platforms", "-"], tar, signal);
 }
 
 /** The manifest or index behind each name. */
@@ -83,6 +82,14 @@ export async function pullSources(socket: string): Promise<Map<string, string[]>
 /** Unlike CRI's removal, it leaves the image's other names. */
 export async function removeName(socket: string, name: string): Promise<void> {
   await ask(socket, "images", "remove", name);
+}
+
+export async function copyName(socket: string, from: string, to: string): Promise<void> {
+  await ask(socket, "images", "tag", "--force", from, to);
+}
+
+export async function removeBlob(socket: string, digest: string): Promise<void> {
+  await ask(socket, "content", "remove", digest);
 }
 
 async function blobLabels(socket: string): Promise<Map<string, string>> {

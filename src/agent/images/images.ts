@@ -6,16 +6,24 @@ import { execFile } from "node:child_process";
 import { readFile, stat } from "node:fs/promises";
 import { arch } from "node:os";
 import { promisify } from "node:util";
+import type { Logger } from "#base/ports.ts";
 import { findProgram } from "#client/host-paths.ts";
 import { RuntimeClient } from "../cri/runtime-client.ts";
-import { readArchive } from "./archive-file.ts";
-import { ctr, importTar } from "./ctr.ts";
+import { namesOf } from "../plan/image-collection.ts";
+import { fullImageName, repositoryOf } from "../plan/image-policy.ts";
+import { appendToArchive, scanArchive } from "./archive-file.ts";
+import type { Archive } from "./archive-file.ts";
+import { ctr, removeName } from "./ctr.ts";
 import { demoEntries } from "./demo.ts";
 import { dockerArchive } from "./docker-archive.ts";
 import type { LayerEntry } from "./docker-archive.ts";
 import type { Architecture } from "./elf.ts";
+import { ImageStore } from "./image-store.ts";
+import { planImport } from "./import-plan.ts";
+import { awaitImageId, importTar } from "./import-tar.ts";
 import { pauseProgram } from "./pause-program.ts";
 import { sharedLibraries } from "./shared-libraries.ts";
+import { VerifiedImages } from "./verified-images.ts";
 
 export const pauseImageName = "trivet.local/pause:0.1";
 export const demoImageName = "trivet.local/demo:0.1";
@@ -59,10 +67,28 @@ export async function buildDemoImage(busybox = findBusybox()): Promise<Buffer> {
 
 /**
  * Imports a docker or OCI archive (plain or gzipped) into containerd for use by pods. Returns the
- * names of the images in it. A string is a path.
+ * fully qualified names of its images.
  */
-export function importArchive(socket: string, archive: Uint8Array | string): Promise<string[]> {
-  return importTar(socket, typeof archive === "string" ? readArchive(archive) : [archive]);
+export async function importArchive(
+  socket: string,
+  archive: Archive,
+  { name, warn }: { name?: string | undefined; warn?: (text: string) => void } = {},
+): Promise<string[]> {
+  using store = new ImageStore(socket);
+  const [contents, blobs] = await Promise.all([scanArchive(archive), store.blobs()]);
+  const isOnNode = (digest: string) => blobs.has(digest);
+  const { names, warnings, files } = planImport(contents, {
+    name,
+    architecture: hostArchitecture(),
+    isOnNode,
+  });
+  await importTar(store, {
+    bytes: appendToArchive(archive, contents, files),
+    names,
+    digests: contents.files.values(),
+  });
+  for (const warning of warnings) warn?.(warning);
+  return names;
 }
 
 /** Writes the images into an archive (OCI layout with docker's manifest) at the path. */
@@ -90,29 +116,54 @@ export async function listImages(socket: string): Promise<ListedImage[]> {
   }
 }
 
-export async function removeImage(socket: string, name: string): Promise<void> {
-  const runtime = new RuntimeClient(socket);
-  try {
-    if (!(await runtime.imageStatus(name))) throw new Error(`image ${name} is not on this node`);
-    await runtime.removeImage(name);
-  } finally {
-    runtime.close();
-  }
+/** The fully qualified name, or all names of the image if the reference is its ID. */
+export async function resolveNames(socket: string, reference: string): Promise<string[]> {
+  using store = new ImageStore(socket);
+  const name = fullImageName(reference);
+  const image = await store.runtime.imageStatus(reference);
+  if (!image || namesOf(image).includes(name)) return [name];
+  return namesOf(image).length > 0 ? namesOf(image) : [image.id];
+}
+
+/** Removes a name, and with the last name the image. The digest that a pull records goes with its repository's last tag. */
+export async function removeImage(socket: string, reference: string): Promise<void> {
+  using store = new ImageStore(socket);
+  const name = fullImageName(reference);
+  const image = await store.runtime.imageStatus(reference);
+  if (!image) throw new Error(`image ${reference} is not on this node`);
+  const hasOtherNames =
+    image.repoTags.some((each) => each !== name) ||
+    image.repoDigests.some((each) => repositoryOf(each) !== repositoryOf(name));
+  if (!hasOtherNames || !namesOf(image).includes(name)) return await store.runtime.removeImage(image.id);
+  await removeName(socket, name);
+  await awaitImageId(store.runtime, name, [undefined]);
 }
 
 /** Makes and imports the pause image unless it is there: no pod runs without it. */
-export async function ensurePauseImage(socket: string): Promise<void> {
-  const present = (await listImages(socket)).some((each) => each.names.includes(pauseImageName));
-  if (!present) await importArchive(socket, await buildPauseImage());
+export function ensurePauseImage(socket: string, logger: Logger): Promise<void> {
+  return ensureBuiltIn(socket, logger, { name: pauseImageName, sizeBytes: 0, build: buildPauseImage });
 }
 
 /** Makes and imports the demo image unless it is there. One that is smaller than its files lacks some, and is replaced. */
-export async function ensureDemoImage(socket: string): Promise<void> {
+export async function ensureDemoImage(socket: string, logger: Logger): Promise<void> {
   const busybox = findBusybox();
   let sizeBytes = 0;
   for (const path of [busybox, ...(await sharedLibraries(busybox))]) sizeBytes += (await stat(path)).size;
-  const present = (await listImages(socket)).find((each) => each.names.includes(demoImageName));
-  if ((present?.sizeBytes ?? 0) < sizeBytes) await importArchive(socket, await buildDemoImage(busybox));
+  await ensureBuiltIn(socket, logger, {
+    name: demoImageName,
+    sizeBytes,
+    build: () => buildDemoImage(busybox),
+  });
+}
+
+async function ensureBuiltIn(
+  socket: string,
+  logger: Logger,
+  { name, sizeBytes, build }: { name: string; sizeBytes: number; build: () => Promise<Buffer> },
+): Promise<void> {
+  using store = new ImageStore(socket);
+  const present = await new VerifiedImages(store.runtime, logger).imageStatus(name);
+  if (!present || Number(present.size) < sizeBytes) await importArchive(socket, await build());
 }
 
 function findBusybox(): string {

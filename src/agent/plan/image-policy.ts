@@ -17,6 +17,11 @@ export function isValidImageName(image: string): boolean {
   ).test(image);
 }
 
+/** Whether the reference is an image's ID instead of a name. */
+export function isImageId(image: string): boolean {
+  return /^(sha256:)?[0-9a-f]{64}$/.test(image);
+}
+
 /** The registry of a reference, for the choice of credentials. */
 export function registryOf(image: string): string {
   const first = image.split("/")[0]!;

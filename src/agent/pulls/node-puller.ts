@@ -5,6 +5,7 @@ import { isSwitchedOn, privateImagesKey } from "#client/cluster-settings.ts";
 import type { AgentContext } from "../context.ts";
 import { ImagePuller } from "../image-puller.ts";
 import type { NodeLogins, SharedImages } from "../image-puller.ts";
+import { VerifiedImages } from "../images/verified-images.ts";
 import type { CredentialProviders } from "./credential-providers.ts";
 import { PullRecords } from "./pull-records.ts";
 
@@ -15,14 +16,14 @@ export interface PullOptions {
 }
 
 export function nodePuller(
-  context: Pick<AgentContext, "client" | "clock" | "paths" | "runtime" | "settings" | "tokens">,
+  context: Pick<AgentContext, "client" | "clock" | "logger" | "paths" | "runtime" | "settings" | "tokens">,
   shared: SharedImages | undefined,
   { registryLogins, credentialProviderDir: directory }: PullOptions,
 ): ImagePuller {
-  const { client, clock, paths, runtime } = context;
+  const { client, clock, logger, paths, runtime } = context;
   const settings = () => context.settings.current;
   let providers: Promise<CredentialProviders> | undefined;
-  return new ImagePuller(runtime, clock, shared, registryLogins, {
+  return new ImagePuller(new VerifiedImages(runtime, logger), clock, shared, registryLogins, {
     settings,
     records: new PullRecords({
       directory: join(paths.dataDir, "image_manager"),

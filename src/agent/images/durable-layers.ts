@@ -1,0 +1,106 @@
+/**
+ * Keeps unpacked images intact across a power cut. containerd flushes a layer's blob and its record of the unpacked layer,
+ * but not the unpacked files. Trivet therefore flushes the layers that it has had unpacked, and marks them. Any other layer
+ * without the mark may have lost data, and is compared with its blob and repaired before it is used.
+ */
+import { hash } from "node:crypto";
+import type { Descriptor } from "#base/shared-images.ts";
+import { flushPath, flushTrees } from "#files/flush.ts";
+import { manifestsOf } from "../image-sharing/manifests.ts";
+import { Semaphore } from "../semaphore.ts";
+import type { ImageStore, Layers } from "./image-store.ts";
+import { repairTree } from "./repair-tree.ts";
+
+/** The image could not be repaired and has been removed from the node. */
+export class CorruptImageError extends Error {
+  override name = "CorruptImageError";
+}
+
+export interface Unpacking {
+  /** The layers that existed before the image was unpacked. All others are new, and only need to be flushed. */
+  before: Layers;
+  /** If the whole image existed before, marked layers are verified too. */
+  isImport?: boolean;
+}
+
+interface Layer {
+  index: number;
+  diffId: string;
+  chainId: string;
+  parent: string;
+}
+
+/** Images share layers, and each verification needs disk space for a copy of one. */
+const verifications = new Semaphore(1);
+
+/** Resolves to the number of repaired files, once the image's unpacked layers are intact and on disk. */
+export async function makeDurable(store: ImageStore, id: string, unpacking?: Unpacking): Promise<number> {
+  const [diffIds, current] = await Promise.all([store.runtime.imageDiffIds(id), store.layers()]);
+  const { before = current, isImport = false } = unpacking ?? {};
+  // After an interrupted import, containerd unpacks the remaining layers when it creates a container.
+  const layers = chainOf(diffIds).filter(({ chainId }) => current.has(chainId));
+  const isForced = isImport && layers.every(({ chainId }) => before.has(chainId));
+  const pending = layers.filter(({ chainId }) => isForced || !current.get(chainId)?.isFlushed);
+  if (pending.length === 0) return 0;
+  return store.withDirectories(pending.at(-1)!.chainId, async (directories) => {
+    const commit = async (some: Layer[]) => {
+      await flushTrees(some.map(({ index }) => directories[index]!));
+      for (const { chainId } of some) await store.setFlushed(chainId, true);
+    };
+    let repaired = 0;
+    for (const layer of pending.filter(({ chainId }) => before.has(chainId)))
+      await verifications.use(async () => {
+        if (isForced) await store.setFlushed(layer.chainId, false);
+        else if ((await store.layers()).get(layer.chainId)?.isFlushed) return;
+        repaired += await repairLayer(store, id, layer, directories[layer.index]!);
+        await commit([layer]);
+      });
+    await flushPath((await store.blobs()).dir);
+    await commit(pending.filter(({ chainId }) => !before.has(chainId)));
+    return repaired;
+  });
+}
+
+async function repairLayer(store: ImageStore, id: string, layer: Layer, directory: string): Promise<number> {
+  const blob = await blobOf(store, id, layer);
+  try {
+    return await store.withFreshCopy(blob, layer.parent, (fresh, diffId) => {
+      // Otherwise an image that merely claims a layer could overwrite that layer for all other images.
+      if (diffId !== layer.diffId)
+        throw new Error(`blob ${blob.digest} does not contain layer ${layer.diffId}`);
+      return repairTree(Buffer.from(directory), Buffer.from(fresh));
+    });
+  } catch (cause) {
+    if (!(await store.dropCorruptBlobs([blob.digest]))) throw cause;
+    await store.runtime.removeImage(id);
+    throw new CorruptImageError(
+      `layer ${blob.digest} is corrupt, so the image was removed: import or pull it again`,
+      { cause },
+    );
+  }
+}
+
+/** A pull does not fetch layers that are unpacked already, so another image may hold the blob, compressed differently. */
+async function blobOf(store: ImageStore, id: string, { index, diffId }: Layer): Promise<Descriptor> {
+  const blobs = await store.blobs();
+  let borrowed: Descriptor | undefined;
+  for (const { root } of await store.records())
+    for (const { config, layers } of await manifestsOf(root, (blob) => blobs.intactText(blob))) {
+      const blob = layers[index];
+      if (!blob || !blobs.has(blob.digest)) continue;
+      if (config.digest === id) return blob;
+      if (!borrowed && (await store.runtime.imageDiffIds(config.digest))[index] === diffId) borrowed = blob;
+    }
+  if (!borrowed) throw new Error(`the blob of layer ${diffId} is not on this node`);
+  return borrowed;
+}
+
+/** Chain IDs as the OCI image specification defines them. containerd names unpacked layers after them. */
+function chainOf(diffIds: readonly string[]): Layer[] {
+  let chainId = "";
+  return diffIds.map((diffId, index) => {
+    const parent = chainId;
+    chainId = parent === "" ? diffId : `sha256:${hash("sha256", `${parent} ${diffId}`)}`;
+    return { index, diffId, chainId, parent };
+  });
+}

@@ -1,0 +1,160 @@
+/**
+ * Decides under which names an archive's images are imported. containerd stores the names of an OCI archive as they are
+ * written, while CRI looks up fully qualified names only, so the archive's table of contents is rewritten. Does no I/O.
+ */
+import { normalize } from "node:path";
+import { isDescriptor } from "../image-sharing/manifests.ts";
+import { fullImageName, isImageId, isValidImageName, registryOf } from "../plan/image-policy.ts";
+import type { ArchiveContents } from "./archive-file.ts";
+import { ArchivePlatforms, isAttachment } from "./archive-platforms.ts";
+import type { IndexEntry, PlatformOptions } from "./archive-platforms.ts";
+
+export interface ImportOptions extends PlatformOptions {
+  /** Replaces the names of the archive's only image. */
+  name?: string | undefined;
+}
+
+export interface ImportPlan {
+  names: string[];
+  warnings: string[];
+  /** The files to add to the archive or to replace in it, by path. */
+  files: Map<string, string>;
+}
+
+/** An entry of docker's manifest.json. */
+interface DockerImage {
+  Config: string;
+  RepoTags?: string[] | null;
+  Layers?: string[] | null;
+}
+
+interface Candidate<Entry> {
+  entry: Entry;
+  /** The same for all entries of one image. */
+  identity: string;
+  names: string[];
+  /** OCI archives may have a tag without a repository in place of a name. */
+  tag?: string | undefined;
+}
+
+export const imageNameAnnotation = "io.containerd.image.name";
+const refNameAnnotation = "org.opencontainers.image.ref.name";
+
+/** Throws if the archive has no image that a pod could refer to, or if a named image is incomplete. */
+export function planImport(contents: ArchiveContents, options: ImportOptions): ImportPlan {
+  if (contents.files.has("oci-layout")) return planOciImport(contents, options);
+  if (!contents.files.has("manifest.json"))
+    throw new Error(
+      'unrecognized image format: the archive has no manifest, as after "docker export". Use "docker save"',
+    );
+  const candidates = dockerImagesOf(contents).map((entry) => ({
+    entry,
+    identity: entry.Config,
+    names: entry.RepoTags ?? [],
+  }));
+  const { named, warnings } = assignNames(candidates, options.name);
+  const manifest = [...named].map(([name, entries]) => {
+    const { Config, Layers } = entries.at(-1)!;
+    return { Config, Layers: Layers ?? [], RepoTags: [name] };
+  });
+  return {
+    names: [...named.keys()],
+    warnings,
+    files: new Map([["manifest.json", JSON.stringify(manifest)]]),
+  };
+}
+
+function planOciImport(contents: ArchiveContents, options: ImportOptions): ImportPlan {
+  const { manifests: entries } = (readJson(contents, "index.json") ?? {}) as { manifests?: IndexEntry[] };
+  if (!Array.isArray(entries) || !entries.every(isDescriptor))
+    throw new Error("index.json is missing or invalid");
+  const platforms = new ArchivePlatforms(contents, options);
+  const candidates = entries
+    .filter((entry) => !isAttachment(entry))
+    .map((entry: IndexEntry): Candidate<IndexEntry> => {
+      const { [imageNameAnnotation]: name, [refNameAnnotation]: ref } = entry.annotations ?? {};
+      const own = name || (ref && /[/:@]/.test(ref) ? ref : undefined);
+      const names = own ? [own] : dockerNamesOf(contents, platforms.configsOf(entry));
+      return { entry, identity: entry.digest, names, tag: ref };
+    });
+  const { named, warnings } = assignNames(candidates, options.name);
+  const manifests = [...named].map(([name, namesakes]) => {
+    const root = platforms.rootOf(namesakes);
+    if (!root)
+      throw new Error(
+        `image ${name} is incomplete: for every platform, blobs are missing or corrupt. Save the image again`,
+      );
+    return { ...root, annotations: { [imageNameAnnotation]: name } };
+  });
+  const index = JSON.stringify({ schemaVersion: 2, manifests });
+  return {
+    names: [...named.keys()],
+    warnings,
+    files: new Map([...platforms.newFiles, ["index.json", index]]),
+  };
+}
+
+function assignNames<Entry>(
+  candidates: readonly Candidate<Entry>[],
+  given: string | undefined,
+): { named: Map<string, Entry[]>; warnings: string[] } {
+  const images = [...Map.groupBy(candidates, ({ identity }) => identity).values()];
+  if (images.length === 0) throw new Error("the archive has no image");
+  if (given !== undefined && images.length > 1)
+    throw new Error(`--name needs an archive with one image, but this archive has ${images.length}`);
+  const named = new Map<string, Entry[]>();
+  for (const { entry, names } of candidates)
+    for (const name of (given === undefined ? names : [given]).flatMap(qualify))
+      named.getOrInsert(name, []).push(entry);
+  if (named.size === 0) {
+    const { tag } = candidates[0]!;
+    throw new Error(
+      `the image has no name${tag ? `, only the tag ${JSON.stringify(tag)}` : ""}, so no pod could use it. Add --name NAME:TAG, or save the image by its name`,
+    );
+  }
+  const unnamed = images.filter(
+    (same) => given === undefined && same.every(({ names }) => names.length === 0),
+  );
+  const warnings = [
+    ...unnamed.map(
+      ([first]) => `skipped image ${JSON.stringify(first!.tag ?? first!.identity)}, which has no name`,
+    ),
+    ...[...named.keys()]
+      .filter((name) => registryOf(name) === "localhost")
+      .map(
+        (name) =>
+          `pods must refer to ${name} with the prefix "localhost/"; --name imports it under another name`,
+      ),
+  ];
+  return { named, warnings };
+}
+
+/** A reference with a tag and a digest yields both names. */
+function qualify(name: unknown): string[] {
+  if (typeof name !== "string" || !isValidImageName(name) || isImageId(name))
+    throw new Error(`${JSON.stringify(name)} is not a valid image name: choose another with --name`);
+  const tagged = /^(.*:[^/:]+)@/.exec(name)?.[1];
+  return (tagged === undefined ? [name] : [tagged, name]).map(fullImageName);
+}
+
+/** An archive in both formats may have the repository in manifest.json only. */
+function dockerNamesOf(contents: ArchiveContents, configs: readonly string[]): string[] {
+  return dockerImagesOf(contents)
+    .filter(({ Config }) => configs.includes(contents.files.get(normalize(Config)) ?? ""))
+    .flatMap(({ RepoTags }) => RepoTags ?? []);
+}
+
+function dockerImagesOf(contents: ArchiveContents): DockerImage[] {
+  const images = readJson(contents, "manifest.json") ?? [];
+  if (!Array.isArray(images) || !images.every(isDockerImage)) throw new Error("manifest.json is invalid");
+  return images;
+}
+
+function isDockerImage(value: unknown): value is DockerImage {
+  const { Config, RepoTags } = (value ?? {}) as Partial<DockerImage>;
+  return typeof Config === "string" && Array.isArray(RepoTags ?? []);
+}
+
+function readJson({ files, documents }: ArchiveContents, path: string): unknown {
+  return JSON.parse(documents.get(files.get(path) ?? "") ?? "null");
+}

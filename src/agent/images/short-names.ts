@@ -1,0 +1,31 @@
+/**
+ * Renames images that are stored under a short name such as "app:1", as releases up to 0.2.0 imported them from OCI archives.
+ * CRI cannot look up such a name. It also takes the name for "docker.io/library/app:1", and so starts that other image.
+ */
+import type { Logger } from "#base/ports.ts";
+import { fullImageName, isImageId, isValidImageName } from "../plan/image-policy.ts";
+import { copyName, removeName } from "./ctr.ts";
+import { ImageStore } from "./image-store.ts";
+
+/**
+ * Of two images with the same qualified name, the later import keeps it. Returns whether any name has changed. containerd must
+ * then be restarted, because CRI's cache keeps the wrong references.
+ */
+export async function qualifyShortNames(socket: string, logger: Logger): Promise<boolean> {
+  using store = new ImageStore(socket);
+  const records = (await store.records()).sort((a, b) => a.updatedAtMs - b.updatedAtMs);
+  const short = records.filter(
+    ({ name }) => !isImageId(name) && isValidImageName(name) && fullImageName(name) !== name,
+  );
+  for (const record of short) {
+    const to = fullImageName(record.name);
+    const isLatest = records.findLast(({ name }) => fullImageName(name) === to) === record;
+    if (isLatest) await copyName(socket, record.name, to);
+    await removeName(socket, record.name);
+    logger.info(isLatest ? "renamed image" : "removed the short name of a replaced image", {
+      name: record.name,
+      to,
+    });
+  }
+  return short.length > 0;
+}

@@ -1,0 +1,57 @@
+/** The node's images as pods see them: a pull ends with a flush, and an image is verified before it counts as present. */
+import type { Logger } from "#base/ports.ts";
+import type { RuntimeImage } from "../cri/messages.ts";
+import { errorText, isUnavailable } from "../cri/runtime-client.ts";
+import type { RuntimeClient } from "../cri/runtime-client.ts";
+import { CorruptImageError, makeDurable } from "./durable-layers.ts";
+import type { Unpacking } from "./durable-layers.ts";
+import { ImageStore } from "./image-store.ts";
+
+const rememberedMax = 1000;
+
+export class VerifiedImages {
+  readonly #runtime: RuntimeClient;
+  readonly #logger: Logger;
+  /** By image ID: whether the image may be used. No entry outlives a power cut, since this process does not. */
+  readonly #checks = new Map<string, Promise<boolean>>();
+
+  constructor(runtime: RuntimeClient, logger: Logger) {
+    this.#runtime = runtime;
+    this.#logger = logger;
+  }
+
+  async imageStatus(name: string): Promise<RuntimeImage | undefined> {
+    const image = await this.#runtime.imageStatus(name);
+    return image && (await (this.#checks.get(image.id) ?? this.#check(name, image.id))) ? image : undefined;
+  }
+
+  async pullImage(...request: Parameters<RuntimeClient["pullImage"]>): Promise<string> {
+    using store = new ImageStore(this.#runtime.socketPath);
+    const before = await store.layers();
+    const id = await this.#runtime.pullImage(...request);
+    await this.#check(request[0], id, { before });
+    return id;
+  }
+
+  #check(name: string, id: string, unpacking?: Unpacking): Promise<boolean> {
+    if (this.#checks.size >= rememberedMax) this.#checks.clear();
+    const check = this.#verify(name, id, unpacking);
+    this.#checks.set(id, check);
+    return check;
+  }
+
+  async #verify(name: string, id: string, unpacking?: Unpacking): Promise<boolean> {
+    using store = new ImageStore(this.#runtime.socketPath);
+    try {
+      const files = await makeDurable(store, id, unpacking);
+      if (files > 0) this.#logger.warn("repaired corrupt files of an image", { name, files });
+      return true;
+    } catch (error) {
+      this.#checks.delete(id);
+      if (isUnavailable(error)) throw error;
+      this.#logger.warn("failed to verify image", { name, error: errorText(error) });
+      // No layer of an earlier release has the mark. A disk too full for the copy must not stop all pods after an upgrade.
+      return !(error instanceof CorruptImageError);
+    }
+  }
+}
