@@ -7,14 +7,15 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { imageRoots } from "#agent/images/ctr.ts";
+import { imageRoots, unpackTar } from "#agent/images/ctr.ts";
 import { dockerArchive } from "#agent/images/docker-archive.ts";
-import { hostArchitecture } from "#agent/images/images.ts";
+import { demoImageName, hostArchitecture } from "#agent/images/images.ts";
+import { named, OciLayout, stamp } from "#agent/images/oci-layout.test-suite.ts";
 import { pauseProgram } from "#agent/images/pause-program.ts";
 import { askAgent } from "#agent/image-sharing/wire.ts";
 import { needs } from "#base/needs.test-suite.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { ownDisks, TestLab } from "./lab.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const app = "site.test/app:latest";
@@ -24,7 +25,7 @@ describe("an imported image", { skip }, () => {
   let dir: string;
   before(async () => {
     dir = mkdtempSync(join(tmpdir(), "trivet-images-"));
-    lab = await TestLab.up(1, 2);
+    lab = await TestLab.up(1, 2, 0, [], ownDisks);
   });
   after(async () => {
     rmSync(dir, { recursive: true, force: true });
@@ -123,6 +124,77 @@ describe("an imported image", { skip }, () => {
     await assert.rejects(blob("n3", "agent", "site.test/local:1"), { code: 404 });
     await trivet("n1", "images", "share", "site.test/local:1");
     await reaches("n3", "site.test/local:1", "n1");
+  });
+
+  /** Like an archive of Docker 29, it lacks the blobs of one platform. Returns its path. */
+  async function partialArchive(name: string, text: string): Promise<string> {
+    const layout = new OciLayout();
+    const index = layout.index(
+      await new OciLayout().image("s390x"),
+      await layout.image(hostArchitecture(), stamp(text)),
+    );
+    const file = join(dir, "partial.tar");
+    writeFileSync(file, await layout.archive(named(name, index)));
+    return file;
+  }
+
+  /** Creates a pod on n3 that prints the stamps of the images. */
+  async function createReader(name: string, ...images: string[]): Promise<void> {
+    const volumes = images.map((reference, index) => ({
+      name: `v${index}`,
+      image: { reference, pullPolicy: "Never" },
+    }));
+    const volumeMounts = volumes.map((each) => ({ name: each.name, mountPath: `/images/${each.name}` }));
+    const containers = [
+      { name, image: demoImageName, command: ["sh", "-c", "cat /images/*/stamp"], volumeMounts },
+    ];
+    const spec = {
+      nodeName: "n3",
+      restartPolicy: "Never",
+      tolerations: [{ operator: "Exists" }],
+      volumes,
+      containers,
+    };
+    await lab.kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
+  }
+
+  async function outputOf(pod: string): Promise<string> {
+    await lab.kubectl.ok([
+      "wait",
+      "--for=jsonpath={.status.phase}=Succeeded",
+      `pod/${pod}`,
+      "--timeout=120s",
+    ]);
+    return lab.kubectl.ok(["logs", pod]);
+  }
+
+  test("is intact after a power cut, also if the cut comes before the flush", async () => {
+    await trivet("n1", "images", "import", await partialArchive("shared:1", "shared,"));
+    await reaches("n3", "docker.io/library/shared:1", "n1");
+    await trivet("n3", "images", "import", "--local", await partialArchive("local:1", "local,"));
+    const layout = new OciLayout();
+    const unflushed = named(
+      "site.test/unflushed:1",
+      await layout.image(hostArchitecture(), stamp("unflushed")),
+    );
+    await unpackTar(join(lab.node("n3").dataDir, "containerd/c.sock"), [await layout.archive(unflushed)]);
+    await lab.do("kill", "n3", "--power");
+    await lab.do("start", "n3");
+    await createReader("after-cut", "shared:1", "local:1", "site.test/unflushed:1");
+    assert.equal(await outputOf("after-cut"), "shared,local,unflushed");
+  });
+
+  test("replaces the old image before a pod starts on a node that was down", async () => {
+    await trivet("n1", "images", "import", await partialArchive("again:1", "old"));
+    await reaches("n3", "docker.io/library/again:1", "n1");
+    await lab.do("kill", "n3");
+    const importing = trivet("n1", "images", "import", await partialArchive("library/again:1", "new"));
+    await waitFor("the new import", async () =>
+      /again:1 .*\n.*\n  not on n3/.test(await trivet("n1", "images", "status")),
+    );
+    await createReader("after-import", "again:1");
+    await Promise.all([lab.do("start", "n3"), importing]);
+    assert.equal(await outputOf("after-import"), "new");
   });
 
   test("is shared once the control plane is back, and reaches a returning node though its importer is dead", async () => {

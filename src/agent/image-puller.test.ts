@@ -70,6 +70,7 @@ describe("an image", () => {
       { nowMs: () => 0, monotonicMs: () => 0 },
       {
         bring: async (name) => images.present.add(name).has(name),
+        whyOutdated: async () => undefined,
         standIn: async (_name, always) => (always ? { node: "n1" } : undefined),
       },
     );
@@ -79,6 +80,23 @@ describe("an image", () => {
     await ensure("site.test/c:1", "Always");
     assert.equal(images.pulls, 1);
     assert.match(events.at(-1) ?? "", /can't be pulled: using the one imported on n1/);
+  });
+
+  test("that a later import has replaced is not used under any policy", async () => {
+    puller = new ImagePuller(
+      images,
+      { nowMs: () => 0, monotonicMs: () => 0 },
+      {
+        bring: async () => true,
+        whyOutdated: async () => "no node has it",
+        standIn: async () => ({ node: "n1" }),
+      },
+    );
+    images.present.add("app:1");
+    for (const policy of ["Never", "IfNotPresent"])
+      await assert.rejects(ensure("app:1", policy), /latest import .* no node has it/);
+    assert.equal(images.pulls, 0);
+    await assert.rejects(ensure("app:1", "Always"), /not found/);
   });
 
   test("that is imported during a pull that hangs is used at once", async () => {
@@ -104,7 +122,11 @@ describe("an image", () => {
     puller = new ImagePuller(
       images,
       { nowMs: () => 0, monotonicMs: () => 0 },
-      { bring: async () => false, standIn: async (_name, always) => (always ? imported : undefined) },
+      {
+        bring: async () => false,
+        whyOutdated: async () => undefined,
+        standIn: async (_name, always) => (always ? imported : undefined),
+      },
       undefined,
       { settings, records },
     );

@@ -54,6 +54,8 @@ export interface ImageRequest {
 export interface SharedImages {
   /** Waits for an attempt to copy the image, if it is missing or a newer one is under way. False: it is none of them. */
   bring(name: string, isPresent: boolean, onWait: () => void): Promise<boolean>;
+  /** If the node's image has been replaced by a later import: why that import is not here yet. */
+  whyOutdated(name: string): Promise<string | undefined>;
   /**
    * The import that the name stands for, if it may be used only once a pull has failed: any under the policy Always, else
    * that of another worker, which must not get ahead of a registry by taking a name early.
@@ -111,7 +113,7 @@ export class ImagePuller {
     }
     const policy = pullPolicy(image, container.imagePullPolicy);
     const name = fullImageName(image);
-    const present = await this.#find(request, image);
+    const present = await this.#find(request, image, policy === "Always");
     const standIn = present && policy !== "Never" && (await this.#shared?.standIn(name, policy === "Always"));
     if (present && policy !== "Always" && !standIn && (await this.#mayUse(request, image, present))) {
       event(
@@ -165,7 +167,11 @@ export class ImagePuller {
     for (const key of this.#failures.keys()) if (key.startsWith(`${uid}/`)) this.#failures.delete(key);
   }
 
-  async #find({ event, signal }: ImageRequest, image: string): Promise<RuntimeImage | undefined> {
+  async #find(
+    { event, signal }: ImageRequest,
+    image: string,
+    pullsAlways: boolean,
+  ): Promise<RuntimeImage | undefined> {
     const present = await this.#runtime.imageStatus(image);
     if (!this.#shared) return present;
     const onWait = () =>
@@ -174,7 +180,13 @@ export class ImagePuller {
       this.#shared.bring(fullImageName(image), present !== undefined, onWait),
       signal,
     );
-    return isShared ? this.#runtime.imageStatus(image) : present;
+    if (!isShared) return present;
+    const reason = await this.#shared.whyOutdated(fullImageName(image));
+    if (reason === undefined) return this.#runtime.imageStatus(image);
+    if (pullsAlways) return undefined;
+    const message = `The latest import of image ${JSON.stringify(image)} has not reached this node: ${reason}`;
+    event("Warning", "Failed", message);
+    throw new ImageError("ErrImagePull", message, 10_000);
   }
 
   async #pull(request: ImageRequest, image: string): Promise<void> {

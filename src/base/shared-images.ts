@@ -53,11 +53,12 @@ export type ImageReport = Record<string, true | string>;
 
 export const beingCopied = "being copied";
 export const nameTaken = "another image has this name there";
-export const notReported = "no report: it is down or runs an older release";
+export const notReported = "no report yet";
+const notReady = "no report: the node is not Ready";
 
 export interface ReportingNode {
   metadata: { name?: string; annotations?: Record<string, string> };
-  status?: { nodeInfo?: { architecture?: string } };
+  status?: { nodeInfo?: { architecture?: string }; conditions?: { type: string; status: string }[] };
 }
 
 export interface ImageSpread {
@@ -93,11 +94,14 @@ export function spreadOf({ images }: Catalogue, nodes: readonly ReportingNode[])
     const node = each.metadata.name ?? "";
     const architecture = each.status?.nodeInfo?.architecture ?? "";
     const report = reportOf(each);
+    const isDown = each.status?.conditions?.some(({ type, status }) => type === "Ready" && status !== "True");
     const fits = (image: SharedImage) => image.architectures.includes(architecture);
     const served = new Set(images.filter(fits).map(({ name }) => name));
     for (const { image, nodes: having, missing } of spreads) {
       if (!fits(image) && served.has(image.name)) continue;
-      const state = fits(image) ? (report[image.id] ?? notReported) : `not built for ${architecture}`;
+      const state = fits(image)
+        ? (report[image.id] ?? (isDown ? notReady : notReported))
+        : `not built for ${architecture}`;
       if (state === true) having.push(node);
       else missing.push({ node, reason: state });
     }

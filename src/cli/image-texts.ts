@@ -20,7 +20,7 @@ export function describeOutcome(outcome: ShareOutcome): string {
   if (outcome.kind === "shared") return [`${name} is shared`, ...spreadLines(outcome.spread)].join("\n");
   if (outcome.kind === "refused") return `${name} is not shared: ${outcome.reason}`;
   if (outcome.kind === "deferred")
-    return `${name} is not shared yet: the node or the cluster does not answer. It is offered to the other nodes once they do`;
+    return `${name} is not shared yet: the cluster has not confirmed the import. It is offered again automatically: see "trivet images status"`;
   return `${name} is not shared yet: the name is in use, and a worker may not replace an image\n${approvalLine(name, outcome.digest)}`;
 }
 

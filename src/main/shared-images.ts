@@ -20,9 +20,8 @@ import { nodePaths, sharingPlace } from "./paths.ts";
 
 const disabled = `image sharing is disabled: "trivet enable ${imageSharingAddonName}" switches it on`;
 const answerMs = 14_000;
-/** How long an import waits for the copies, which go on without it, and for a node's first word about them. */
+/** How long an import waits for the Ready nodes to report their copies. Copying continues afterwards. */
 const copiesMs = 60_000;
-const firstReportMs = 5_000;
 
 /** Shares images that containerd has, and waits for the copies. `archive`: where they have just come from. */
 export async function shareImages(
@@ -102,18 +101,16 @@ async function outcomeOf(
   if (!state?.catalogue?.images.some(isIt)) return { name, kind: "deferred" };
   for (;;) {
     const cluster = await ask<ClusterSpread>(dataDir, "GET", "spread").catch(() => undefined);
-    if (!cluster) return { name, kind: "deferred" };
-    const spread = cluster.spreads.find(({ image }) => isIt(image));
-    if (!spread) return { name, kind: "refused", reason: "it was imported again or removed in the meantime" };
     const waitedMs = performance.now() - startedMs;
-    const underWay = [
-      ...(waitedMs < copiesMs ? [beingCopied] : []),
-      ...(waitedMs < firstReportMs ? [notReported] : []),
-    ];
-    if (
-      !spread.missing.some((each) => cluster.readyNodes.includes(each.node) && underWay.includes(each.reason))
-    )
-      return { name, kind: "shared", spread };
+    if (cluster) {
+      const spread = cluster.spreads.find(({ image }) => isIt(image));
+      if (!spread)
+        return { name, kind: "refused", reason: "it was imported again or removed in the meantime" };
+      const isUnderWay = spread.missing.some(
+        (each) => cluster.readyNodes.includes(each.node) && [beingCopied, notReported].includes(each.reason),
+      );
+      if (!isUnderWay || waitedMs >= copiesMs) return { name, kind: "shared", spread };
+    } else if (waitedMs >= copiesMs) return { name, kind: "deferred" };
     await setTimeout(200 + waitedMs / 20);
   }
 }

@@ -107,6 +107,18 @@ describe("the catalogue of shared images", () => {
     assert.deepEqual((await stored()).removals, []);
   });
 
+  test("a node without a report is called not Ready only if it is", async () => {
+    await offer(imageOf(["1"]));
+    const silent = ["True", "Unknown"].map((status) => ({
+      metadata: { name: status },
+      status: { nodeInfo: { architecture: "amd64" }, conditions: [{ type: "Ready", status }] },
+    }));
+    assert.deepEqual(
+      spreadOf(await stored(), silent)[0]?.missing.map(({ reason }) => reason),
+      ["no report yet", "no report: the node is not Ready"],
+    );
+  });
+
   test("a name has one image for each architecture", async () => {
     await offer(imageOf(["1"], { id: "both", architectures: ["amd64", "arm64"] }));
     await offer(imageOf(["2"], { id: "new" }));

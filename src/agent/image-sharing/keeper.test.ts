@@ -96,12 +96,13 @@ describe("a node that keeps shared images", () => {
     await site.list(first);
     site.peers = {};
     assert.deepEqual(await site.list(second), ["no node has it"]);
-    assert.equal(site.keeper.bring(appName, true), undefined, "pods go on with the old one");
+    assert.equal(await site.keeper.whyOutdated(appName), "no node has it");
     site.peers = { n3: faithful };
     await site.list(second);
     assert.deepEqual(site.asked, ["n2 base", "n2 one", "n3 two"]);
     assert.deepEqual(site.names.get(appName), second.root);
     assert.equal(site.files.length, 5);
+    assert.equal(await site.keeper.whyOutdated(appName), undefined);
   });
 
   const faults: Record<string, Sender> = {
@@ -177,6 +178,7 @@ describe("a node that keeps shared images", () => {
     const image = imageOf(["1"], { approved: false });
     site.names.set(appName, { digest: "pulled" });
     assert.deepEqual(await site.list(image), [nameTaken]);
+    assert.equal(await site.keeper.whyOutdated(appName), undefined, "a worker cannot block pods");
     await site.list({ ...image, approved: true });
     assert.deepEqual(site.names.get(appName), image.root);
   });

@@ -34,6 +34,8 @@ export class Keeper {
   readonly #awaited = new Map<string, PromiseWithResolvers<void>>();
   /** By id: how the last attempt ended. */
   #states = new Map<string, true | string>();
+  /** The ID of the import that containerd is unpacking. */
+  #installing: string | undefined;
   #transfer = new AbortController();
 
   constructor(options: KeeperOptions) {
@@ -49,10 +51,8 @@ export class Keeper {
 
   /** Puts the image first in line. Resolves after the attempt, however it went; undefined if there is nothing to wait for. */
   bring(name: string, isPresent: boolean): Promise<void> | undefined {
-    const { catalogue, architecture, holdings } = this.#options;
-    const image = catalogue()?.images.find(
-      (each) => each.name === name && each.architectures.includes(architecture),
-    );
+    const { holdings } = this.#options;
+    const image = this.#wanted(name);
     if (!image) return undefined;
     const isComing =
       holdings.of(image)?.stage !== "installed" &&
@@ -66,10 +66,33 @@ export class Keeper {
     return image.approved ? this.#awaited.get(name)?.promise : undefined;
   }
 
+  isWanted(name: string): boolean {
+    return this.#wanted(name) !== undefined;
+  }
+
+  /** If the node's image of this name has been replaced by a later import: why that import is not here yet. */
+  async whyOutdated(name: string): Promise<string | undefined> {
+    const { architecture, holdings, installer } = this.#options;
+    const image = this.#wanted(name);
+    if (!image || holdings.of(image)?.stage === "installed") return undefined;
+    const current = (await installer.roots()).get(name)?.digest;
+    const state = this.#states.get(image.id) ?? beingCopied;
+    if (this.#installing === image.id) return beingCopied;
+    if (current === undefined || current === image.root.digest || state === true) return undefined;
+    return shouldInstall(image, "stored", current, holdings.all(), architecture) ? state : undefined;
+  }
+
   async close(): Promise<void> {
     this.#transfer.abort();
     await this.#rounds.close();
     this.#release(() => true);
+  }
+
+  #wanted(name: string): SharedImage | undefined {
+    const { catalogue, architecture } = this.#options;
+    return catalogue()?.images.find(
+      (each) => each.name === name && each.architectures.includes(architecture),
+    );
   }
 
   async #round(): Promise<void> {
@@ -163,7 +186,10 @@ export class Keeper {
     if (!shouldInstall(image, stage, current, holdings.all(), architecture))
       return current === root.digest || nameTaken;
     const isImportedHere = image.node === this.#options.nodeName && current === root.digest;
-    if (!isImportedHere) await installer.install(holding);
+    if (!isImportedHere) {
+      this.#installing = image.id;
+      await installer.install(holding).finally(() => (this.#installing = undefined));
+    }
     holdings.set({ ...holding, image, stage: "installed" });
     logger.info("a shared image is installed", { name, digest: root.digest, importedOn: image.node });
     onInstalled(name);

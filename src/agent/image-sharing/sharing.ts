@@ -32,7 +32,9 @@ export interface ClusterSpread {
   readyNodes: string[];
 }
 
-/** After a start pods wait this long for the catalogue, which an API server of an older release never shows. */
+/** A container start waits this long for the catalogue. Containers must also restart while the API is unavailable. */
+const refreshMs = 5_000;
+/** An API server of an older release refuses the catalogue within this time. */
 const firstListMs = 1_000;
 
 export class ImageSharing implements SharedImages {
@@ -40,7 +42,7 @@ export class ImageSharing implements SharedImages {
   readonly #informer: IndexedInformer<ConfigMap>;
   #catalogue: Catalogue | undefined;
   #member: Promise<Member | undefined> | undefined;
-  #firstList: Promise<void> | undefined;
+  #refreshing: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(context: SharingContext) {
@@ -56,16 +58,18 @@ export class ImageSharing implements SharedImages {
   }
 
   async bring(name: string, isPresent: boolean, onWait: () => void): Promise<boolean> {
-    if (!this.#informer.synced && existsSync(this.#context.dir))
-      await (this.#firstList ??= unlessAborted(
-        this.#informer.whenSynced(),
-        AbortSignal.timeout(firstListMs),
-      ).catch(() => undefined));
+    // After an outage, the watch of pods may resume before the watch of the catalogue.
+    if ((isPresent && !this.#informer.synced) || (await this.holds(name)))
+      await (this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = undefined)));
     const member = await this.#load();
     const attempt = member?.keeper.bring(name, isPresent);
     if (attempt) onWait();
     await attempt;
-    return member !== undefined && member.holds(name).length > 0;
+    return member !== undefined && (member.keeper.isWanted(name) || member.holds(name).length > 0);
+  }
+
+  async whyOutdated(name: string): Promise<string | undefined> {
+    return (await this.#load())?.keeper.whyOutdated(name);
   }
 
   async standIn(name: string, always: boolean): Promise<ImportedImage | undefined> {
@@ -126,6 +130,16 @@ export class ImageSharing implements SharedImages {
       catalogue: this.#catalogue,
       refusals: Object.fromEntries(member?.refusals ?? []),
     };
+  }
+
+  async #refresh(): Promise<void> {
+    const { client, logger } = this.#context;
+    try {
+      const read = client.get<ConfigMap>(configMaps, catalogueNamespace, catalogueName);
+      this.#informer.apply(await unlessAborted(read, AbortSignal.timeout(refreshMs)));
+    } catch (error) {
+      logger.debug("failed to refresh the image catalogue", { error: String(error) });
+    }
   }
 
   #isDisabled(): boolean {
