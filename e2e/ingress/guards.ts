@@ -76,7 +76,12 @@ export const guardScenarios: Scenarios = {
       ["b.test/name", 401],
     );
     const heard = pods.v2.heard.length;
-    assert.equal((await ask("b.test/host")).pod, "v1");
+    assert.equal((await ask("b.test/host")).status, 503);
     assert.equal(pods.v2.heard.length, heard);
+    await stage.warning(
+      "by-host",
+      "InvalidAnnotation",
+      "other/ordering, whose namespace does not own the hostname",
+    );
   },
 };

@@ -260,7 +260,7 @@ export const ingressScenarios: Scenarios = {
       { ...one, stringData },
       ingress("first", ["a.test/*=v1", "a.test/lost=late", "odd.test/*=v1"], {}, { tls }),
       ingress("second", ["a.test/*=v2", "a.test/own=v2", '/a";}b$host#{~=v3'], {
-        "configuration-snippet": "return 200;",
+        "configuration-snippet": "expires 1h;",
       }),
     );
     await expectAnswers(
@@ -284,7 +284,7 @@ export const ingressScenarios: Scenarios = {
     await stage.warning(
       "second",
       "InvalidAnnotation",
-      "configuration-snippet is not implemented: it is ignored",
+      "configuration-snippet has directives that are not implemented and are ignored: expires",
     );
     await stage.apply(...service("late", [(await startPod("late")).port]), one);
     await expectAnswers(["a.test/lost", "late"], ["https://odd.test/", { certificate: "odd.test" }]);

@@ -19,6 +19,10 @@ export const portsAnnotation = "trivet.dev/ingress-ports";
 export const h2cKey = "h2c";
 /** On an Ingress or a Gateway: "true" asks for its certificates. On a Secret: it holds one of those. */
 export const acmeAnnotation = "trivet.dev/acme";
+/** On an Ingress: the full names of annotations that it is served without, even if they restrict access. */
+export const ignoreAnnotation = "trivet.dev/ignore-annotations";
+/** On an Ingress with a wildcard host: "true" lets other namespaces claim names below the wildcard. */
+export const shareWildcardAnnotation = "trivet.dev/share-wildcard";
 
 export const httpPort = 80;
 export const httpsPort = 443;

@@ -24,11 +24,6 @@ export function sessionCache(zone: string): Lines {
   return [`ssl_session_cache shared:${zone}:8m`, "ssl_session_timeout 1h", "ssl_session_tickets off"];
 }
 
-/** A definition that a user has installed may let more through than the add-on's own. */
-export function isHostname(text: string): boolean {
-  return /^(\*|(\*\.)?[a-z\d-]{1,63}(\.[a-z\d-]{1,63})*)$/.test(text) && text.length <= 253;
-}
-
 function flat(lines: Lines): string[] {
   return lines.flatMap((each) => (Array.isArray(each) ? flat(each) : each || []));
 }

@@ -3,7 +3,8 @@
  * where HTTP/2 comes without TLS. They go on to Unix sockets, with the client's address in PROXY's header.
  */
 import type { Port, Stream } from "../plan/model.ts";
-import { block, isHostname, sessionCache } from "./directives.ts";
+import { isHostname } from "../plan/patterns.ts";
+import { block, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 import { tlsOf } from "./locations.ts";
 

@@ -10,12 +10,14 @@ import { Issuer } from "../acme/issuer.ts";
 import { addonName, feedPath, sliceManager } from "../names.ts";
 import { plan } from "../plan/plan.ts";
 import type { Plan } from "../plan/plan.ts";
+import { keyOf } from "../plan/view.ts";
 import type { Kind, View } from "../plan/view.ts";
 import { Applier } from "./applier.ts";
 import { Feed } from "./feed.ts";
 import { decideDefaultClass, installDefinitions, installGatewayClass } from "./install.ts";
 import { Reading } from "./reading.ts";
 import { Reporter } from "./reporter.ts";
+import { recordKey, SeniorityRecorder, storedSeniority } from "./seniority-record.ts";
 import { Watched } from "./watched.ts";
 import type { OnChange } from "./watched.ts";
 
@@ -49,7 +51,7 @@ class Controller implements RunningAddon {
   readonly #installer: Reconciler;
   readonly #subscriptions = new DisposableStack();
   #latest: { reading: Reading; plan: Plan } | undefined;
-  #leading: { reporter: Reporter; applier: Applier; issuer: Issuer } | undefined;
+  #leading: { reporter: Reporter; applier: Applier; issuer: Issuer; recorder: SeniorityRecorder } | undefined;
   #resigning: Promise<unknown> = Promise.resolve();
 
   constructor(options: ControllerOptions) {
@@ -83,6 +85,7 @@ class Controller implements RunningAddon {
       this.#installer.close(),
       this.#resigning,
       this.#leading?.issuer.close(),
+      this.#leading?.recorder.close(),
     ]);
     try {
       const last = this.#farewell();
@@ -101,14 +104,23 @@ class Controller implements RunningAddon {
     if (changed === undefined && kind === "GatewayClass") this.#installer.trigger();
     if (changed === undefined || this.#latest?.reading.dependsOn(kind, object, old) !== false)
       this.#planner.trigger();
-    else if (reported.includes(kind) || changed.metadata.labels?.[sliceManager.label] === sliceManager.value)
+    else if (
+      reported.includes(kind) ||
+      keyOf(changed) === recordKey ||
+      changed.metadata.labels?.[sliceManager.label] === sliceManager.value
+    )
       this.#tellLeader();
   };
 
   #plan(): void {
     if (!this.#watched.isComplete) return;
     const reading = new Reading(this.#watched, this.#options.isReserved);
-    this.#latest = { reading, plan: plan(reading) };
+    // The leader knows of claims that it has not stored yet.
+    const seniority = (this.#leading && this.#latest?.plan.seniority) ?? storedSeniority(reading);
+    const next = plan(reading, { seniority });
+    // The plan may have started to watch another kind.
+    if (!this.#watched.isComplete) return;
+    this.#latest = { reading, plan: next };
     this.#feed.publish(this.#latest.plan.table);
     this.#tellLeader();
   }
@@ -116,6 +128,7 @@ class Controller implements RunningAddon {
   #tellLeader(): void {
     if (this.#latest === undefined) return;
     this.#leading?.reporter.follow(this.#latest.plan);
+    this.#leading?.recorder.follow(this.#latest.plan.seniority);
     this.#leading?.applier.follow(this.#latest.plan);
     this.#leading?.issuer.follow(this.#latest.plan.wishes);
   }
@@ -128,12 +141,15 @@ class Controller implements RunningAddon {
         last.reporter.close(),
         last.applier.close(),
         last.issuer.close(),
+        last.recorder.close(),
       ]).then(() => undefined);
     this.#leading = undefined;
-    if (term === undefined) return;
+    // A former leader plans from the stored seniority again.
+    if (term === undefined) return this.#planner.trigger();
     const reporter = new Reporter(this.#options, this.#watched, term);
+    const recorder = new SeniorityRecorder(this.#options, this.#watched, term);
     const parts = [this.#options, this.#watched, reporter.events, term] as const;
-    this.#leading = { reporter, applier: new Applier(...parts), issuer: new Issuer(...parts) };
+    this.#leading = { reporter, applier: new Applier(...parts), issuer: new Issuer(...parts), recorder };
     this.#tellLeader();
   }
 
@@ -141,6 +157,7 @@ class Controller implements RunningAddon {
   #farewell(): Plan | undefined {
     const state = this.#watched.informerOf("ConfigMap")?.get(`${stateNamespace}/${stateName}`);
     if (!this.#watched.isComplete || enabledIn(state).has(addonName)) return undefined;
-    return plan(new Reading(this.#watched, this.#options.isReserved), { hasProxies: false });
+    const reading = new Reading(this.#watched, this.#options.isReserved);
+    return plan(reading, { hasProxies: false, seniority: storedSeniority(reading) });
   }
 }

@@ -16,6 +16,8 @@ export const builtIn = {
   ConfigMap: core("configmaps"),
   Namespace: core("namespaces"),
   Node: core("nodes"),
+  Pod: core("pods"),
+  NetworkPolicy: { group: "networking.k8s.io", version: "v1", plural: "networkpolicies" },
 };
 
 export const definitionsResource = {

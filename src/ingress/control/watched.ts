@@ -2,7 +2,7 @@
  * The informers behind the plan. They keep only what it reads: of Secrets and ConfigMaps a few keys. The Gateway API's kinds
  * are followed in whichever version their definitions serve, which may be the user's and may come and go.
  */
-import type { NodeStatus } from "kubernetes-types/core/v1.js";
+import type { NodeStatus, PodSpec } from "kubernetes-types/core/v1.js";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
@@ -12,6 +12,7 @@ import { gatewayGroup } from "../plan/gateway-api.ts";
 import { namespaceOf } from "../plan/view.ts";
 import type { Kind } from "../plan/view.ts";
 import { builtIn, definitionsResource, gatewayKinds } from "./resources.ts";
+import { validated } from "./validation.ts";
 
 export interface Ports {
   client: Client;
@@ -27,7 +28,13 @@ interface Definition extends KubeObject {
 }
 
 /** The last three are the cluster's switches and settings. */
-const keptKeys = /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|ingress|loadbalancer|loadBalancerPool)$/;
+const keptKeys =
+  /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|hostname-claims|ingress|loadbalancer|loadBalancerPool)$/;
+
+/** Only an `auth-url` that names another namespace's Service needs these. */
+function isWatchedOnDemand(kind: string): kind is "Pod" | "NetworkPolicy" {
+  return kind === "Pod" || kind === "NetworkPolicy";
+}
 
 export class Watched {
   readonly #ports: Ports;
@@ -38,7 +45,8 @@ export class Watched {
   constructor(ports: Ports, onChange: OnChange) {
     this.#ports = ports;
     this.#onChange = onChange;
-    for (const [kind, resource] of Object.entries(builtIn)) this.#follow(kind as Kind, resource);
+    for (const [kind, resource] of Object.entries(builtIn))
+      if (!isWatchedOnDemand(kind)) this.#follow(kind as Kind, resource);
     this.#definitions = createInformer({
       ...ports,
       resource: definitionsResource,
@@ -53,7 +61,9 @@ export class Watched {
     return this.#definitions.synced && this.#followed.values().every(({ informer }) => informer.synced);
   }
 
+  /** May start to watch the kind, after which `isComplete` is false until its list has arrived. */
   informerOf(kind: Kind): IndexedInformer | undefined {
+    if (isWatchedOnDemand(kind) && !this.#followed.has(kind)) this.#follow(kind, builtIn[kind]);
     return this.#followed.get(kind)?.informer;
   }
 
@@ -101,6 +111,15 @@ function slimmed(object: KubeObject): KubeObject {
   const { kind, metadata } = object;
   delete metadata.managedFields;
   delete metadata.annotations?.["kubectl.kubernetes.io/last-applied-configuration"];
+  if (Object.hasOwn(gatewayKinds, kind ?? "")) return validated(kind as keyof typeof gatewayKinds, object);
+  if (kind === "Pod") {
+    const { annotations: _annotations, ownerReferences: _owners, ...kept } = metadata;
+    const containers = (object["spec"] as PodSpec).containers.map(({ name, ports = [] }) => ({
+      name,
+      ports,
+    }));
+    return { kind, metadata: kept, spec: { containers } };
+  }
   if (kind === "Node") {
     const { addresses, conditions = [] } = (object["status"] ?? {}) as NodeStatus;
     const ready = conditions

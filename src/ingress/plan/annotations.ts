@@ -1,41 +1,46 @@
-/** Reads the annotations of ingress-nginx as values of their types, and knows which ones nobody has asked for. */
-import { rangeOf } from "#kinds/ip-ranges.ts";
-import { parseCidr, parseIp, widthOf } from "#kinds/ip.ts";
+/**
+ * Reads an Ingress's annotations as values of their types, and knows which ones nobody has asked for.
+ * A name without a prefix is that of ingress-nginx.
+ */
 import type { KubeObject } from "#kinds/object.ts";
+import { ignoreAnnotation } from "../names.ts";
+import { hexRangeOf, parseRange } from "./address-ranges.ts";
+import { isProtective, legacyPrefix, nginxPrefix } from "./annotation-names.ts";
 import type { AddressRange } from "./model.ts";
 import { Problem } from "./view.ts";
-
-const prefix = "nginx.ingress.kubernetes.io/";
 
 /** They tune what is not tuned here, and change nothing that a client or a backend relies on. */
 const needless =
   /buffer|^proxy-(http-version|max-temp-file-size|next-upstream)|^(enable-.*log|service-upstream|affinity-mode|session-cookie-hash|preserve-trailing-slash)/;
-/** Without these, an Ingress would let in whom it is to keep out, or trust whom it is to doubt. */
-const protective =
-  /^(auth-(?!cache|keepalive|method)|proxy-ssl-(secret|verify)$|enable-modsecurity)|list-source-range$/;
+const switchedOff = /^(false|off|none)$/i;
+const problemsMax = 20;
 
 export class Annotations {
   readonly problems: Problem[] = [];
-  /** A protection can't be given, so nothing may be served. */
-  isUnsafe = false;
+  /** By annotation: why its protection cannot be provided. With any of these, the Ingress is closed. */
+  readonly closures = new Map<string, Problem>();
   readonly #values: Map<string, string>;
   readonly #read = new Set<string>();
 
   constructor({ metadata: { annotations = {} } }: KubeObject) {
-    const own = Object.entries(annotations).filter(([name]) => name.startsWith(prefix));
-    this.#values = new Map(own.map(([name, value]) => [name.slice(prefix.length), value.trim()]));
+    const ignored = new Set(annotations[ignoreAnnotation]?.split(/[\s,]+/));
+    const all = Object.entries(annotations).map(([key, value]) => [key, value.trim()] as const);
+    this.#values = new Map(all.filter(([key, value]) => value !== "" && !ignored.has(key)));
   }
 
-  has(name: string): boolean {
-    return this.#values.has(name);
+  keys(pattern: RegExp): string[] {
+    return [...this.#values.keys()].filter((key) => pattern.test(key));
   }
 
   /** Undefined where it is absent or not of the form, which is noted. By default: what may stand in a header. */
   text(name: string, form = /^[ -~]+$/, expected = "one line of text"): string | undefined {
-    const value = this.#values.get(name);
-    if (!value) return undefined;
-    this.#read.add(name);
-    return form.test(value) ? value : this.refuse(name, `must be ${expected}`);
+    const key = this.#keyOf(name);
+    const value = this.#values.get(key);
+    if (value === undefined) return undefined;
+    this.#read.add(key);
+    // Charts set both spellings. A legacy value that differs stays unread.
+    if (this.#values.get(legacyPrefix + name) === value) this.#read.add(legacyPrefix + name);
+    return form.test(value) ? value : this.refuse(key, `must be ${expected}`);
   }
 
   flag(name: string): boolean | undefined {
@@ -61,32 +66,39 @@ export class Annotations {
   }
 
   ranges(name: string): AddressRange[] | undefined {
-    const ranges = this.list(name)?.map(hexRangeOf);
-    if (ranges === undefined || ranges.every((each) => each !== undefined)) return ranges;
+    const ranges = this.list(name)?.map(parseRange);
+    if (ranges === undefined || ranges.every((each) => each !== undefined)) return ranges?.map(hexRangeOf);
     return this.refuse(name, "must be a list of addresses and CIDRs");
   }
 
   refuse(name: string, complaint: string): undefined {
-    const isUnsafe = protective.test(name);
-    this.isUnsafe ||= isUnsafe;
-    const outcome = isUnsafe ? "requests are answered with 503" : "it is ignored";
-    this.problems.push(new Problem("InvalidAnnotation", `${prefix}${name} ${complaint}: ${outcome}`));
+    const key = this.#keyOf(name);
+    if (!isProtective(key, this.#values.get(key) ?? "")) return this.warn(key, `${complaint}: it is ignored`);
+    this.closures.set(key, new Problem("InvalidAnnotation", `${key} ${complaint}`));
     return undefined;
+  }
+
+  warn(key: string, complaint: string): undefined {
+    if (this.problems.length < problemsMax)
+      this.problems.push(new Problem("InvalidAnnotation", `${key} ${complaint}`));
   }
 
   /** After all that are known have been read. */
   refuseTheRest(): void {
-    for (const [name, value] of this.#values)
-      if (!this.#read.has(name) && !needless.test(name) && !["", "false", "off"].includes(value))
-        this.refuse(name, "is not implemented");
+    for (const [key, value] of this.#values) {
+      if (this.#read.has(key) || switchedOff.test(value)) continue;
+      const isMissed = key.startsWith(nginxPrefix) && !needless.test(key.slice(nginxPrefix.length));
+      const twin = key.startsWith(legacyPrefix) && key.replace(legacyPrefix, nginxPrefix);
+      if (isMissed || isProtective(key, value))
+        this.refuse(key, twin && this.#read.has(twin) ? `differs from ${twin}` : "is not implemented");
+    }
   }
-}
 
-function hexRangeOf(text: string): AddressRange | undefined {
-  const ip = parseIp(text);
-  const cidr = ip ? { ...ip, bits: widthOf(ip) } : parseCidr(text);
-  if (cidr === undefined) return undefined;
-  const { first, last } = rangeOf(cidr);
-  const digits = (value: bigint): string => value.toString(16).padStart(widthOf(cidr) / 4, "0");
-  return [digits(first), digits(last)];
+  /** The legacy prefix counts only for access control, so that it changes no routing. */
+  #keyOf(name: string): string {
+    if (name.includes("/") || name.includes(".")) return name;
+    return (
+      (name.startsWith("auth-") && !this.#values.has(nginxPrefix + name) ? legacyPrefix : nginxPrefix) + name
+    );
+  }
 }

@@ -1,6 +1,7 @@
 /** BackendTLSPolicies: which one holds for a Service's port, what it demands, and its status at the Gateways that use it. */
 import { dnsSubdomainErrors } from "#kinds/names.ts";
 import { controllerName } from "../names.ts";
+import { sumOf } from "./budgets.ts";
 import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { BackendTlsPolicy, Gateway, Reference } from "./gateway-api.ts";
@@ -25,6 +26,7 @@ const ancestorsMax = 16;
 
 export class BackendPolicies {
   readonly #draft: Draft;
+  readonly #files = new Map<string, string | Problem>();
   readonly #all: Judged[];
   /** By Service, the oldest first. */
   readonly #targets = new Map<string, { judged: Judged; sectionName: string | undefined }[]>();
@@ -81,12 +83,28 @@ export class BackendPolicies {
     const texts = found.filter((each) => typeof each === "string");
     if (wellKnownCACertificates === "System") texts.push(this.#draft.view.publicAuthorities());
     const unresolved = found.find(isProblem);
-    const demand =
+    const authorities =
       objectionTo(policy) ??
       (texts.length > 0
-        ? { hostname: policy.spec.validation.hostname, authorities: this.#draft.addFile(texts.join("")) }
+        ? this.#fileOf(policy, texts)
         : new Problem("NoValidCACertificate", unresolved?.message ?? "it names no authority that is known"));
+    const demand = isProblem(authorities)
+      ? authorities
+      : { hostname: policy.spec.validation.hostname, authorities };
     return { policy, demand, unresolved, ancestors: new Set() };
+  }
+
+  /** Each combination of bundles is a file of its own, which a namespace is charged for once. */
+  #fileOf(policy: BackendTlsPolicy, texts: string[]): string | Problem {
+    const { caCertificateRefs, wellKnownCACertificates } = policy.spec.validation;
+    return this.#files.getOrInsertComputed(
+      JSON.stringify([namespaceOf(policy), caCertificateRefs, wellKnownCACertificates]),
+      () =>
+        this.#draft.budgets.charge(
+          policy,
+          sumOf(texts, ({ length }) => length),
+        ) ?? this.#draft.addFile(texts.join("")),
+    );
   }
 
   #authoritiesAt(namespace: string, { group, kind, name }: Reference): string | Problem {
@@ -105,7 +123,8 @@ export class BackendPolicies {
 }
 
 /** nginx checks a certificate for the name that it has asked for, and for no other. */
-function objectionTo({ spec: { validation } }: BackendTlsPolicy): Problem | undefined {
+function objectionTo({ spec: { validation }, defect }: BackendTlsPolicy): Problem | undefined {
+  if (defect) return new Problem("Invalid", defect.message);
   const { hostname, subjectAltNames = [] } = validation;
   if (dnsSubdomainErrors(hostname).length > 0) return new Problem("Invalid", "hostname is no DNS name");
   if (subjectAltNames.length > 0 && !subjectAltNames.some((each) => covers(each.hostname ?? "", hostname)))

@@ -2,9 +2,10 @@
 import type { ServicePort } from "kubernetes-types/core/v1.js";
 import { formatIp, parseIp } from "#kinds/ip.ts";
 import type { BackendPolicies } from "./backend-tls.ts";
-import type { Backend, Draft } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import type { Gateway } from "./gateway-api.ts";
 import type { Endpoint, Transport } from "./model.ts";
+import type { Backend } from "./targets.ts";
 import { isProblem, Problem } from "./view.ts";
 import type { Objects, View } from "./view.ts";
 

@@ -1,12 +1,16 @@
 /** The table and the words to users while they are being written: where Ingresses and routes meet. */
 import type { KubeObject } from "#kinds/object.ts";
 import { httpPort, httpsPort } from "../names.ts";
-import type { Candidate, Endpoint, Filter, Frame, Port, Profile, ServerName } from "./model.ts";
-import type { Stream, Table, Target, Transport } from "./model.ts";
-import { Owners } from "./owners.ts";
+import { Budgets, fairShare } from "./budgets.ts";
+import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
+import { Owners, routesOf } from "./owners.ts";
+import type { Seniority } from "./owners.ts";
 import { anyHostname, widenings } from "./patterns.ts";
+import { siteKey } from "./sites.ts";
+import type { Entry, HostProtection, Site } from "./sites.ts";
 import type { Report } from "./status.ts";
-import { oldestFirst, Problem } from "./view.ts";
+import type { Backend } from "./targets.ts";
+import { namespaceOf, oldestFirst, Problem } from "./view.ts";
 import type { KeyPair, View } from "./view.ts";
 
 export interface Warning {
@@ -21,49 +25,54 @@ export interface CertificateWish {
   hostnames: string[];
 }
 
-export interface Backend {
-  key: string;
-  transport: Transport;
-}
-
-interface Ranked {
-  candidate: Candidate;
-  /** How many widenings lie between its site's hostname and its route's own. The nearer goes first, whatever its path. */
+interface WantedStream {
+  /** The Ingress or Gateway, and the Ingress or route. */
+  owner: KubeObject;
+  object: KubeObject;
+  port: number;
+  stream: Stream;
+  isFallback: boolean;
   distance: number;
 }
 
-/** Always there, so that the first route of a common sort takes no new configuration. */
-const commonTransports: Transport[] = [false, true].flatMap((isHttp2) => [{ isHttp2 }, { isHttp2, tls: {} }]);
+/** The aliases that the Ingresses of one namespace give a hostname, each with those Ingresses. */
+interface Aliases {
+  object: KubeObject;
+  hostname: string;
+  aliases: Map<string, Set<KubeObject>>;
+}
 
-/** nginx refuses a configuration with more sockets than a worker may have, and each profile slows all that follow. */
+/** nginx refuses a configuration with more sockets than a worker may have. */
 export const portsMax = 100;
 const streamsMax = 1000;
-const profilesMax = 1000;
+/** A stream counts once more for this many endpoints, since they are listed in the configuration. */
+const endpointsPerStream = 50;
+const causesMax = 5;
 
 export class Draft {
   readonly view: View;
-  readonly owners = new Owners();
+  readonly owners: Owners;
+  readonly budgets = new Budgets();
   readonly troubles = new Set<string>();
   readonly reports: Report[] = [];
   readonly warnings: Warning[] = [];
   readonly wishes: CertificateWish[] = [];
+  /** The objects that are not served in whole or in part, with the causes. */
+  readonly closed = new Map<KubeObject, Set<string>>();
+  readonly sites = new Map<string, Site>();
+  readonly streams: WantedStream[] = [];
+  readonly hostProtections = new Map<string, HostProtection[]>();
+  readonly aliases = new Map<string, Aliases>();
+  /** The ports that Gateways may open. */
+  grantedPorts: ReadonlySet<number> = new Set();
   readonly #entries = new Map<string, unknown>();
-  readonly #sites = new Map<string, Ranked[]>();
   readonly #ports = new Map<number, Port>();
-  readonly #streams: {
-    owner: KubeObject;
-    port: number;
-    stream: Stream;
-    isFallback: boolean;
-    distance: number;
-  }[] = [];
-  readonly #profiles = new Map<string, Profile>();
 
-  constructor(view: View) {
+  constructor(view: View, seniority: Seniority) {
     this.view = view;
+    this.owners = new Owners(seniority);
     this.open(httpPort, false);
     this.open(httpsPort, true);
-    for (const transport of commonTransports) this.#profile({ transport });
   }
 
   get ports(): ReadonlyMap<number, Port> {
@@ -85,9 +94,44 @@ export class Draft {
     this.warnings.push({ object, problem });
   }
 
-  /** Of candidates that are equally specific, the one that was added first wins. */
-  addCandidate(port: number, hostname: string, candidate: Candidate, distance = 0): void {
-    this.#sites.getOrInsert(`site ${port} ${hostname}`, []).push({ candidate, distance });
+  reportClosed(
+    object: KubeObject,
+    { reason, message }: Problem,
+    outcome = "requests are answered with 503",
+  ): void {
+    const causes = this.closed.getOrInsertComputed(object, () => new Set());
+    if (causes.has(message) || causes.size >= causesMax) return;
+    causes.add(message);
+    this.warn(object, new Problem(reason, `${message}: ${outcome}`));
+  }
+
+  /** For a response of the proxy itself. */
+  addCandidate(port: number, hostname: string, candidate: Candidate): void {
+    this.addEntry(port, hostname, { candidate });
+  }
+
+  /** Does nothing but warn if another namespace has reserved the hostname. */
+  addEntry(port: number, hostname: string, entry: Entry): void {
+    const { source } = entry;
+    const reservation = source && this.owners.reservationAgainst(source.owner, hostname);
+    if (reservation && this.#ports.get(port)?.shownAs === undefined)
+      return this.reportClosed(source.object, reservation, "the hostname is ignored");
+    this.sites
+      .getOrInsertComputed(siteKey(port, hostname), () => ({ port, hostname, entries: [] }))
+      .entries.push(entry);
+  }
+
+  protectHost(hostname: string, protection: HostProtection): void {
+    this.hostProtections.getOrInsert(hostname, []).push(protection);
+  }
+
+  addAliases(object: KubeObject, hostname: string, names: readonly string[]): void {
+    const { aliases } = this.aliases.getOrInsert(`${namespaceOf(object)} ${hostname}`, {
+      object,
+      hostname,
+      aliases: new Map(),
+    });
+    for (const name of names) if (name !== hostname) aliases.getOrInsert(name, new Set()).add(object);
   }
 
   /** Whether it may decide about the hostname's TLS, as a Gateway does on its own ports. If not, it is told. */
@@ -103,9 +147,9 @@ export class Draft {
     owner: KubeObject,
     port: number,
     stream: Stream,
-    { isFallback = false, distance = 0 } = {},
+    { isFallback = false, distance = 0, object = owner } = {},
   ): void {
-    this.#streams.push({ owner, port, stream, isFallback, distance });
+    this.streams.push({ owner, object, port, stream, isFallback, distance });
   }
 
   /** The first for a hostname stays. Returns the Secret that is served for it. */
@@ -127,8 +171,8 @@ export class Draft {
     return this.#entries.getOrInsertComputed(key, make) as T;
   }
 
-  hasEndpoints({ key }: Backend): boolean {
-    return (this.#entries.get(key) as Endpoint[]).length > 0;
+  endpointsOf({ key }: Backend): Endpoint[] {
+    return this.#entries.get(key) as Endpoint[];
   }
 
   keyPair(secretKey: string): KeyPair | Problem {
@@ -139,64 +183,45 @@ export class Draft {
       : pair;
   }
 
-  /** A target with the profile that its backend and filters need. */
-  target(
-    weight: number,
-    backend: Backend,
-    filters: Filter[],
-    {
-      retryCodes = [],
-      headerBytesMax,
-    }: { retryCodes?: number[] | undefined; headerBytesMax?: number | undefined },
-  ): Target {
-    const profile: Profile = { transport: backend.transport, ...(headerBytesMax && { headerBytesMax }) };
-    if (retryCodes.length > 0) profile.retryCodes = retryCodes.toSorted((a, b) => a - b);
-    for (const filter of filters) {
-      if (filter.type === "mirror") (profile.mirrors ??= []).push(filter.transport);
-      if (filter.type === "externalAuth") profile.externalAuth = filter.transport;
-      if (filter.type === "basicAuth") profile.basicAuth = true;
-      if (filter.type === "bodyLimit") profile.bodyBytesMax = filter.bytes;
-    }
-    const isPlain = filters.length + retryCodes.length === 0 && !headerBytesMax && !backend.transport.isHttp2;
-    if (isPlain && backend.transport.tls === undefined) return { weight, backend: backend.key };
-    const name = this.#profile(profile);
-    return name ? { weight, backend: backend.key, filters, profile: name } : answering(weight, 503);
-  }
-
-  /** Once, when all has been added. */
-  table(): Table {
-    const passed = this.#settleStreams();
-    const frame: Frame = {
-      ports: [...this.#ports.values()]
-        .map((port) => this.#settled(port, passed))
-        .sort((a, b) => a.port - b.port),
-      profiles: Object.fromEntries([...this.#profiles].sort(([a], [b]) => (a < b ? -1 : 1))),
-    };
+  /** Takes the result of `enforceProtections`. */
+  table({ sites, profiles }: { sites: Map<string, Candidate[]>; profiles: Frame["profiles"] }): Table {
+    const frame: Frame = { ports: [...this.#ports.values()].sort((a, b) => a.port - b.port), profiles };
     const table = new Map([["frame", JSON.stringify(frame)]]);
     for (const [key, value] of this.#entries) table.set(key, textOf(value));
-    for (const [key, ranked] of this.#sites)
-      table.set(key, siteText(ranked.sort(byPrecedence).map(({ candidate }) => candidate)));
+    for (const [key, candidates] of sites) table.set(key, siteText(candidates));
     return table;
   }
 
-  /** Returns their owners, by port and hostname. */
-  #settleStreams(): Map<string, KubeObject> {
-    const served = new Map<string, KubeObject>();
-    this.#streams.sort(
-      (a, b) =>
-        Number(a.isFallback) - Number(b.isFallback) ||
-        oldestFirst(a.owner, b.owner) ||
-        a.distance - b.distance,
+  /** Moves the streams that are served into their ports. Call it once. */
+  settleStreams(): void {
+    const allowed = this.streams.filter(({ owner, port, stream }) =>
+      this.mayDecide(owner, stream.hostname, port),
     );
-    for (const { owner, port, stream } of this.#streams) {
-      const key = `${port} ${stream.hostname}`;
-      if (!this.mayDecide(owner, stream.hostname, port) || served.has(key)) continue;
-      if (served.size < streamsMax) {
-        served.set(key, owner);
+    const groups = Map.groupBy(allowed, ({ port, stream }) => `${port} ${stream.hostname}`);
+    const demands = [...groups].map(([key, rivals]) => {
+      const best = rivals.sort(
+        (a, b) =>
+          Number(a.isFallback) - Number(b.isFallback) ||
+          oldestFirst(a.owner, b.owner) ||
+          a.distance - b.distance ||
+          this.owners.compare(routesOf(a.stream.hostname), a.object, b.object),
+      )[0]!;
+      const cost = 1 + Math.floor(best.stream.endpoints.length / endpointsPerStream);
+      return { ...best, key, namespace: namespaceOf(best.object), cost };
+    });
+    const granted = fairShare(demands, streamsMax);
+    const passed = new Map<string, KubeObject>();
+    for (const { key, owner, object, port, stream } of demands) {
+      if (granted.has(key)) {
+        passed.set(key, owner);
         this.open(port, true).streams.push({ ...stream, id: this.view.digest(stream.hostname) });
-      } else this.troubles.add(`TLS is passed on for ${streamsMax} hostnames, and for no newer ones`);
+        continue;
+      }
+      const message = `TLS passthrough is limited to ${streamsMax} hostnames`;
+      this.reportClosed(object, new Problem("BudgetExceeded", message), "some hostnames are left out");
+      this.troubles.add(`${message}: some are left out in the namespaces that have the most`);
     }
-    return served;
+    for (const [number, port] of this.#ports) this.#ports.set(number, this.#settled(port, passed));
   }
 
   /**
@@ -218,22 +243,6 @@ export class Draft {
     const rest = { hostname: anyHostname, endpoints: [], id: this.view.digest(anyHostname) };
     return { ...port, httpsHostnames, streams: isOpen ? port.streams : [...port.streams, rest] };
   }
-
-  #profile(profile: Profile): string | undefined {
-    const text = JSON.stringify(profile);
-    // The scripts know it by this name.
-    const name = text === '{"transport":{"isHttp2":false}}' ? "http" : this.view.digest(text);
-    if (this.#profiles.size < profilesMax) this.#profiles.set(name, profile);
-    if (this.#profiles.has(name)) return name;
-    this.troubles.add(
-      `routes differ in over ${profilesMax} ways in backends' TLS, mirrors, retries and body sizes: some answer 503`,
-    );
-    return undefined;
-  }
-}
-
-export function answering(weight: number, status: number, before: Filter[] = []): Target {
-  return { weight, filters: [...before, { type: "answer", status }] };
 }
 
 /** By a site's first candidate. Those of routes that have not changed are the last plan's, and both ports have an Ingress's. */
@@ -255,22 +264,4 @@ function textOf(value: unknown): string {
   const text = JSON.stringify(value);
   if (!text.includes("\\ud")) return text;
   return JSON.stringify(value, (_, each: unknown) => (typeof each === "string" ? each.toWellFormed() : each));
-}
-
-/** The Gateway API's order, which an Ingress's fits into. An expression counts by its length, as in ingress-nginx. */
-function byPrecedence(first: Ranked, second: Ranked): number {
-  const [a, b] = [first.candidate, second.candidate];
-  return (
-    Number(a.isFallback === true) - Number(b.isFallback === true) ||
-    first.distance - second.distance ||
-    Number(b.path.type === "exact") - Number(a.path.type === "exact") ||
-    lengthOf(b) - lengthOf(a) ||
-    Number(b.method !== undefined) - Number(a.method !== undefined) ||
-    (b.headers?.length ?? 0) - (a.headers?.length ?? 0) ||
-    (b.query?.length ?? 0) - (a.query?.length ?? 0)
-  );
-}
-
-function lengthOf({ path: { type, value } }: Candidate): number {
-  return type === "regex" ? value.replace(/^(\(\?i\))?\^\(\?:(.*)\)\$?$/s, "$2").length : value.length;
 }

@@ -6,6 +6,17 @@ import type { HeaderChanges } from "./model.ts";
 
 export const gatewayGroup = "gateway.networking.k8s.io";
 
+interface Validated extends KubeObject {
+  /** Set by `control/validation.ts` on an invalid object, whose spec is then incomplete. */
+  defect?: Defect;
+}
+
+export interface Defect {
+  message: string;
+  /** The route had a filter that may be access control. */
+  restrictsAccess: boolean;
+}
+
 export interface Reference {
   group: string;
   kind: string;
@@ -15,11 +26,11 @@ export interface Reference {
   port?: number;
 }
 
-export interface GatewayClass extends KubeObject {
+export interface GatewayClass extends Validated {
   spec: { controllerName: string; parametersRef?: Reference };
 }
 
-export interface Gateway extends KubeObject {
+export interface Gateway extends Validated {
   spec: {
     gatewayClassName: string;
     listeners: Listener[];
@@ -54,7 +65,7 @@ export interface Listener {
 
 export type RouteKind = "HTTPRoute" | "GRPCRoute" | "TLSRoute";
 
-export interface Route extends KubeObject {
+export interface Route extends Validated {
   kind: RouteKind;
   spec: { parentRefs?: Reference[]; hostnames?: string[]; rules?: RouteRule[] };
   status?: { parents?: ParentStatus[] };
@@ -123,14 +134,14 @@ export interface SessionPersistence {
   header?: { name: string };
 }
 
-export interface ReferenceGrant extends KubeObject {
+export interface ReferenceGrant extends Validated {
   spec: {
     from: { group: string; kind: string; namespace: string }[];
     to: { group: string; kind: string; name?: string }[];
   };
 }
 
-export interface BackendTlsPolicy extends KubeObject {
+export interface BackendTlsPolicy extends Validated {
   spec: {
     targetRefs: Reference[];
     validation: {

@@ -6,7 +6,8 @@ import type { Addresses } from "./addresses.ts";
 import type { Draft } from "./draft.ts";
 import { supportedFeatures } from "./features.ts";
 import { gatewayGroup } from "./gateway-api.ts";
-import type { Gateway, Reference } from "./gateway-api.ts";
+import type { Gateway, GatewayClass, Reference } from "./gateway-api.ts";
+import { chargeGateways, claimListeners, grantPorts } from "./gateway-order.ts";
 import { addKeyPairFile, certificateAt, Listeners } from "./listeners.ts";
 import type { JudgedListener } from "./listeners.ts";
 import { OwnAddresses, serviceOf } from "./own-address.ts";
@@ -36,7 +37,7 @@ export function judgeGateways(draft: Draft, addresses: Addresses): Map<string, J
   const classes = new Map<string, Problem | undefined>();
   for (const object of draft.view.list("GatewayClass")) {
     if (object.spec.controllerName !== controllerName) continue;
-    const refusal = parametersProblem(object.spec.parametersRef);
+    const refusal = defectOf(object) ?? parametersProblem(object.spec.parametersRef);
     classes.set(keyOf(object), refusal);
     const conditions = [holdsUnless("Accepted", refusal), holdsUnless("SupportedVersion", undefined)];
     draft.reports.push({ kind: "GatewayClass", object, status: { conditions, supportedFeatures } });
@@ -44,16 +45,25 @@ export function judgeGateways(draft: Draft, addresses: Addresses): Map<string, J
   const listeners = new Listeners(draft);
   const owns = new OwnAddresses(draft);
   const ours = draft.view.list("Gateway").filter(({ spec }) => classes.has(spec.gatewayClassName));
+  const oversized = chargeGateways(draft, ours);
+  const admitted = claimListeners(
+    draft,
+    ours.filter((each) => !oversized.has(each)),
+  );
+  draft.grantedPorts = grantPorts(draft.view, admitted);
   return new Map(
-    ours.map((object) => {
+    [...admitted, ...oversized.keys()].map((object) => {
       const { spec } = object;
       const wrongType = spec.addresses?.find(({ type }) => type !== "IPAddress")?.type;
+      const rejection = defectOf(object) ?? oversized.get(object);
       const refusal =
+        rejection ??
         classes.get(spec.gatewayClassName) ??
         parametersProblem(spec.infrastructure?.parametersRef) ??
         (wrongType
           ? new Problem("UnsupportedAddress", `addresses of type ${wrongType} can't be had`)
           : undefined);
+      if (rejection) draft.closed.set(object, new Set([rejection.message]));
       const named = namedAddresses(object);
       const foreign = named.find((each) => !addresses.includes(each));
       const isBound = named.length > 0 && (foreign === undefined || !owns.takeWishes);
@@ -103,7 +113,13 @@ export function reportGateway(draft: Draft, gateway: JudgedGateway, addresses: A
     own?.addresses ?? (isProblem(wished) || wished.length > 0 ? wished : sharedAt(addresses, ports));
   const published = isProblem(found) || ports.length === 0 ? [] : found;
   const obstacle =
-    isProblem(found) && !gateway.refusal ? found : ports.length > 0 ? undefined : obstacleOf(listeners[0]!);
+    isProblem(found) && !gateway.refusal
+      ? found
+      : ports.length > 0
+        ? undefined
+        : listeners[0]
+          ? obstacleOf(listeners[0])
+          : invalid;
   const unresolved = listeners.find((each) => each.unresolved)?.unresolved;
   const status = {
     addresses: published
@@ -152,6 +168,10 @@ function overlapOf(listener: JudgedListener, all: JudgedListener[]): Condition[]
   if (other === undefined) return [];
   const message = `its hostnames overlap with those of listener ${other.spec.name}`;
   return [holdsFor("OverlappingTLSConfig", new Problem("OverlappingHostnames", message))];
+}
+
+function defectOf({ defect }: Gateway | GatewayClass): Problem | undefined {
+  return defect && new Problem("Invalid", defect.message);
 }
 
 function parametersProblem(reference: Reference | undefined): Problem | undefined {

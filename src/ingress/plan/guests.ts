@@ -2,7 +2,6 @@
  * A Gateway whose own address is inside the cluster would be of no use on the first day. So the nodes' addresses serve it too, for
  * those hostnames of its routes that no older Gateway's routes, and no other guest's, have there.
  */
-import { portsMax } from "./draft.ts";
 import type { Draft } from "./draft.ts";
 import type { Gateway } from "./gateway-api.ts";
 import { certificateFor } from "./listeners.ts";
@@ -35,13 +34,19 @@ export class Guests {
     hostnames: readonly string[],
   ): string[] {
     const { port, protocol } = spec;
-    const { ports } = this.#draft;
+    const { ports, grantedPorts, owners } = this.#draft;
     const isTls = protocol !== "HTTP";
-    if (ports.has(port) ? ports.get(port)?.isTls !== isTls : ports.size >= portsMax) return [];
+    if (ports.has(port) ? ports.get(port)?.isTls !== isTls : !grantedPorts.has(port)) return [];
     const isFree = (hostname: string): boolean =>
-      widenings(hostname)
-        .map((each) => `${port} ${each}`)
-        .every((key) => !this.#hasOlderHost(key, gateway) && (this.#guests.get(key) ?? gateway) === gateway);
+      widenings(hostname).every((each) => {
+        const key = `${port} ${each}`;
+        const rivals = [this.#hasOlderHost(key, gateway) && this.#hosts.get(key), this.#guests.get(key)];
+        // A rival may have been edited to name the hostname after this Gateway's namespace had claimed it.
+        return rivals.every(
+          (rival) =>
+            !rival || rival === gateway || (each === hostname && owners.compare(each, gateway, rival) < 0),
+        );
+      });
     const isOwn = (hostname: string): boolean => !except.some((other) => covers(other, hostname));
     const admitted = hostnames.filter((each) => each !== anyHostname && isOwn(each) && isFree(each));
     for (const hostname of admitted) {

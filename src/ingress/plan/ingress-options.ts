@@ -2,10 +2,10 @@
 import type { Annotations } from "./annotations.ts";
 import { usualHeaderBytesMax } from "./model.ts";
 import type { Filter, Session, Timeouts, Transport, ValueMatch } from "./model.ts";
-import { escaped, isRegex, originsRegex } from "./patterns.ts";
+import { escaped, isHostname, isRegex, originsRegex, token } from "./patterns.ts";
 
 export interface IngressOptions {
-  /** Before a login is asked for, and after. */
+  /** Those that need no backend, and those that change the request to it. */
   guards: Filter[];
   changes: Filter[];
   /** It does not hold for a path that is written as its target. */
@@ -31,9 +31,9 @@ export interface Canary {
   total: number;
 }
 
-const token = /^[\w!#$%&'*+.^`|~-]+$/;
 const url = /^(https?:\/\/|\/)[!-~]*$/;
 const path = /^\/[!-:<-~]*$/;
+const aliasesMax = 1000;
 
 /** `owner` tells its counters from other Ingresses'. */
 export function optionsOf(annotations: Annotations, owner: string): IngressOptions {
@@ -63,9 +63,15 @@ export function optionsOf(annotations: Annotations, owner: string): IngressOptio
     httpsRedirect: mustRedirect ? "always" : redirects === false ? "never" : "withTls",
     passesTls: annotations.flag("ssl-passthrough") === true,
     appRoot: annotations.text("app-root", path, "a path"),
-    aliases: annotations.text("server-alias", /^[a-z\d*., -]+$/, "hostnames")?.match(/[^ ,]+/g) ?? [],
+    aliases: aliasesOf(annotations),
     canary: canaryOf(annotations),
   };
+}
+
+function aliasesOf(annotations: Annotations): string[] {
+  const names = new Set(annotations.text("server-alias", /^[a-z\d*., -]+$/, "hostnames")?.match(/[^ ,]+/g));
+  if (names.size <= aliasesMax) return [...names].filter(isHostname);
+  return annotations.refuse("server-alias", `must have at most ${aliasesMax} hostnames`) ?? [];
 }
 
 /** As nginx's `rewrite` has it: a URL redirects, and the request's query follows the target's unless that ends with "?". */
@@ -91,10 +97,6 @@ function headerBytesOf(annotations: Annotations): number | undefined {
 
 function limitsOf(annotations: Annotations, owner: string): Filter[] {
   const filters: Filter[] = [];
-  for (const name of ["denylist", "allowlist", "whitelist"]) {
-    const ranges = annotations.ranges(`${name}-source-range`);
-    if (ranges) filters.push({ type: "sources", admits: name !== "denylist", ranges });
-  }
   // The burst of ingress-nginx becomes a window that is as many times as long.
   const burst = annotations.number("limit-burst-multiplier") || 5;
   for (const [name, seconds] of [["limit-rps", 1] as const, ["limit-rpm", 60] as const]) {

@@ -2,18 +2,21 @@
 import { httpPort, httpsPort } from "../names.ts";
 import type { Backends, BackendWish } from "./backends.ts";
 import { challengePath } from "./challenges.ts";
-import { answering } from "./draft.ts";
-import type { Backend, Draft, Warning } from "./draft.ts";
+import type { Draft, Warning } from "./draft.ts";
 import type { Claim } from "./ingress-claims.ts";
 import { Inquiry } from "./inquiry.ts";
 import type { Ask, Memory } from "./inquiry.ts";
 import type { Candidate, Filter, Rule, Session, Target } from "./model.ts";
 import { anyHostname, withoutLastSlash } from "./patterns.ts";
+import { closedProtection } from "./sites.ts";
+import type { Entry, Protection } from "./sites.ts";
+import { answering, targetOf } from "./targets.ts";
+import type { Backend, TargetParts } from "./targets.ts";
 import { isProblem, namespaceOf, Problem } from "./view.ts";
 
 interface Translation {
-  candidates: Candidate[];
-  toHttps: Candidate;
+  entries: Entry[];
+  toHttps: Entry;
   warnings: Warning[];
 }
 
@@ -21,6 +24,7 @@ type Choice = Pick<Candidate, "rule" | "headers">;
 type AskForPath = Ask<ReturnType<typeof pathQuestions>>;
 
 const memory: Memory<Translation> = new WeakMap();
+const withoutLogins = new WeakMap<Protection, Protection>();
 
 export function serveClaims(
   draft: Draft,
@@ -32,30 +36,23 @@ export function serveClaims(
   for (const claim of claims) {
     const { host, ingress, backend } = claim;
     const { httpsRedirect, passesTls } = ingress.options;
-    const { candidates, toHttps, warnings } = inquiry.translation(memory, claim, (ask) =>
-      translate(ask, claim),
-    );
+    const { entries, toHttps, warnings } = inquiry.translation(memory, claim, (ask) => translate(ask, claim));
     draft.warnings.push(...warnings);
     const redirects =
       (httpsRedirect === "always" || (httpsRedirect === "withTls" && (passesTls || isSecured(host)))) &&
       !isChallenge(claim);
-    for (const each of redirects ? [toHttps] : candidates) draft.addCandidate(httpPort, host, each);
-    for (const each of candidates) draft.addCandidate(httpsPort, host, each);
+    for (const each of redirects ? [toHttps] : entries) draft.addEntry(httpPort, host, each);
+    for (const each of entries) draft.addEntry(httpsPort, host, each);
     if (passesTls && backend && host !== anyHostname) passTls(draft, backends, claim);
   }
-}
-
-export function backendOf(backends: Backends, claim: Claim): Backend | Problem {
-  const wish = wishOf(claim);
-  return isProblem(wish) ? wish : resolve(backends, wish);
 }
 
 /** All that the translation of a path may know of other objects (see `inquiry.ts`). */
 function pathQuestions(draft: Draft, backends: Backends) {
   return {
     backend: (wish: BackendWish) => resolve(backends, wish),
-    hasEndpoints: (backend: Backend) => draft.hasEndpoints(backend),
-    target: (parts: Parameters<Draft["target"]>) => draft.target(...parts),
+    hasEndpoints: (backend: Backend) => draft.endpointsOf(backend).length > 0,
+    target: (parts: TargetParts) => targetOf(draft.view, ...parts),
   };
 }
 
@@ -71,16 +68,27 @@ function translate(ask: AskForPath, claim: Claim): Translation {
   const choices = backend
     ? choicesOf(ask, claim, warnings)
     : [answer({ type: "answer", status: 302, location: ingress.options.appRoot! })];
+  const entryOf = (choice: Choice): Entry => ({
+    candidate: { ...common, ...choice },
+    source: { object: ingress.object, owner: ingress.object },
+    protection: backend && protectionOf(claim),
+    aliasOf: claim.aliasOf,
+    isChallenge: isChallenge(claim),
+    length: claim.isUnreadable ? claim.written.length : undefined,
+  });
   return {
-    candidates: choices.map((each) => ({ ...common, ...each })),
-    toHttps: { ...common, ...answer({ type: "redirect", status: 308, scheme: "https" }) },
+    entries: choices.map(entryOf),
+    toHttps: {
+      ...entryOf(answer({ type: "redirect", status: 308, scheme: "https" })),
+      isHttpsRedirect: true,
+    },
     warnings,
   };
 }
 
 /** A canary gets the annotations of the Ingress that it stands beside, and no requests while it has no pods. */
 function choicesOf(ask: AskForPath, claim: Claim, warnings: Warning[]): Choice[] {
-  const { options, annotations } = claim.ingress;
+  const { options } = claim.ingress;
   const { timeouts, headerBytesMax } = options;
   const { early, late } = filtersOf(claim);
   const session = sessionOf(claim);
@@ -92,7 +100,6 @@ function choicesOf(ask: AskForPath, claim: Claim, warnings: Warning[]): Choice[]
     return undefined;
   };
   const target = (backend: Backend | undefined, weight: number): Target => {
-    if (annotations.isUnsafe) return answering(weight, 503);
     if (!backend) return answering(weight, 503, early);
     return ask("target", [weight, backend, [...early, ...late], { headerBytesMax }]);
   };
@@ -113,14 +120,26 @@ function choicesOf(ask: AskForPath, claim: Claim, warnings: Warning[]): Choice[]
   ];
 }
 
+function protectionOf(claim: Claim): Protection | undefined {
+  const { protection } = claim.ingress;
+  if (claim.isUnreadable) return closedProtection;
+  if (!protection || !isChallenge(claim)) return protection;
+  return withoutLogins.getOrInsertComputed(protection, () => ({
+    ...protection,
+    basicAuth: undefined,
+    externalAuth: undefined,
+  }));
+}
+
 /** The early ones need no backend. */
 function filtersOf(claim: Claim): { early: Filter[]; late: Filter[] } {
   const { guards, changes, rewrite } = claim.ingress.options;
-  const logins = isChallenge(claim) ? [] : claim.ingress.logins(claim.host);
-  const rewrites = rewrite && rewrite.target !== claim.written ? [rewrite.filter] : [];
+  // A challenge needs no login, so a rewrite would open the path that it leads to.
+  const isExempt = isChallenge(claim) && (claim.ingress.protection ?? claim.ingress.hostProtection);
+  const rewrites = rewrite && rewrite.target !== claim.written && !isExempt ? [rewrite.filter] : [];
   return rewrite?.filter.type === "answer"
-    ? { early: [...guards, ...rewrites], late: [...logins, ...changes] }
-    : { early: guards, late: [...logins, ...rewrites, ...changes] };
+    ? { early: [...guards, ...rewrites], late: changes }
+    : { early: guards, late: [...rewrites, ...changes] };
 }
 
 /** Paths with the same cookie would take each other's sessions away. */
@@ -133,25 +152,16 @@ function sessionOf({ ingress, path: { type }, written }: Claim): Session | undef
 
 /** cert-manager may add such a path to any Ingress, and the authority has neither a password nor a certificate to trust. */
 function isChallenge({ path }: Claim): boolean {
-  return path.value.startsWith(challengePath);
+  return `${path.value}/`.startsWith(`${challengePath}/`);
 }
 
-/** Nothing of a request is seen then, so an Ingress that asks for guards passes none. */
 function passTls(draft: Draft, backends: Backends, claim: Claim): void {
-  const { object, annotations, options, logins } = claim.ingress;
-  const isGuarded =
-    annotations.isUnsafe ||
-    logins(claim.host).length > 0 ||
-    options.guards.some(({ type }) => type === "sources");
-  if (isGuarded)
-    draft.warn(object, new Problem("InvalidAnnotation", "ssl-passthrough can't keep anybody out"));
   const wish = wishOf(claim);
-  const found =
-    isProblem(wish) || isGuarded
-      ? []
-      : backends.forStream(wish.serviceKey, backends.portMeantBy(wish.serviceKey, wish.port));
+  const found = isProblem(wish)
+    ? []
+    : backends.forStream(wish.serviceKey, backends.portMeantBy(wish.serviceKey, wish.port));
   const endpoints = isProblem(found) ? [] : found.map((each) => ({ ...each, weight: 1 }));
-  draft.addStream(object, httpsPort, { hostname: claim.host, endpoints });
+  draft.addStream(claim.ingress.object, httpsPort, { hostname: claim.host, endpoints });
 }
 
 function resolve(backends: Backends, wish: BackendWish): Backend | Problem {

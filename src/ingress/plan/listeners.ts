@@ -1,10 +1,11 @@
 /** Judges listeners, and opens the ports of those that can be served. */
 import { acmeAnnotation } from "../names.ts";
+import { entryBytes, sumOf } from "./budgets.ts";
 import { portsMax } from "./draft.ts";
 import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { Gateway, Listener, Reference, Route, RouteKind } from "./gateway-api.ts";
-import { anyHostname, covers } from "./patterns.ts";
+import { anyHostname, covers, isHostname } from "./patterns.ts";
 import { followReference } from "./references.ts";
 import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
 import type { KeyPair } from "./view.ts";
@@ -35,6 +36,8 @@ const kindsByProtocol = new Map<string, RouteKind[]>([
   ["HTTPS", ["HTTPRoute", "GRPCRoute"]],
   ["TLS", ["TLSRoute"]],
 ]);
+
+const fileNames = new WeakMap<KeyPair, string>();
 
 export class Listeners {
   readonly #draft: Draft;
@@ -109,8 +112,11 @@ export class Listeners {
       return new Problem("UnsupportedValue", "the validation of clients' certificates is not implemented");
     if (nodePort === undefined) return undefined;
     const isTls = this.#draft.ports.get(nodePort)?.isTls;
-    if (isTls === undefined && this.#draft.ports.size >= portsMax)
-      return new Problem("PortUnavailable", `${portsMax} other ports are served, which is the most`);
+    if (isTls === undefined && !this.#draft.grantedPorts.has(nodePort))
+      return new Problem(
+        "PortUnavailable",
+        `the namespace has used its share of the ${portsMax} ports that can be served`,
+      );
     if (isTls === (protocol === "HTTP"))
       return new Problem("PortUnavailable", `port ${port} is served ${isTls ? "with" : "without"} TLS`);
     return undefined;
@@ -152,7 +158,6 @@ export class Listeners {
   #serve(gateway: Gateway, { spec, hostname, certificates }: JudgedListener, nodePort: number): void {
     const { port, protocol } = spec;
     this.#served.getOrInsert(`${nodePort} ${spec.hostname}`, { gateway, protocol });
-    this.#draft.owners.claim(hostname, gateway);
     if (protocol !== "HTTPS") return;
     const add = (name: string, { secretKey, pair }: Certificate): void => {
       if (this.#draft.mayDecide(gateway, name, nodePort))
@@ -160,8 +165,14 @@ export class Listeners {
     };
     add(hostname, certificateFor(certificates, hostname));
     if (certificates.length === 1) return;
+    const excess = this.#draft.budgets.charge(
+      gateway,
+      sumOf(certificates, ({ pair }) => pair.hostnames.length * entryBytes),
+    );
+    if (excess) return this.#draft.reportClosed(gateway, excess, "some listeners serve only one certificate");
     const others = gateway.spec.listeners.filter((other) => other !== spec && other.port === port);
     const isOwn = (name: string): boolean =>
+      isHostname(name) &&
       covers(hostname, name) &&
       !others.some((other) => covers(hostname, other.hostname ?? "") && covers(other.hostname ?? "", name));
     for (const each of certificates) for (const name of each.pair.hostnames.filter(isOwn)) add(name, each);
@@ -191,6 +202,9 @@ export function certificateAt(draft: Draft, gateway: Gateway, reference: Referen
 }
 
 /** Returns the name of a file that nginx takes for both. */
-export function addKeyPairFile(draft: Draft, { chain, key }: KeyPair): string {
-  return draft.addFile(chain + key);
+export function addKeyPairFile(draft: Draft, pair: KeyPair): string {
+  // One route can need it for a thousand hostnames.
+  const name = fileNames.getOrInsertComputed(pair, () => draft.view.digest(pair.chain + pair.key));
+  draft.put(`file ${name}`, () => pair.chain + pair.key);
+  return name;
 }

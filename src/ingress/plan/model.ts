@@ -76,7 +76,12 @@ export interface ServerName {
 
 export interface Match {
   /** Decoded. A prefix ends without "/", and matches whole segments. */
-  path: { type: "exact" | "prefix" | "regex"; value: string };
+  path: {
+    type: "exact" | "prefix" | "regex";
+    value: string;
+    /** If PCRE refuses the expression, requests fail whose path begins with this, in lower case. */
+    guardedPrefix?: string;
+  };
   method?: string;
   headers?: ValueMatch[];
   query?: ValueMatch[];
@@ -137,7 +142,8 @@ export interface Target {
 }
 
 export type Filter =
-  | { type: "answer"; status: number; location?: string; keepsQuery?: boolean }
+  | { type: "answer"; status: number; location?: string; keepsQuery?: boolean; body?: string }
+  | ({ type: "when"; filters: Filter[] } & Condition)
   | ({ type: "requestHeaders" | "responseHeaders" } & HeaderChanges)
   | { type: "redirect"; status: number; scheme?: string; hostname?: string; port?: number; path?: PathChange }
   | { type: "rewrite"; hostname?: string; path?: PathChange; query?: { template: string; keepsOld: boolean } }
@@ -150,10 +156,19 @@ export type Filter =
   | ({ type: "externalAuth" } & ExternalAuth)
   | { type: "acmeChallenge"; thumbprint: string };
 
+export interface Condition {
+  /** The name of one of nginx's variables. */
+  variable: string;
+  regex: string;
+  isNegated: boolean;
+}
+
 export interface HeaderChanges {
   set?: { name: string; value: string }[];
   add?: { name: string; value: string }[];
   remove?: string[];
+  /** Also with "_" for "-", which CGI takes for the same header. */
+  removesAllSpellings?: true;
 }
 
 /** Templates, and the URLs of answers and logins, are filled in by `templates.lua`. */

@@ -11,7 +11,7 @@ import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
 import type { Gateway, Listener } from "./gateway-api.ts";
 import { isImplemented } from "./listeners.ts";
-import { anyHostname, intersection } from "./patterns.ts";
+import { anyHostname, widenings } from "./patterns.ts";
 import { portsNamed } from "./service-object.ts";
 import { keyOf, namespaceOf, Problem } from "./view.ts";
 import type { Objects, View } from "./view.ts";
@@ -32,8 +32,9 @@ export class OwnAddresses {
   readonly #draft: Draft;
   /** What Trivet's load balancer gives out. */
   readonly #source: "pool" | "nodes" | undefined;
-  /** The listeners at the nodes' addresses, by port. */
-  readonly #shared = new Map<number, { gateway: Gateway; listener: Listener }[]>();
+  /** The first Gateway at the nodes' addresses with a listener for "PORT HOSTNAME", and with one for a part of that. */
+  readonly #shared = new Map<string, Gateway>();
+  readonly #partlyShared = new Map<string, Gateway>();
 
   constructor(draft: Draft) {
     const dataOf = (key: string): Record<string, string> => draft.view.get("ConfigMap", key)?.data ?? {};
@@ -76,8 +77,10 @@ export class OwnAddresses {
   }
 
   share(gateway: Gateway): undefined {
-    for (const listener of this.#possible(gateway))
-      this.#shared.getOrInsert(listener.port, []).push({ gateway, listener });
+    for (const { port, hostname = anyHostname } of this.#possible(gateway)) {
+      this.#shared.getOrInsert(`${port} ${hostname}`, gateway);
+      for (const each of widenings(hostname)) this.#partlyShared.getOrInsert(`${port} ${each}`, gateway);
+    }
   }
 
   #possible({ spec }: Gateway): Listener[] {
@@ -88,10 +91,12 @@ export class OwnAddresses {
     const isTls = protocol !== "HTTP";
     if (this.#draft.ports.get(port)?.isTls === !isTls)
       return `the nodes serve port ${port} ${isTls ? "without" : "with"} TLS`;
-    const older = this.#shared
-      .get(port)
-      ?.find(({ listener }) => intersection(listener.hostname ?? anyHostname, hostname));
-    return older && `the older Gateway ${keyOf(older.gateway)} takes the same hostnames on port ${port}`;
+    const older =
+      this.#partlyShared.get(`${port} ${hostname}`) ??
+      widenings(hostname)
+        .map((each) => this.#shared.get(`${port} ${each}`))
+        .find(Boolean);
+    return older && `the older Gateway ${keyOf(older)} takes the same hostnames on port ${port}`;
   }
 
   #serviceFor(gateway: Gateway, ports: number[], wishes: string[]): KubeObject {

@@ -1,29 +1,149 @@
 /**
- * Whose a hostname is: the namespace's that has the oldest Ingress or Gateway for it. Others may add paths to it, but not
- * decide what holds for all its paths: its certificate, and whether its TLS is passed on.
+ * A hostname belongs to the namespace that claimed it first. Other namespaces may add paths, but can neither replace the
+ * owner's paths nor decide about TLS. An old object can be edited, so its age only orders claims that first appear in the
+ * same plan. Each plan hands the order to the next (`control/seniority-record.ts`).
  */
 import type { KubeObject } from "#kinds/object.ts";
+import { shareWildcardAnnotation } from "../names.ts";
 import { anyHostname } from "./patterns.ts";
 import { keyOf, namespaceOf, oldestFirst, Problem } from "./view.ts";
 
-export class Owners {
-  readonly #oldest = new Map<string, KubeObject>();
+/**
+ * The holders of each subject, in the order of their claims. A subject is a hostname, or contains "/" and names something
+ * else that namespaces compete for. Neither subjects nor holders contain white space.
+ */
+export type Seniority = ReadonlyMap<string, readonly string[]>;
 
-  /** A route's hostname is claimed by its Gateway. */
-  claim(hostname: string, object: KubeObject): void {
-    const other = this.#oldest.get(hostname);
-    if (hostname !== anyHostname && (other === undefined || oldestFirst(object, other) < 0))
-      this.#oldest.set(hostname, object);
+interface Claimant {
+  holder: string;
+  object: KubeObject;
+  /** It names the hostname only as an alias or for a certificate, and yields to a rule that appears in the same plan. */
+  isWeak: boolean;
+}
+
+/** The subject by which the namespaces of routes compete. The hostname itself is claimed by their Gateway. */
+export function routesOf(hostname: string): string {
+  return `${hostname}/routes`;
+}
+
+export class Owners {
+  readonly #recorded: Seniority;
+  readonly #claims = new Map<string, Claimant[]>();
+  readonly #orders = new Map<string, readonly string[]>();
+  readonly #reservations = new Map<string, KubeObject>();
+  readonly #disputed = new Set<string>();
+
+  constructor(recorded: Seniority) {
+    this.#recorded = recorded;
   }
 
   get hostnames(): Iterable<string> {
-    return this.#oldest.keys();
+    return this.#claims.keys().filter((subject) => !subject.includes("/"));
+  }
+
+  claim(subject: string, object: KubeObject, { isWeak = false, holder = namespaceOf(object) } = {}): void {
+    if (subject === anyHostname || this.reservationAgainst(object, subject)) return;
+    const claimant = { holder, object, isWeak };
+    const claimants = this.#claims.getOrInsert(subject, [claimant]);
+    const index = claimants.findIndex((each) => each.holder === holder);
+    if (index < 0) claimants.push(claimant);
+    else if (claimants[index] !== claimant && strongestFirst(claimant, claimants[index]!) < 0)
+      claimants[index] = claimant;
+    if (this.#orders.size > 0) this.#orders.delete(subject);
+  }
+
+  /** Renews a recorded claim, but makes no new one. */
+  retain(subject: string, object: KubeObject): void {
+    if (this.#recorded.get(subject)?.includes(namespaceOf(object))) this.claim(subject, object);
+  }
+
+  /** Keeps the unclaimed names below a wildcard for the wildcard's owner. Call it before any claim. Nobody reserves "*.org". */
+  reserve(wildcard: string, object: KubeObject): void {
+    if (this.#recorded.get(wildcard)?.[0] === namespaceOf(object) && wildcard.split(".").length > 2)
+      this.#reservations.getOrInsert(wildcard, object);
+  }
+
+  reservationAgainst(object: KubeObject, hostname: string): Problem | undefined {
+    if (this.#reservations.size === 0 || this.#recorded.has(hostname) || hostname.includes("/"))
+      return undefined;
+    const owner = this.#reservations.get(hostname.replace(/^[^.]+/, "*"));
+    if (owner === undefined || namespaceOf(owner) === namespaceOf(object)) return undefined;
+    this.#disputed.add(hostname);
+    const message = `${hostname} is reserved by the wildcard of Ingress ${keyOf(owner)}`;
+    return new Problem(
+      "HostnameConflict",
+      `${message}, which can share it with ${shareWildcardAnnotation}=true`,
+    );
+  }
+
+  /** Recorded holders count even if they have not claimed the subject in this plan yet. */
+  holdersOf(subject: string): readonly string[] {
+    const claimants = this.#claims.get(subject);
+    const recorded = this.#recorded.get(subject) ?? [];
+    if (!claimants || (claimants.length === 1 && claimants[0]!.holder === recorded[0])) return recorded;
+    return this.#orders.getOrInsertComputed(subject, () => [
+      ...new Set([...recorded, ...claimants.toSorted(strongestFirst).map(({ holder }) => holder)]),
+    ]);
+  }
+
+  /** Negative if the namespace of `a` claimed the subject first. A namespace without a claim comes last. */
+  compare(subject: string, a: KubeObject, b: KubeObject): number {
+    if (namespaceOf(a) === namespaceOf(b)) return 0;
+    const holders = this.holdersOf(subject);
+    const rankOf = (object: KubeObject): number =>
+      holders.indexOf(namespaceOf(object)) + 1 || holders.length + 1;
+    return rankOf(a) - rankOf(b);
+  }
+
+  isOwner(object: KubeObject, subject: string): boolean {
+    return this.holdersOf(subject)[0] === namespaceOf(object);
   }
 
   objectionTo(object: KubeObject, hostname: string): Problem | undefined {
-    const owner = this.#oldest.get(hostname);
-    if (owner === undefined || namespaceOf(owner) === namespaceOf(object)) return undefined;
-    const message = `the TLS of ${hostname} is decided by the older ${owner.kind} ${keyOf(owner)}`;
-    return new Problem("HostnameConflict", message);
+    const [holder] = this.holdersOf(hostname);
+    if (holder === undefined) return this.reservationAgainst(object, hostname);
+    if (holder === namespaceOf(object)) return undefined;
+    this.#disputed.add(hostname);
+    const owner = this.#claims.get(hostname)?.find((each) => each.holder === holder)?.object;
+    const name =
+      owner && oldestFirst(owner, object) < 0
+        ? `the older ${owner.kind} ${keyOf(owner)}`
+        : `namespace ${holder}, which claimed the hostname first`;
+    return new Problem("HostnameConflict", `the TLS of ${hostname} is decided by ${name}`);
   }
+
+  /** The record for the next plan. `isOutdated`: this plan may have refused something in favor of a holder that has left. */
+  settle(): { seniority: Seniority; isOutdated: boolean } {
+    if (this.#isUnchanged()) return { seniority: this.#recorded, isOutdated: false };
+    const seniority = new Map<string, readonly string[]>();
+    let isOutdated = this.#disputed
+      .values()
+      .some((each) => this.#claims.has(each) !== this.#recorded.has(each));
+    for (const [subject, claimants] of this.#claims) {
+      const holders = this.holdersOf(subject);
+      const hasLeft = holders.length > claimants.length;
+      isOutdated ||= hasLeft;
+      seniority.set(
+        subject,
+        hasLeft ? holders.filter((each) => claimants.some(({ holder }) => holder === each)) : holders,
+      );
+    }
+    return { seniority, isOutdated };
+  }
+
+  #isUnchanged(): boolean {
+    for (const [subject, claimants] of this.#claims) {
+      const recorded = this.#recorded.get(subject);
+      if (
+        recorded?.length !== claimants.length ||
+        !claimants.every(({ holder }) => recorded.includes(holder))
+      )
+        return false;
+    }
+    return this.#claims.size === this.#recorded.size;
+  }
+}
+
+function strongestFirst(a: Claimant, b: Claimant): number {
+  return Number(a.isWeak) - Number(b.isWeak) || oldestFirst(a.object, b.object);
 }

@@ -3,6 +3,10 @@ import type { Match } from "./model.ts";
 
 export const anyHostname = "*";
 
+export function isHostname(text: string): boolean {
+  return /^(\*|(\*\.)?[a-z\d-]{1,63}(\.[a-z\d-]{1,63})*)$/.test(text) && text.length <= 253;
+}
+
 /** Whether all that `inner` stands for is within `outer`. */
 export function covers(outer: string, inner: string): boolean {
   return outer === inner || (outer.startsWith("*") && inner.endsWith(outer.slice(1)));
@@ -15,8 +19,10 @@ export function intersection(a: string, b: string): string | undefined {
 
 /** Itself and all that cover it, the most specific first: "a.b", "*.b", "*". */
 export function widenings(hostname: string): string[] {
-  const labels = hostname.split(".");
-  return [...new Set([hostname, ...labels.map((_, index) => ["*", ...labels.slice(index + 1)].join("."))])];
+  const all = new Set([hostname]);
+  for (let dot = hostname.indexOf("."); dot >= 0; dot = hostname.indexOf(".", dot + 1))
+    all.add(`*${hostname.slice(dot)}`);
+  return [...all.add(anyHostname)];
 }
 
 /** Requests are matched by their decoded path. */
@@ -61,4 +67,29 @@ export function wholly(regex: string): string {
 /** An expression for origins such as "https://*.example.org", or "*". */
 export function originsRegex(origins: readonly string[]): string {
   return `(?i)${wholly(origins.map((origin) => origin.split("*").map(escaped).join(".+")).join("|"))}`;
+}
+
+/** A path's expression as its author wrote it. */
+export function unwrapped(regex: string): string {
+  return regex.replace(/^(\(\?i\))?\^\(\?:(.*)\)\$?$/s, "$2");
+}
+
+/** A text with which every match of the expression begins, apart from case. The expression need not be valid. */
+export function literalStartOf(written: string): string {
+  let depth = 0;
+  for (const [part] of written.matchAll(/\\.|\[(?:\\.|[^\]])*|[()|]/gs)) {
+    if (part === "|" && depth <= 0) return "";
+    depth += Number(part === "(") - Number(part === ")");
+  }
+  return /^[\w/-]*(?![*?{])/.exec(written)?.[0] ?? "";
+}
+
+/** The form of a header's or cookie's name. */
+export const token = /^[\w!#$%&'*+.^`|~-]+$/;
+
+/** For a protected path, whose requests must not reach the next route if PCRE refuses its expression. */
+export function failingClosed(path: Match["path"]): Match["path"] {
+  return path.type === "regex"
+    ? { ...path, guardedPrefix: literalStartOf(unwrapped(path.value)).toLowerCase() }
+    : path;
 }

@@ -10,12 +10,18 @@ import { keyOf } from "./view.ts";
 import type { View } from "./view.ts";
 
 export function planOf(...objects: KubeObject[]): Plan {
+  return planAfter(undefined, ...objects);
+}
+
+/** Objects are listed in the order given. Every slice belongs to every Service. */
+export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects: KubeObject[]): Plan {
   const all = [
     { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
     web,
     ...objects,
   ];
-  const list = (kind: string) => all.filter((each) => each.kind === kind) as never[];
+  const byKind = Map.groupBy(all, ({ kind }) => kind);
+  const list = (kind: string) => (byKind.get(kind) ?? []) as never[];
   const view: View = {
     list,
     get: (kind, key) => list(kind).find((each) => keyOf(each) === key),
@@ -27,7 +33,7 @@ export function planOf(...objects: KubeObject[]): Plan {
     isReserved: () => false,
     acmeThumbprint: () => undefined,
   };
-  return plan(view);
+  return plan(view, { seniority: last?.seniority ?? new Map() });
 }
 
 export const web = {

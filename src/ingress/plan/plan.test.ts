@@ -259,7 +259,7 @@ test("what nginx would refuse stays out of its configuration, and what Lua would
     ...numbers.map((each) => ingress(`i${each}`, { "proxy-body-size": String(each) })),
   );
   const { ports, profiles } = frameOf(many);
-  assert.deepEqual([ports.length, ports[1]?.streams.length, Object.keys(profiles).length], [100, 1000, 1000]);
+  assert.deepEqual([ports.length, ports[1]?.streams.length, Object.keys(profiles).length], [100, 1000, 200]);
   assert.equal(many.troubles.length, 2);
 });
 

@@ -1,10 +1,13 @@
 /** All that the translation of a route may know of other objects (see `inquiry.ts`). */
 import type { Backends, BackendWish } from "./backends.ts";
+import { sizeOf } from "./budgets.ts";
 import type { Draft } from "./draft.ts";
 import type { Reference, RouteKind } from "./gateway-api.ts";
 import type { JudgedGateway } from "./gateways.ts";
 import type { Ask } from "./inquiry.ts";
 import { followReference } from "./references.ts";
+import { targetOf } from "./targets.ts";
+import type { TargetParts } from "./targets.ts";
 
 export type AskForRoute = Ask<ReturnType<typeof routeQuestions>>;
 
@@ -19,10 +22,11 @@ export function routeQuestions(
   return {
     /** Undefined for a Gateway that is not ours. */
     listeners: (gatewayKey: string) =>
-      gateways.get(gatewayKey)?.listeners.map(({ spec, hostname, kinds, conflict }, index) => ({
+      gateways.get(gatewayKey)?.listeners.map(({ spec, hostname, kinds, conflict, except }, index) => ({
         index,
         spec,
         hostname,
+        exceptBytes: sizeOf(except),
         kinds: conflict ? [] : kinds,
       })),
     labels: (namespace: string) => view.get("Namespace", namespace)?.metadata.labels,
@@ -33,6 +37,9 @@ export function routeQuestions(
     stream: ({ serviceKey, port }: BackendWish) => backends.forStream(serviceKey, port),
     streamTls: ({ gatewayKey, ...wish }: WishAtGateway) =>
       backends.tlsForStream({ ...wish, gateway: gateways.get(gatewayKey)! }),
-    target: (parts: Parameters<Draft["target"]>) => draft.target(...parts),
+    target: (parts: TargetParts) => targetOf(view, ...parts),
+    /** A plan answers each question once, so each route is charged once. */
+    charge: ({ kind, key, bytes }: { kind: RouteKind; key: string; bytes: number }) =>
+      draft.budgets.charge(view.get(kind, key)!, bytes),
   };
 }

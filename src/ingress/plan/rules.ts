@@ -1,13 +1,14 @@
 /** The rules of a route, as one Gateway serves them. What can't be resolved answers with an error, and takes its share. */
 import { equalJson } from "#base/json.ts";
 import { parseDuration } from "#kinds/time.ts";
-import { answering } from "./draft.ts";
-import type { Backend } from "./draft.ts";
-import { filterOf } from "./filters.ts";
+import { filterOf, hasUnknownFilter } from "./filters.ts";
 import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
 import { matchesOf } from "./matches.ts";
 import type { Candidate, Filter, Rule, Session, Stream, Target } from "./model.ts";
+import { failingClosed } from "./patterns.ts";
 import type { AskForRoute } from "./route-questions.ts";
+import { answering } from "./targets.ts";
+import type { Backend } from "./targets.ts";
 import { isProblem, keyOf, namespaceOf, Problem } from "./view.ts";
 import type { View } from "./view.ts";
 
@@ -20,6 +21,8 @@ export interface CompiledRoute {
   /** Why a rule is left out, and whether all are. */
   dropped?: Problem;
   isEmpty: boolean;
+  /** A rule that is left out may have access control. */
+  dropsAccessControl?: boolean;
   /** Clients may then begin with HTTP/2 also without TLS. */
   speaksHttp2: boolean;
 }
@@ -114,11 +117,19 @@ export function compileRoute(
   }
   for (const [index, spec] of rules.entries()) {
     const matches = matchesOf(spec, isGrpc);
-    if (isProblem(matches)) compiled.dropped ??= matches;
-    else {
+    const isRestricted = hasUnknownFilter(spec);
+    if (isProblem(matches)) {
+      compiled.dropped ??= matches;
+      compiled.dropsAccessControl ||= isRestricted;
+    } else {
       const sessionName = (): string => `session-${digest(`${route.kind} ${keyOf(route)} ${index}`)}`;
       const rule = ruleOf(spec, targetsOf(spec), sessionName);
-      compiled.candidates.push(...matches.map((match) => ({ ...match, rule })));
+      for (const match of matches)
+        compiled.candidates.push({
+          ...match,
+          ...(isRestricted && { path: failingClosed(match.path) }),
+          rule,
+        });
     }
   }
   compiled.isEmpty = compiled.candidates.length === 0;

@@ -1,7 +1,11 @@
 /** What the plan reads: the cluster's objects, and the answers that take cryptography. */
-import type { ConfigMap, Node, Secret, Service } from "kubernetes-types/core/v1.js";
+import type { ConfigMap, Node, Pod, Secret, Service } from "kubernetes-types/core/v1.js";
 import type { EndpointSlice } from "kubernetes-types/discovery/v1.js";
-import type { Ingress as IngressFields, IngressClass } from "kubernetes-types/networking/v1.js";
+import type {
+  Ingress as IngressFields,
+  IngressClass,
+  NetworkPolicy,
+} from "kubernetes-types/networking/v1.js";
 import type { KubeObject } from "#kinds/object.ts";
 import type { BackendTlsPolicy, Gateway, GatewayClass, ReferenceGrant, Route } from "./gateway-api.ts";
 
@@ -18,6 +22,9 @@ export interface Objects {
   ConfigMap: Whole<ConfigMap>;
   Namespace: KubeObject;
   Node: Whole<Node>;
+  NetworkPolicy: Whole<NetworkPolicy>;
+  /** Only its labels and its containers' ports. */
+  Pod: Whole<Pod>;
   GatewayClass: GatewayClass;
   Gateway: Gateway;
   HTTPRoute: Route;
@@ -52,6 +59,13 @@ export interface View {
   isReserved(port: number): boolean;
   /** Of the ACME account's key, once there is one. */
   acmeThumbprint(): string | undefined;
+}
+
+const byNamespace = new WeakMap<KubeObject[], Map<string, KubeObject[]>>();
+
+export function listIn<K extends Kind>(view: View, kind: K, namespace: string): Objects[K][] {
+  const groups = byNamespace.getOrInsertComputed(view.list(kind), (all) => Map.groupBy(all, namespaceOf));
+  return (groups.get(namespace) ?? []) as Objects[K][];
 }
 
 export function keyOf({ metadata: { namespace, name = "" } }: KubeObject): string {

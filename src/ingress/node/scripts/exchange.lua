@@ -2,7 +2,9 @@
 -- location of its profile. nginx forgets `ngx.ctx` at each move and shares none with subrequests, so a variable has its number.
 local balancer = require("ngx.balancer")
 local endpoints = require("endpoints")
+local expressions = require("expressions")
 local filters = require("filters")
+local headers = require("headers")
 local sessions = require("sessions")
 local var, req = ngx.var, ngx.req
 
@@ -46,6 +48,7 @@ function exchanges.begin(exchange)
   exchange.host = var.http_host or exchange.hostname
   set_forwarded(exchange)
   if exchange.spelling == "resolved" then req.set_uri(exchange.path, false, true) end
+  expressions.begin()
   for _, filter in ipairs(target.filters or none) do
     local status = filters[filter.type](filter, exchange)
     if status then return answer(exchange, status) end
@@ -125,18 +128,14 @@ function exchanges.hear()
   exchange.authStatus, exchange.authHeaders = ngx.status, ngx.resp.get_headers(0)
 end
 
--- A header that the answer lacks is removed, also in the spellings that CGI takes for the same: else a client could say who it is.
+-- A header that the answer lacks is removed: otherwise a client could say who it is.
 function exchanges.admit()
   local exchange = present()
   -- The password was the proxy's to check. A backend with logins of its own would refuse it.
   if exchange.basicAuth then req.clear_header("Authorization") end
   if not exchange.externalAuth then return end
-  local given = req.get_headers(0)
+  headers.withhold(exchange.externalAuth.headers)
   for _, name in ipairs(exchange.externalAuth.headers) do
-    local plain = name:lower():gsub("_", "-")
-    for other in pairs(given) do
-      if #other == #plain and other:gsub("_", "-") == plain then req.clear_header(other) end
-    end
     req.set_header(name, exchange.authHeaders[name:lower()])
   end
 end

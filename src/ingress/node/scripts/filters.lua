@@ -1,6 +1,7 @@
 -- The filters of plan/model.ts. Each takes itself and the exchange. One that returns a status has answered the request.
 local endpoints = require("endpoints")
 local expressions = require("expressions")
+local withhold = require("headers").withhold
 local paths = require("paths")
 local templates = require("templates")
 local var, req = ngx.var, ngx.req
@@ -39,13 +40,42 @@ local function on_response(exchange, changes)
 end
 
 function filters.answer(filter, exchange)
+  exchange.body = filter.body
   if not filter.location then return filter.status end
   local location, query = templates.url(filter.location, exchange), filter.keepsQuery and var.args or ""
   ngx.header.location = query == "" and location or location .. (location:find("?", 1, true) and "&" or "?") .. query
   return filter.status
 end
 
+-- A condition on the path makes its spelling matter, even on a host whose paths all have one route.
+local function is_spelled_safely(exchange)
+  if exchange.isJudged then return true end
+  exchange.isJudged, exchange.spelling = true, paths.judge()
+  if exchange.spelling == "resolved" then req.set_uri(exchange.path, false, true) end
+  return exchange.spelling ~= "unsafe"
+end
+
+function filters.when(filter, exchange)
+  local name = filter.variable
+  if (name == "uri" or name == "request_uri") and not is_spelled_safely(exchange) then return 400 end
+  local value = name == "uri" and exchange.path or name == "host" and exchange.hostname or var[name] or ""
+  if expressions.fits(value, filter.regex, "") == filter.isNegated then
+    if name ~= "request_uri" or filter.filters[1].location then return end
+    -- "/%6Detrics" must not lead around a refusal of "/metrics".
+    value = templates.escaped_path(exchange.path) .. var.is_args .. (var.args or "")
+    if expressions.fits(value, filter.regex, "") == filter.isNegated then return end
+  end
+  local outer, groups = exchange.groups, expressions.groups(value, filter.regex)
+  if groups and groups[1] ~= nil then exchange.groups, groups.areEncoded = groups, name ~= "uri" end
+  for _, each in ipairs(filter.filters) do
+    local status = filters[each.type](each, exchange)
+    if status then return status end
+  end
+  exchange.groups = outer
+end
+
 function filters.requestHeaders(filter, exchange)
+  if filter.removesAllSpellings then withhold(filter.remove) end
   change_headers(filter, request_header, function(name, value)
     if name:lower() == "host" then exchange.host = value or exchange.host else req.set_header(name, value) end
   end)
@@ -86,7 +116,6 @@ function filters.cors(filter, exchange)
   local origin, method = var.http_origin, var.http_access_control_request_method
   local is_preflight = origin and method and req.get_method() == "OPTIONS"
   local headers = {}
-  expressions.begin()
   if origin and expressions.fits(origin, filter.origins) then
     headers = { ["Allow-Origin"] = origin, ["Expose-Headers"] = filter.exposed }
     if filter.credentials then headers["Allow-Credentials"] = "true" end
@@ -140,6 +169,8 @@ function filters.externalAuth(filter, exchange)
   if exchange.spelling == "resolved" then return 400 end
   exchange.externalAuth = filter
   exchange.authUri, exchange.authHost = templates.url(filter.uri, exchange), templates.url(filter.hostname, exchange)
+  -- A variable must not lead out of the path that the plan has routed.
+  if paths.climbs(ngx.unescape_uri(exchange.authUri:match("^[^?]*"))) then return 400 end
   exchange.authEndpoints = endpoints.of(filter.backend)
   table.insert(exchange.onResponse, function()
     if filter.signIn and exchange.authStatus == 401 then

@@ -13,7 +13,7 @@ local function path_fits(wanted, path)
     return (after == nil or after == slash) and path:sub(1, #value) == value
   end
   if wanted.type == "exact" then return path == value end
-  return fits(path, value)
+  return fits(path, value, wanted.guardedPrefix)
 end
 
 local function all_fit(wanted, given, one_of)

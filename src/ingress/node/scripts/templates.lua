@@ -29,12 +29,13 @@ local variables = {
 
 -- `escape` is for what comes from the request's path, which is decoded.
 local function filled(text, exchange, escape)
-  local groups
+  local groups = exchange.groups
   local function value_of(name)
     local digit, rest = name:match("^(%d)(.*)")
     if digit then
       local matched = exchange.candidate.path
       groups = groups or matched.type == "regex" and expressions.groups(exchange.path, matched.value) or {}
+      if groups.areEncoded then return (groups[tonumber(digit)] or "") .. rest end
       return escape(groups[tonumber(digit)] or "") .. rest
     end
     if name == "uri" then return escape(exchange.path) end

@@ -1,0 +1,81 @@
+/**
+ * Stores who claimed each hostname first in a ConfigMap of `kube-system`, which tenants cannot write. The leader writes it.
+ * The other control-plane nodes plan from it, and so does the next leader. Each line is a subject, followed by its holders.
+ */
+import { Reconciler } from "#client/reconciler.ts";
+import { ownObject } from "../names.ts";
+import { fairShare } from "../plan/budgets.ts";
+import type { Seniority } from "../plan/owners.ts";
+import { keyOf } from "../plan/view.ts";
+import type { Objects, View } from "../plan/view.ts";
+import { builtIn, fieldManager } from "./resources.ts";
+import type { Ports, Watched } from "./watched.ts";
+
+const metadata = { namespace: ownObject.namespace, name: `${ownObject.name}-hostnames` };
+export const recordKey = keyOf({ metadata });
+const field = "hostname-claims";
+/** A ConfigMap holds 1 MiB. */
+const recordBytesMax = 900_000;
+
+/** Most plans change no claim. */
+const texts = new WeakMap<Seniority, string>();
+const parsed = new WeakMap<object, Seniority>();
+
+export function storedSeniority(view: Pick<View, "get">): Seniority {
+  const data = view.get("ConfigMap", recordKey)?.data ?? {};
+  return parsed.getOrInsertComputed(data, () => parseSeniority(data[field] ?? ""));
+}
+
+export function parseSeniority(text: string): Seniority {
+  const lines = text.split("\n").map((line) => line.match(/\S+/g) ?? []);
+  return new Map(
+    lines
+      .filter(({ length }) => length > 1)
+      .map(([subject = "", ...holders]) => [subject, [...new Set(holders)]]),
+  );
+}
+
+/** If the record is full, the namespaces with the most claims lose entries. */
+export function formatSeniority(seniority: Seniority): string {
+  const demands = [...seniority].map(([subject, holders]) => {
+    const key = `${subject} ${holders.join(" ")}\n`;
+    return { key, namespace: holders[0]!, cost: key.length };
+  });
+  return [...fairShare(demands, recordBytesMax)].sort().join("");
+}
+
+export class SeniorityRecorder {
+  readonly #reconciler: Reconciler;
+  #seniority: Seniority = new Map();
+
+  constructor(ports: Ports, watched: Watched, fenceTerm: number) {
+    const timing = { name: "recording the owners of hostnames", gatherMs: 250, resyncMs: 1_800_000 };
+    this.#reconciler = new Reconciler({ ...ports, ...timing }, async () => {
+      const informer = watched.informerOf("ConfigMap")!;
+      const stored = informer.get(recordKey) as Objects["ConfigMap"] | undefined;
+      const text = texts.getOrInsertComputed(this.#seniority, formatSeniority);
+      if (text === (stored?.data?.[field] ?? "")) return;
+      const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { [field]: text } };
+      const options = { fieldManager, fenceTerm, force: true };
+      informer.apply(
+        await ports.client.patch(
+          builtIn.ConfigMap,
+          metadata.namespace,
+          metadata.name,
+          "apply",
+          object,
+          options,
+        ),
+      );
+    });
+  }
+
+  follow(seniority: Seniority): void {
+    this.#seniority = seniority;
+    this.#reconciler.trigger();
+  }
+
+  close(): Promise<void> {
+    return this.#reconciler.close();
+  }
+}

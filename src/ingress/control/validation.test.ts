@@ -1,0 +1,107 @@
+/** Objects as a CRD without a schema would store them. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { KubeObject } from "#kinds/object.ts";
+import { controllerName } from "../names.ts";
+import { gatewayGroup } from "../plan/gateway-api.ts";
+import { planOf } from "../plan/plan.test-suite.ts";
+import type { Plan } from "../plan/plan.ts";
+import { app, outcomeOf, readySlice } from "../plan/requests.test-suite.ts";
+import { validated } from "./validation.ts";
+
+const parentRefs = [{ name: "it" }];
+const backendRefs = [{ name: "web", port: 80, weight: 1 }];
+const headers = { set: [{ name: "A", value: "two  spaces, ü" }], remove: ["B"] };
+const rule = {
+  matches: [{ path: { type: "PathPrefix", value: "/" }, method: "GET" }],
+  backendRefs,
+  filters: [
+    { type: "RequestHeaderModifier", requestHeaderModifier: headers },
+    { type: "URLRewrite", urlRewrite: { hostname: "inner" } },
+    { type: "RequestMirror", requestMirror: { backendRef: { name: "web", port: 80 }, percent: 1 } },
+    { type: "CORS", cors: { allowOrigins: ["*"], allowHeaders: ["A"], allowMethods: ["GET"], maxAge: 1 } },
+  ],
+  timeouts: { request: "1s" },
+  retry: { codes: [502], attempts: 1, backoff: "1s" },
+  sessionPersistence: { absoluteTimeout: "1h", sessionName: "s", cookie: { path: "/" } },
+};
+const redirect = {
+  type: "RequestRedirect",
+  requestRedirect: { scheme: "https", hostname: "x", statusCode: 301 },
+};
+const specs = {
+  GatewayClass: { controllerName },
+  Gateway: {
+    gatewayClassName: "it",
+    listeners: [
+      {
+        name: "a",
+        port: 80,
+        protocol: "HTTP",
+        allowedRoutes: { namespaces: { from: "Selector", selector: {} } },
+      },
+      { name: "b", port: 8443, protocol: "TLS", hostname: "t", tls: { mode: "Passthrough" } },
+    ],
+  },
+  HTTPRoute: { parentRefs, hostnames: ["h"], rules: [rule, { filters: [redirect] }] },
+  GRPCRoute: { parentRefs, hostnames: ["g"], rules: [{ backendRefs, retry: rule.retry }] },
+  TLSRoute: { parentRefs, rules: [{ backendRefs }] },
+  ReferenceGrant: {
+    from: [{ group: gatewayGroup, kind: "HTTPRoute", namespace: "b" }],
+    to: [{ group: "", kind: "Service" }],
+  },
+  BackendTLSPolicy: {
+    targetRefs: [{ group: "", kind: "Service", name: "web" }],
+    validation: { hostname: "web", wellKnownCACertificates: "System" },
+  },
+};
+
+function planWith(changed: object, ...others: KubeObject[]): Plan {
+  const objects = Object.entries({ ...specs, ...changed }).map(([kind, spec]) => {
+    const metadata = { name: "it", ...(kind !== "GatewayClass" && { namespace: "a" }) };
+    return validated(kind as keyof typeof specs, { kind, metadata, spec });
+  });
+  return planOf(...objects, ...others, readySlice);
+}
+
+/** The value with each of its parts replaced in turn. */
+function* variantsOf(value: unknown, replacement: unknown): Generator {
+  yield replacement;
+  if (typeof value !== "object" || value === null) return;
+  if (!Array.isArray(value)) yield { ...value, type: replacement };
+  for (const [key, child] of Object.entries(value))
+    for (const variant of variantsOf(child, replacement))
+      yield Array.isArray(value) ? value.with(Number(key), variant) : { ...value, [key]: variant };
+}
+
+test("valid objects get their defaults and are served", () => {
+  const made = planWith({});
+  assert.deepEqual([made.closed.size, outcomeOf(made, "h/"), outcomeOf(made, "g/")], [0, "a/web", "a/web"]);
+});
+
+test("no value of any field stops the plan, or reaches a header, a key or the configuration unchecked", () => {
+  const bystander = app("b/app", ["other/"]);
+  for (const replacement of ["x\r\nevil: 1;", null, -1, [[]], {}])
+    for (const [kind, spec] of Object.entries(specs))
+      for (const variant of variantsOf(spec, replacement)) {
+        const made = planWith({ [kind]: variant }, ...bystander);
+        // A path is only compared with requests.
+        const text = [...made.table].join().replaceAll(/"path":\{.*?\}/g, "");
+        assert.doesNotMatch(text, /\r|\\r|:-1|null/, JSON.stringify(variant));
+        assert.equal(outcomeOf(made, "other/"), "b/app");
+      }
+});
+
+test("an invalid route or policy that restricts access leaves nothing open", () => {
+  const filters = [{ type: "ExternalAuth", requestHeaderModifier: {} }];
+  const outcome = (more: object): string => {
+    const rules = [{ matches: [{ path: { value: "/admin" } }], filters, backendRefs, ...more }];
+    return outcomeOf(
+      planWith({ HTTPRoute: { ...specs.HTTPRoute, rules } }, ...app("a/open", ["h/"])),
+      "h/admin",
+    );
+  };
+  const unreadable = { matches: [{ path: { type: "RegularExpression", value: "/admin(" } }] };
+  assert.deepEqual([{}, { timeouts: 1 }, unreadable].map(outcome), ["500", "503", "503"]);
+  assert.equal(outcomeOf(planWith({ BackendTLSPolicy: { targetRefs: { name: "web" } } }), "h/"), "500");
+});

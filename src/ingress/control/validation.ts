@@ -1,0 +1,118 @@
+/**
+ * Users can replace the Gateway API's CRDs by ones that accept anything. So every object is pruned, defaulted and validated
+ * again by the add-on's own schemas before the plan reads it. An invalid object keeps only what says where it applies.
+ */
+import { isObject } from "#base/json.ts";
+import type { JsonObject } from "#base/json.ts";
+import { applySchemaDefaults, decodeCustom } from "#crd/decode-custom.ts";
+import { validateValue } from "#crd/validate-value.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import type { Schema } from "#kinds/schema.ts";
+import { backendTlsPolicy, gateway, gatewayClass, referenceGrant } from "../definitions/gateways.ts";
+import { grpcRoute, httpRoute, tlsRoute } from "../definitions/routes.ts";
+import { hasUnknownFilter } from "../plan/filters.ts";
+import type { Defect } from "../plan/gateway-api.ts";
+import type { gatewayKinds } from "./resources.ts";
+
+type GatewayKind = keyof typeof gatewayKinds;
+
+const valuesMax = 20_000;
+const depthMax = 20;
+const oneLine = {
+  type: "string",
+  maxLength: 4096,
+  pattern: String.raw`^[^\x00-\x08\x0a-\x1f\x7f]*$`,
+} as const;
+
+/** Where other releases and channels of the Gateway API accept more, and the plan can handle it. */
+const relaxations: [path: RegExp, relax: (schema: Schema) => Schema][] = [
+  [/\.(filters\[\]\.type|(set|add|headers)\[\]\.value|allowOrigins\[\])$/, () => oneLine],
+  [
+    /\.(rules|backendRefs|hostnames)$/,
+    (list) => ({ ...list, minItems: 0, maxItems: Math.max(list.maxItems ?? 0, 128) }),
+  ],
+  [/^TLSRoute(\.rules\[\])?$/, (object) => ({ ...object, required: [] })],
+  [/\.retry\.attempts$/, (number) => ({ ...number, minimum: 0 })],
+];
+
+const specs: Record<GatewayKind, { "spec!": object }> = {
+  GatewayClass: gatewayClass,
+  Gateway: gateway,
+  HTTPRoute: httpRoute,
+  GRPCRoute: grpcRoute,
+  TLSRoute: tlsRoute,
+  ReferenceGrant: referenceGrant,
+  BackendTLSPolicy: backendTlsPolicy,
+};
+const schemas = new Map<GatewayKind, Schema>();
+
+export function validated(kind: GatewayKind, object: KubeObject): KubeObject {
+  const schema = schemas.getOrInsertComputed(kind, () => relaxed(specs[kind]["spec!"], kind));
+  const { spec } = decodeCustom({ spec: object["spec"] ?? {} }, { properties: { spec: schema } }).object;
+  const error = firstError(spec, schema);
+  const { defect: _forged, ...rest } = object;
+  if (error === undefined) return { ...rest, spec };
+  // Pruning empties a field of the wrong type, so what the author meant is read from the original.
+  const fields = isObject(object["spec"]) ? object["spec"] : {};
+  const defect: Defect = { message: error.slice(0, 300), restrictsAccess: hasUnknownFilter(fields["rules"]) };
+  return { ...rest, spec: remainsOf(kind, fields, schema), defect };
+}
+
+/** Applies the defaults in place. */
+function firstError(value: unknown, schema: Schema): string | undefined {
+  if (!isModest(value)) return `spec has more than ${valuesMax} values, or is nested too deeply`;
+  applySchemaDefaults(value, schema);
+  const [error] = validateValue(value, schema, "spec");
+  return error && `${error.field}: ${error.message}`;
+}
+
+/** Validation would collect an error for every item of a list, however long. */
+function isModest(value: unknown): boolean {
+  let left = valuesMax;
+  const fits = (each: unknown, depth: number): boolean =>
+    --left > 0 &&
+    depth < depthMax &&
+    (typeof each !== "object" || Object.values(each ?? {}).every((child) => fits(child, depth + 1)));
+  return fits(value, 0);
+}
+
+function remainsOf(kind: GatewayKind, spec: JsonObject, { properties = {} }: Schema): JsonObject {
+  const itemsOf = (field: string): unknown[] => (Array.isArray(spec[field]) ? spec[field] : [spec[field]]);
+  const validItems = (field: string): unknown[] => {
+    const { items = {}, maxItems } = properties[field] ?? {};
+    return itemsOf(field)
+      .slice(0, maxItems)
+      .filter((each) => firstError(each, items) === undefined);
+  };
+  const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
+  if (kind === "GatewayClass") return { controllerName: textOf(spec["controllerName"]) };
+  if (kind === "Gateway")
+    return { gatewayClassName: textOf(spec["gatewayClassName"]), listeners: validItems("listeners") };
+  if (kind === "ReferenceGrant") return { from: [], to: [] };
+  if (kind !== "BackendTLSPolicy")
+    return { parentRefs: validItems("parentRefs"), hostnames: validItems("hostnames") };
+  // The Services that it may mean get no requests, instead of unencrypted ones.
+  const names = new Set(
+    itemsOf("targetRefs")
+      .filter(isObject)
+      .map((each) => textOf(each["name"])),
+  );
+  return {
+    targetRefs: [...names].map((name) => ({ group: "", kind: "Service", name })),
+    validation: { hostname: "" },
+  };
+}
+
+function relaxed(schema: Schema, path: string): Schema {
+  const { properties, items } = schema;
+  const fields = Object.entries(properties ?? {}).map(([name, each]) => [
+    name,
+    relaxed(each, `${path}.${name}`),
+  ]);
+  const result = {
+    ...schema,
+    ...(properties && { properties: Object.fromEntries(fields) }),
+    ...(items && { items: relaxed(items, `${path}[]`) }),
+  };
+  return relaxations.find(([pattern]) => pattern.test(path))?.[1](result) ?? result;
+}

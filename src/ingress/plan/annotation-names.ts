@@ -1,0 +1,42 @@
+/** Which annotations restrict access, in the spellings of ingress-nginx and of other controllers. */
+
+export const nginxPrefix = "nginx.ingress.kubernetes.io/";
+/** Used by early ingress-nginx, Traefik 1 and HAProxy Ingress. */
+export const legacyPrefix = "ingress.kubernetes.io/";
+
+/** Annotations that list the addresses which are admitted, or refused. */
+export const allowLists =
+  /^(((nginx\.|traefik\.)?ingress\.kubernetes\.io|haproxy-ingress\.github\.io|k8s\.apisix\.apache\.org)\/(allow|white)list-source-range|(haproxy\.(org|com)|ingress\.kubernetes\.io)\/(allow-list|whitelist)|haproxy\.router\.openshift\.io\/ip_(allow|white)list|alb\.ingress\.kubernetes\.io\/inbound-cidrs)$/;
+export const denyLists =
+  /^(((nginx\.)?ingress\.kubernetes\.io|haproxy-ingress\.github\.io|k8s\.apisix\.apache\.org)\/(deny|block)list-source-range|(haproxy\.(org|com)|ingress\.kubernetes\.io)\/(deny-list|blacklist))$/;
+
+/** Annotations with nginx directives for an Ingress's paths, and for its whole hosts. */
+export const locationSnippets =
+  /^((nginx\.)?ingress\.kubernetes\.io\/configuration-snippet|nginx\.org\/location-snippets)$/;
+export const serverSnippets =
+  /^((nginx\.)?ingress\.kubernetes\.io\/server-snippet|nginx\.org\/server-snippets)$/;
+
+/** Annotations of other tools, such as dashboards and cert-manager, restrict nothing whatever their names. */
+const controllers =
+  /^[^/]*(ingress|nginx|haproxy|traefik|konghq|apisix|contour|pomerium|higress|ngrok|ambassador|citrix|f5\.com|bunkerweb|tyk\.io)|^zalando\.org\/skipper|^kubernetes\.io\/(elb|ingress)\./;
+const restricting =
+  /auth(?!ors?$)|(allow|white|deny|black|block)[-_]?list|source-range|cidrs|oidc|jwt|saml|modsec|owasp|app-protect|mtls|client-(ca|cert)|security-groups|ip-(restrict|polic)|access-control-policy|(^|[-_.])(deny|block|acl|waf(v2)?)($|[-_.])|^(proxy-ssl-(secret|verify)|secure-verify-ca-secret|server-ca|tls-verify|use-private-ip|http-allow-methods|allowed[-_].*|allow_any_.*)$/;
+/** These attach configuration that Trivet cannot read, and that commonly holds access control. */
+const opaque =
+  /snippets?$|middlewares$|^(plugins|plugin-config-name|polic(y|ies)|traffic-policy|modules|router\.tls\.options|config-(backend|frontend)|skipper-(filter|predicate|routes)|conditions\..*)/;
+/** These only tune or relax a restriction. */
+const harmless =
+  /^(auth-(cache|keepalive|method|realm)|limit-(white|allow)list|stream-snippet|modsecurity-transaction-id|allow_public_unauthenticated_access|cors-)/;
+
+/** Whether ignoring the annotation could let in whom it keeps out, or trust a backend that it would check. */
+export function isProtective(key: string, value: string): boolean {
+  const name = key.slice(key.indexOf("/") + 1).toLowerCase();
+  if (key === "alb.ingress.kubernetes.io/scheme") return value === "internal";
+  if (!/[./]/.test(key) || !controllers.test(key) || harmless.test(name)) return false;
+  return restricting.test(name) || opaque.test(name);
+}
+
+/** Whether its controller applies the annotation to all paths of a host, including those of other Ingresses. TLS settings need a named host. */
+export function isHostWide(key: string, namesHost: boolean): boolean {
+  return serverSnippets.test(key) || (namesHost && /\/(auth-tls-|router\.tls\.options$)/.test(key));
+}

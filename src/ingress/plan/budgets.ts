@@ -1,0 +1,69 @@
+/** Limits on what one object or namespace may add to the table, and the fair division of what the whole cluster shares. */
+import type { KubeObject } from "#kinds/object.ts";
+import { namespaceOf, Problem } from "./view.ts";
+
+const objectBytesMax = 4 << 20;
+const namespaceBytesMax = 16 << 20;
+
+/** What one path on one hostname and port costs, without its settings. */
+export const entryBytes = 500;
+
+/** Callers estimate a product of lists and charge for it before they build it. */
+export class Budgets {
+  readonly #byObject = new Map<KubeObject, number>();
+  readonly #byNamespace = new Map<string, number>();
+
+  /** A charge that is refused uses up nothing. */
+  charge(object: KubeObject, bytes: number): Problem | undefined {
+    const namespace = namespaceOf(object);
+    const own = (this.#byObject.get(object) ?? 0) + bytes;
+    const total = (this.#byNamespace.get(namespace) ?? 0) + bytes;
+    if (own > objectBytesMax) return tooLarge("one object", objectBytesMax);
+    if (total > namespaceBytesMax) return tooLarge(`namespace ${namespace}`, namespaceBytesMax);
+    this.#byObject.set(object, own);
+    this.#byNamespace.set(namespace, total);
+    return undefined;
+  }
+}
+
+export function sizeOf(value: unknown): number {
+  return JSON.stringify(value)?.length ?? 0;
+}
+
+export function sumOf<T>(items: Iterable<T>, amountOf: (item: T) => number): number {
+  let sum = 0;
+  for (const item of items) sum += amountOf(item);
+  return sum;
+}
+
+export interface Demand<Key> {
+  /** A key that several namespaces demand is paid for once. */
+  key: Key;
+  namespace: string;
+  cost: number;
+}
+
+/**
+ * The keys that fit into `limit`. Namespaces take turns, so the one that demands most is cut first (max-min fairness).
+ * Within a namespace, earlier demands win.
+ */
+export function fairShare<Key>(demands: readonly Demand<Key>[], limit: number): Set<Key> {
+  const turns = [...Map.groupBy(demands, ({ namespace }) => namespace).values()].flatMap((own) => {
+    let total = 0;
+    const distinct = new Map(own.map(({ key, cost }) => [key, cost]));
+    return [...distinct].map(([key, cost]) => ({ key, cost, turn: (total += cost) }));
+  });
+  const granted = new Set<Key>();
+  let left = limit;
+  for (const { key, cost } of turns.sort((a, b) => a.turn - b.turn)) {
+    if (cost > left || granted.has(key)) continue;
+    granted.add(key);
+    left -= cost;
+  }
+  return granted;
+}
+
+function tooLarge(holder: string, bytes: number): Problem {
+  const budget = `the routing table's budget of ${bytes >> 20} MiB for ${holder}`;
+  return new Problem("BudgetExceeded", `the combinations of hostnames, paths and settings exceed ${budget}`);
+}

@@ -1,0 +1,74 @@
+/** The order in which Gateways get the nodes' addresses, and which of their ports fit into the proxies. */
+import { httpPort, httpsPort } from "../names.ts";
+import { entryBytes, fairShare, sumOf } from "./budgets.ts";
+import { portsMax } from "./draft.ts";
+import type { Draft } from "./draft.ts";
+import type { Gateway, Listener } from "./gateway-api.ts";
+import { serviceOf } from "./own-address.ts";
+import { anyHostname, widenings } from "./patterns.ts";
+import { namespaceOf } from "./view.ts";
+import type { Problem, View } from "./view.ts";
+
+/** Follows the namespace of a holder whose listener has only some of a wildcard's names. */
+const partly = "+";
+
+/** Returns the Gateways that are over budget. A listener makes a claim for each label of its hostname. */
+export function chargeGateways({ budgets }: Draft, gateways: Gateway[]): Map<Gateway, Problem> {
+  return new Map(
+    gateways.flatMap((gateway) => {
+      const labels = sumOf(
+        gateway.spec.listeners,
+        ({ hostname = anyHostname }) => hostname.split(".").length,
+      );
+      const excess = budgets.charge(gateway, labels * entryBytes);
+      return excess ? [[gateway, excess]] : [];
+    }),
+  );
+}
+
+/**
+ * Claims the listeners' hostnames. Gateways stay ordered by age, but those with a listener that overlaps an earlier
+ * listener of another namespace come last. Otherwise an edit of an old Gateway would displace a newer one.
+ */
+export function claimListeners({ owners }: Draft, gateways: Gateway[]): Gateway[] {
+  for (const gateway of gateways)
+    for (const listener of gateway.spec.listeners) {
+      owners.claim(listener.hostname ?? anyHostname, gateway);
+      for (const { subject, holder } of claimsOf(gateway, listener))
+        owners.claim(subject, gateway, { holder });
+    }
+  const isLate = (gateway: Gateway): boolean =>
+    gateway.spec.listeners
+      .flatMap((listener) => claimsOf(gateway, listener))
+      .some(({ subject, holder }) => {
+        const holders = owners.holdersOf(subject);
+        return holders
+          .slice(0, holders.indexOf(holder))
+          .filter((other) => !(other.endsWith(partly) && holder.endsWith(partly)))
+          .some((other) => other.replace(partly, "") !== namespaceOf(gateway));
+      });
+  const late = new Set(gateways.filter(isLate));
+  return [...gateways.filter((each) => !late.has(each)), ...late];
+}
+
+/** Of the listeners' ports and the NodePorts of the Gateways' Services. */
+export function grantPorts(view: View, gateways: Gateway[]): Set<number> {
+  const standard = [httpPort, httpsPort];
+  const demands = gateways.flatMap((gateway) => {
+    const nodePorts = (serviceOf(view, gateway)?.spec?.ports ?? []).flatMap(({ nodePort }) => nodePort ?? []);
+    return [...nodePorts, ...gateway.spec.listeners.map(({ port }) => port)]
+      .filter((port) => !standard.includes(port))
+      .map((key) => ({ key, namespace: namespaceOf(gateway), cost: 1 }));
+  });
+  return new Set([...standard, ...fairShare(demands, portsMax - standard.length)]);
+}
+
+function claimsOf(
+  gateway: Gateway,
+  { port, hostname = anyHostname }: Listener,
+): { subject: string; holder: string }[] {
+  return widenings(hostname).map((each) => ({
+    subject: `${each}/${port}`,
+    holder: namespaceOf(gateway) + (each === hostname ? "" : partly),
+  }));
+}

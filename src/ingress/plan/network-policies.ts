@@ -1,0 +1,104 @@
+/**
+ * A node's connections to its own pods are exempt from NetworkPolicies. So where the proxy calls a Service on behalf of another
+ * namespace, the plan applies the policies: it uses only endpoints that every pod of that namespace may connect to.
+ */
+import type { NetworkPolicyPeer, NetworkPolicyPort } from "kubernetes-types/networking/v1.js";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { familyOf } from "#kinds/ip-families.ts";
+import { isEmptySelector, matchesLabelSelector } from "#kinds/label-selector.ts";
+import type { Labels } from "#kinds/label-selector.ts";
+import type { Draft } from "./draft.ts";
+import type { Endpoint } from "./model.ts";
+import type { Backend } from "./targets.ts";
+import { keyOf, listIn, Problem } from "./view.ts";
+import type { Objects, View } from "./view.ts";
+
+type Policy = Objects["NetworkPolicy"];
+type Pod = Objects["Pod"];
+
+export function admittedBackend(
+  draft: Draft,
+  serviceKey: string,
+  backend: Backend,
+  asker: string,
+): Backend | Problem {
+  const { view } = draft;
+  const [namespace = ""] = serviceKey.split("/");
+  const policies = listIn(view, "NetworkPolicy", namespace).filter(
+    ({ spec }) => spec?.policyTypes?.includes("Ingress") !== false,
+  );
+  if (policies.length === 0) return backend;
+  const labels = view.get("Namespace", asker)?.metadata.labels;
+  const pods = podsByAddress(view, serviceKey, namespace);
+  const all = draft.endpointsOf(backend);
+  const refusals = all.map((each) => refusingPolicy(policies, labels, each, pods.get(each.ip)));
+  const admitted = all.filter((_, index) => refusals[index] === undefined);
+  if (admitted.length === all.length) return backend;
+  if (admitted.length === 0)
+    return new Problem(
+      "RefNotPermitted",
+      `NetworkPolicy ${keyOf(refusals[0]!)} does not admit all pods of namespace ${asker} to Service ${serviceKey}`,
+    );
+  const key = `${backend.key} for ${asker}`;
+  draft.put(key, () => admitted);
+  return { ...backend, key };
+}
+
+/** If the pod is unknown, any policy may isolate it, and only a policy for all pods can admit. */
+function refusingPolicy(
+  policies: Policy[],
+  askerLabels: Labels,
+  { ip, port }: Endpoint,
+  pod: Pod | undefined,
+): Policy | undefined {
+  const selecting = policies.filter(({ spec }) =>
+    pod
+      ? matchesLabelSelector(spec?.podSelector ?? {}, pod.metadata.labels)
+      : isEmptySelector(spec?.podSelector),
+  );
+  const isAdmitted = selecting.some(({ spec }) =>
+    spec?.ingress?.some(
+      ({ from = [], ports = [] }) =>
+        (from.length === 0 || from.some((peer) => coversNamespace(peer, askerLabels, ip))) &&
+        (ports.length === 0 || ports.some((each) => coversPort(each, port, pod))),
+    ),
+  );
+  return isAdmitted ? undefined : (pod ? selecting : policies)[0];
+}
+
+function coversNamespace(
+  { ipBlock, namespaceSelector, podSelector }: NetworkPolicyPeer,
+  labels: Labels,
+  ip: string,
+): boolean {
+  if (ipBlock)
+    return ipBlock.cidr.endsWith("/0") && !ipBlock.except?.length && familyOf(ipBlock.cidr) === familyOf(ip);
+  return matchesLabelSelector(namespaceSelector, labels) && isEmptySelector(podSelector);
+}
+
+function coversPort(
+  { protocol = "TCP", port, endPort }: NetworkPolicyPort,
+  number: number,
+  pod: Pod | undefined,
+): boolean {
+  if (protocol !== "TCP") return false;
+  if (typeof port !== "string") return port === undefined || (port <= number && number <= (endPort ?? port));
+  return (pod?.spec?.containers ?? []).some(({ ports = [] }) =>
+    ports.some(
+      (each) => each.name === port && each.containerPort === number && (each.protocol ?? "TCP") === "TCP",
+    ),
+  );
+}
+
+function podsByAddress(view: View, serviceKey: string, namespace: string): Map<string, Pod | undefined> {
+  return new Map(
+    view
+      .slicesOf(serviceKey)
+      .flatMap(({ endpoints }) => endpoints ?? [])
+      .filter(({ targetRef }) => targetRef?.kind === "Pod")
+      .map(({ addresses: [address = ""], targetRef }) => [
+        canonicalAddress(address),
+        view.get("Pod", `${namespace}/${targetRef?.name}`),
+      ]),
+  );
+}

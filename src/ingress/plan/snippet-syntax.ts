@@ -1,0 +1,57 @@
+/** Parses the nginx directives of a snippet annotation. The text itself never reaches nginx. */
+
+export interface Directive {
+  name: string;
+  args: string[];
+  block?: Directive[];
+}
+
+/** Its message continues a sentence whose subject is the annotation. */
+export class SnippetError extends Error {}
+
+const directivesMax = 500;
+const depthMax = 4;
+
+/** As in nginx, "#", "}" and quotes are special only at the start of a word. */
+const tokens =
+  /\s+|#[^\n]*|([;{}])|"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|(?!["'])((?:\\.|\$\{|[^\s;{\\])+)|(.)/gs;
+
+export function parseSnippet(text: string): Directive[] {
+  const open: Directive[][] = [[]];
+  let words: string[] = [];
+  let count = 0;
+  for (const [, mark, double, single, bare, stray] of text.matchAll(tokens)) {
+    if (stray !== undefined) throw malformed();
+    const word = double ?? single ?? bare;
+    if (word !== undefined)
+      words.push(word.replaceAll(/\\(["'\\nrt])/g, (_, each: string) => unescaped(each)));
+    if (mark === undefined) continue;
+    const [name, ...args] = words;
+    words = [];
+    if (mark === "}" && name === undefined && open.length > 1) {
+      open.pop();
+      continue;
+    }
+    if (mark === "}" || name === undefined) throw malformed();
+    if (name.endsWith("_by_lua_block")) throw unsupported(name);
+    const block = mark === "{" ? [] : undefined;
+    open.at(-1)!.push({ name, args, ...(block && { block }) });
+    if (block) open.push(block);
+    if (++count > directivesMax || open.length > depthMax)
+      throw new SnippetError(`has more than ${directivesMax} directives, or is nested too deeply`);
+  }
+  if (words.length > 0 || open.length > 1) throw malformed();
+  return open[0]!;
+}
+
+export function unsupported(name: string): SnippetError {
+  return new SnippetError(`uses ${JSON.stringify(name.slice(0, 60))} in a way that is not implemented`);
+}
+
+function malformed(): SnippetError {
+  return new SnippetError("is not valid nginx configuration");
+}
+
+function unescaped(letter: string): string {
+  return { n: "\n", r: "\r", t: "\t" }[letter] ?? letter;
+}

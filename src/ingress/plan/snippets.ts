@@ -1,0 +1,182 @@
+/**
+ * Translates the access control in a snippet into filters. A directive is implemented, or known not to restrict access, or
+ * refused. nginx applies one `location` to a request; here every one that matches applies, which can only refuse more.
+ */
+import { allAddresses, deniedRanges, parseRange } from "./address-ranges.ts";
+import type { AccessRule } from "./address-ranges.ts";
+import { isFraming } from "./filters.ts";
+import type { Condition, Filter } from "./model.ts";
+import { escaped, isRegex, token } from "./patterns.ts";
+import { parseSnippet, unsupported } from "./snippet-syntax.ts";
+import type { Directive } from "./snippet-syntax.ts";
+
+export interface Snippet {
+  guards: Filter[];
+  /** In lower case: request headers that the snippet overwrites, so that a backend may trust them. */
+  withheld: Set<string>;
+  /** The names of directives that have no effect. */
+  ignored: Set<string>;
+}
+
+/** They change responses, logs or tuning. Ignoring `satisfy` requires more, never less. */
+const harmless = [
+  /^(add_(header|trailer)|more_(set|clear)_headers|expires|etag|charset|default_type|server_tokens|error_page)$/,
+  /^(set|auth_request_set|satisfy|resolver|sendfile|send_timeout|chunked_transfer_encoding|if_modified_since)$/,
+  /^(underscores_in_headers|ignore_invalid_headers|large_client_header_buffers|(absolute|port_in)_redirect)$/,
+  /^(gzip|brotli|subs?_filter|client_|keepalive|tcp_|http2_|log_|limit_(req|conn|rate)|open(tracing|telemetry))|_log$/,
+  /^(proxy|grpc|fastcgi)_(\w*(timeout|buffer|cache|temp_file)|(hide|pass)_header|cookie_|next_upstream|ignore_)/,
+  /^(proxy|grpc)_(redirect|http_version|intercept_errors|socket_keepalive|headers_hash|ssl_(name|server_name|protocols|session))/,
+  /^ssl_(protocols|ciphers|prefer_server_ciphers|session_|stapling)/,
+];
+const harmlessWhenOff = /^(auth_basic|auth_request|modsecurity|ssl_verify_client|(proxy|grpc)_ssl_verify)$/;
+
+/** The proxy sets these itself. */
+const proxyHeaders = /^(host|upgrade|x-real-ip|x-forwarded-(for|proto|host|port))$/;
+/** Backends expect these from clients, so they are withheld only where a snippet clears them. */
+const clientHeaders =
+  /^(authorization|cookie|origin|referer|user-agent|range|destination|(accept|content|cache|sec|if)\b.*)$/;
+
+const conditionVariables =
+  /^\$(uri|request_uri|args|host|scheme|request_method|remote_addr|(http|arg|cookie)_\w+)$/;
+const templateVariables =
+  /\$\{?(\d|(scheme|host|(best_)?http_host|uri|args|is_args|query_string|(escaped_)?request_uri)\b)/g;
+
+/** Throws a SnippetError for what may restrict access and is not implemented. */
+export function translateSnippet(text: string): Snippet {
+  const snippet: Snippet = { guards: [], withheld: new Set(), ignored: new Set() };
+  return { ...snippet, guards: filtersOf(parseSnippet(text), snippet) };
+}
+
+/** nginx runs `return` before `deny`, whatever their order. */
+function filtersOf(directives: Directive[], snippet: Snippet): Filter[] {
+  const isRule = ({ name, block }: Directive): boolean => !block && (name === "allow" || name === "deny");
+  const ranges = deniedRanges(directives.filter(isRule).flatMap(accessRulesOf));
+  const filters = directives.filter((each) => !isRule(each)).flatMap((each) => translate(each, snippet));
+  return ranges.length > 0 ? [...filters, { type: "sources", admits: false, ranges }] : filters;
+}
+
+function translate(directive: Directive, snippet: Snippet): Filter[] {
+  const { name, args, block } = directive;
+  if (block) return conditionalOf(directive, block, snippet);
+  if (name === "return") return [returnOf(args)];
+  if (name === "internal") return [{ type: "answer", status: 404 }];
+  // Charts map service discovery paths to their applications by internal rewrites.
+  const isDiscovery = name === "rewrite" && /^\^\/\\?\.well-known\//.test(args[0] ?? "");
+  if (name === "rewrite" && !isDiscovery) return [redirectOf(args)];
+  if (/^(proxy|grpc)_set_header$/.test(name) && args.length === 2) withhold(args[0]!, args[1]!, snippet);
+  else if (/^more_(set|clear)_input_headers$/.test(name))
+    for (const [header = "", value = ""] of args.map((each) => each.split(/:\s*(.*)/s)))
+      withhold(header, value, snippet);
+  else if (!isDiscovery && !isHarmless(directive)) throw unsupported(name);
+  snippet.ignored.add(name);
+  return [];
+}
+
+function isHarmless({ name, args }: Directive): boolean {
+  // After a missing semicolon, the next directive appears among the arguments.
+  if (
+    args
+      .slice(1, -1)
+      .some((each) => /^(allow|deny|return|auth_basic|auth_request)$/.test(each) && args.at(-1) !== "always")
+  )
+    return false;
+  return harmless.some((each) => each.test(name)) || (harmlessWhenOff.test(name) && args.join() === "off");
+}
+
+function withhold(header: string, value: string, { withheld }: Snippet): void {
+  const name = header.toLowerCase();
+  if (!token.test(name) || name.includes("*")) throw unsupported(header);
+  const isPassedOn = value.toLowerCase().includes(`$http_${name.replaceAll("-", "_")}`);
+  if (isPassedOn || isFraming(name) || proxyHeaders.test(name)) return;
+  if (value === "" || !clientHeaders.test(name)) withheld.add(name);
+}
+
+function accessRulesOf({ name, args }: Directive): AccessRule[] {
+  const ranges = args.join(" ") === "all" ? allAddresses : [parseRange(args.join(" "))];
+  return ranges.map((range) => {
+    if (!range) throw unsupported(name);
+    return { admits: name === "allow", range };
+  });
+}
+
+function conditionalOf({ name, args }: Directive, block: Directive[], snippet: Snippet): Filter[] {
+  const read = new Map([
+    ["location", locationOf],
+    ["if", comparisonOf],
+    ["limit_except", otherMethods],
+  ]).get(name);
+  if (!read) throw unsupported(name);
+  // Only directives that are ignored or refused lead to a named location.
+  if (name === "location" && args[0]?.startsWith("@")) return [];
+  // The response to a CORS preflight is useless without its headers, so the backend gets the request.
+  const isPreflight = name === "if" && /^[^!]*(=|~\*?) \w*options ?\)$/i.test(args.join(" "));
+  const kept = block.filter(
+    (each) => !(isPreflight && each.name === "return" && each.args[0]?.startsWith("20")),
+  );
+  const filters = filtersOf(kept, snippet);
+  if (filters.length === 0) return [];
+  const condition = read(args);
+  if (!condition || !isRegex(condition.regex)) throw unsupported(name);
+  return [{ type: "when", ...condition, filters }];
+}
+
+function locationOf(args: string[]): Condition | undefined {
+  const [, modifier = "", path] = /^(=|\^~|~\*?|(?=\/)) ?(.+)$/s.exec(args.join(" ")) ?? [];
+  if (path === undefined || args.length > (modifier ? 2 : 1)) return undefined;
+  const regex = modifier === "" || modifier === "^~" ? escaped(path) : regexOf(modifier, path);
+  return { variable: "uri", regex, isNegated: false };
+}
+
+function comparisonOf(args: string[]): Condition | undefined {
+  if (!args[0]?.startsWith("(") || !args.at(-1)?.endsWith(")")) return undefined;
+  const opened = args[0] === "(" ? args.slice(1) : args.with(0, args[0].slice(1));
+  const words = opened.at(-1) === ")" ? opened.slice(0, -1) : opened.with(-1, opened.at(-1)!.slice(0, -1));
+  const [name = "", operator = "", value = ""] = words;
+  const variable = conditionVariables.exec(name.toLowerCase().replace("$query_string", "$args"))?.[1];
+  if (variable === undefined) return undefined;
+  if (words.length === 1) return { variable, regex: "0?$", isNegated: true };
+  const [, not, modifier] = /^(!?)(=|~\*?)$/.exec(operator) ?? [];
+  if (words.length !== 3 || !modifier || (modifier === "=" && value.includes("$"))) return undefined;
+  return { variable, regex: regexOf(modifier, value), isNegated: not === "!" };
+}
+
+function otherMethods(args: string[]): Condition {
+  const methods = args.map((each) => escaped(each.toUpperCase()).replace(/^GET$/, "GET|HEAD"));
+  return { variable: "request_method", regex: `(?:${methods.join("|")})$`, isNegated: true };
+}
+
+/** nginx searches the whole text, and the proxy matches at its start. "$" alone would accept a final line break. */
+function regexOf(modifier: string, value: string): string {
+  if (modifier === "=") return `${escaped(value)}(?!.)`;
+  if (!isRegex(value)) throw unsupported(value);
+  return `${modifier === "~*" ? "(?i)" : ""}.*?(?:${value})`;
+}
+
+function returnOf(args: string[]): Filter {
+  const [code = "", text, extra] = /^\d+$/.test(args[0] ?? "") ? args : ["302", ...args];
+  const status = Number(code);
+  if (extra !== undefined || !/^(20[04]|30[12378]|[45]\d\d)$/.test(code)) throw unsupported("return");
+  if (code.startsWith("3")) return { type: "answer", status, location: urlOf(text ?? "", "return") };
+  return { type: "answer", status, ...(status === 200 && { body: text ?? "" }) };
+}
+
+/** An internal rewrite can hide paths of the backend, and is not implemented. */
+function redirectOf([pattern = "", target = "", flag = "", extra]: string[]): Filter {
+  const isRedirect = /^(redirect|permanent)$/.test(flag) || /^(https?:\/\/|\$scheme)/.test(target);
+  if (!isRedirect || extra !== undefined) throw unsupported("rewrite");
+  const location = urlOf(target.replace(/\?$/, ""), "rewrite");
+  const answer: Filter = {
+    type: "answer",
+    status: flag === "permanent" ? 301 : 302,
+    location,
+    keepsQuery: !target.endsWith("?"),
+  };
+  return { type: "when", variable: "uri", regex: regexOf("~", pattern), isNegated: false, filters: [answer] };
+}
+
+function urlOf(text: string, directive: string): string {
+  const url = text.replaceAll("$server_name", "$host");
+  if (!/^[!-~]+$/.test(url) || url.replaceAll(templateVariables, "").includes("$"))
+    throw unsupported(directive);
+  return url;
+}

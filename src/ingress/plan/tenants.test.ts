@@ -1,0 +1,149 @@
+/** One namespace takes neither the hostnames nor the capacity of another. Objects of namespace `a` count as the older. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { KubeObject } from "#kinds/object.ts";
+import { formatSeniority, parseSeniority } from "../control/seniority-record.ts";
+import { shareWildcardAnnotation } from "../names.ts";
+import { frameOf, gateway, gatewayClass, planAfter, planOf, route } from "./plan.test-suite.ts";
+import type { Plan } from "./plan.ts";
+import { app, outcomeOf } from "./requests.test-suite.ts";
+import { problemsIn } from "./status.ts";
+
+const secrets = ["a", "b"].map((namespace) => ({ kind: "Secret", metadata: { namespace, name: "tls" } }));
+
+/** Each plan knows only what the previous one has stored. */
+function afterSteps(...steps: KubeObject[][]): Plan {
+  return steps.reduce(
+    (last, objects) =>
+      planAfter({ seniority: parseSeniority(formatSeniority(last.seniority)) }, ...objects, ...secrets),
+    planOf(),
+  );
+}
+
+function times<T>(count: number, make: (index: number) => T): T[] {
+  return Array.from({ length: count }, (_, index) => make(index));
+}
+
+function tls(host: string): object {
+  return { tls: [{ hosts: [host], secretName: "tls" }] };
+}
+
+test("an edit takes neither a host, an alias nor a wildcard, and a host is free once its owner has left", () => {
+  const forms = [
+    (key: string, host: string) => app(key, [`${host}/`], {}, tls(host)),
+    (key: string, host: string) => app(key, [`${key[0]}/`], { "server-alias": host }, tls(host)),
+  ];
+  const [exact, wild] = ["www.shop.test", "*.shop.test"];
+  for (const [held, wanted] of [
+    [exact, exact],
+    [wild, wild],
+    [wild, exact],
+    [exact, wild],
+  ] as const)
+    for (const owner of forms.map((form) => form("b/shop", held)))
+      for (const thief of forms.map((form) => form("a/old", wanted))) {
+        const both = [...thief, ...owner];
+        const made = afterSteps(owner, both, both);
+        assert.equal(outcomeOf(made, `${exact}/`, 443), "b/shop");
+        assert.match(made.table.get(`sni 443 ${exact}`) ?? made.table.get(`sni 443 ${wild}`)!, /b\/tls/);
+        assert.match(afterSteps(owner, both, thief).table.get(`sni 443 ${wanted}`)!, /a\/tls/);
+      }
+  const hostless = app("b/shop", ["/"]);
+  assert.equal(outcomeOf(afterSteps(hostless, [...app("a/old", ["/"]), ...hostless]), "h/"), "b/shop");
+});
+
+test("names below a wildcard are served if they existed before the record, or if it is shared", () => {
+  const team = app("b/team", ["b.apps.test/"], {}, tls("*.apps.test"));
+  const platform = (annotations = {}) => app("a/all", ["*.apps.test/"], annotations, tls("*.apps.test"));
+  const [both, shared] = [[...platform(), ...team], platform({ [shareWildcardAnnotation]: "true" })];
+  for (const made of [afterSteps(both, both), afterSteps(shared, [...shared, ...team])]) {
+    assert.deepEqual(
+      [outcomeOf(made, "b.apps.test/"), outcomeOf(made, "b.apps.test/", 443)],
+      ["308", "b/team"],
+    );
+    assert.match(made.table.get("sni 443 b.apps.test")!, /b\/tls/);
+  }
+});
+
+test("an edited route or Gateway displaces nobody", () => {
+  const [shop, thief] = [app("b/shop", ["h/"]), route("HTTPRoute", "a", ["h"])];
+  const shared = [gatewayClass, gateway("a", {})];
+  assert.equal(outcomeOf(afterSteps(shop, [...shared, thief, ...shop]), "h/"), "b/shop");
+  // Without a ReferenceGrant, the route of `b` answers 500.
+  const routed = [...shared, route("HTTPRoute", "b", ["h"])];
+  assert.equal(outcomeOf(afterSteps(routed, [thief, ...routed]), "h/"), "500");
+  const gateways = (listener: object) => [
+    gatewayClass,
+    gateway("a", listener),
+    gateway("b", { hostname: "h" }),
+  ];
+  for (const listener of [{ hostname: "h" }, {}]) {
+    const { objects } = afterSteps(gateways({ hostname: "old" }), gateways(listener));
+    assert.deepEqual(
+      objects.map(({ metadata }) => metadata.namespace),
+      ["kube-system", "a"],
+    );
+  }
+});
+
+test("profiles, streams, ports and the record of hostnames are shared fairly", () => {
+  const costly = (key: string, size: number) =>
+    app(key, [`h${size}/`], { "proxy-body-size": String(size), "ssl-passthrough": "true" });
+  const made = planOf(
+    gatewayClass,
+    gateway("a", ...times(120, (index) => ({ port: 8000 + index }))),
+    gateway("b", { port: 9000 }),
+    ...times(1001, (index) => costly(`a/i${index}`, index + 1)).flat(),
+    ...costly("b/late", 5000),
+  );
+  const { ports } = frameOf(made);
+  assert.deepEqual([outcomeOf(made, "h5000/", 443), outcomeOf(made, "h1001/", 443)], ["b/late", "503"]);
+  assert.deepEqual([ports.at(-1)?.port, ports[1]?.streams.at(-1)?.hostname], [9000, "h5000"]);
+  const flood = times(5000, (index) => [`${"x".repeat(240)}${index}`, ["a"]] as const);
+  const record = formatSeniority(new Map<string, readonly string[]>([...flood, ["shop", ["b"]]]));
+  assert.ok(record.length < 1 << 20 && parseSeniority(record).has("shop"));
+});
+
+test("an object whose lists multiply beyond its budget is refused", () => {
+  const hosts = times(1000, (index) => `h${index}`);
+  const paths = times(100, (index) => `h/${index}`);
+  const large = route("HTTPRoute", "a", hosts.slice(0, 16));
+  Object.assign(large["spec"] as object, { rules: [{ matches: times(64, () => ({})) }] });
+  const clusters = [
+    app("a/big", paths, { "server-alias": hosts.join() }),
+    app("a/big", paths, { "x-forwarded-prefix": "/".repeat(100_000) }),
+    app(
+      "a/big",
+      hosts.map((host) => `${host}/`),
+      {},
+      { tls: times(1000, () => ({ secretName: "tls" })) },
+    ),
+    [gatewayClass, gateway("a", ...times(64, (index) => ({ port: 8000 + index }))), large],
+  ];
+  for (const objects of clusters) {
+    const { table, warnings, reports } = planOf(...objects);
+    const problems = [
+      ...warnings.map(({ problem }) => problem),
+      ...reports.flatMap(({ status }) => problemsIn(status)),
+    ];
+    assert.deepEqual(
+      problems.map(({ reason }) => reason),
+      ["BudgetExceeded"],
+    );
+    assert.ok([...table.values()].join("").length < 20_000);
+  }
+});
+
+test("many objects exhaust only the budget of their own namespace", () => {
+  const heavy = (key: string) =>
+    app(
+      key,
+      times(10, (index) => `${key.replace("/", ".")}/${index}`),
+      { "x-forwarded-prefix": "/".repeat(100_000) },
+    );
+  const made = planOf(...times(10, (index) => heavy(`a/i${index}`)).flat(), ...heavy("b/late"));
+  assert.deepEqual(
+    ["a.i0/0", "a.i9/0", "b.late/0"].map((url) => outcomeOf(made, url)),
+    ["a/i0", "503", "b/late"],
+  );
+});
