@@ -2,6 +2,7 @@
 import type { GivenSettings } from "#agentconfig/settings.ts";
 import type { ResilienceReport } from "#base/resilience-report.ts";
 import type { QueryAnswer, StateQuery } from "#base/state-query.ts";
+import type { Client } from "#client/types.ts";
 import type { RangeWishes } from "#cluster/ranges.ts";
 import type { ReleaseFacts } from "#release/manifest.ts";
 import type { DatastoreFlags } from "./datastore.ts";
@@ -41,6 +42,8 @@ export interface Hooks {
   query(statePath: string, query: StateQuery): Promise<QueryAnswer>;
   /** What would not survive the failure of a node. Ends within seconds. */
   checkResilience(within: ClientWithin, isFencing: boolean): Promise<ResilienceReport>;
+  /** The Ingresses and routes of a running cluster that this release would not serve, each with its causes. */
+  closedRoutes(client: Client): Promise<string[]>;
   releaseFacts(): Promise<ReleaseFacts>;
   /** Of the node's replica; undefined where it has none. */
   storedFormat(dataDir: string): Promise<number | undefined>;

@@ -51,7 +51,7 @@ export function createProgram(context: CommandContext): Command {
   program
     .command("version")
     .description("print the version")
-    .action(() => context.print(`trivet ${context.version}`));
+    .action(async () => (await import("./version-command.ts")).versionCommand(context));
   addServeCommand(program, context);
   dataDir(program.command("demo").description("deploy a small web application that needs no image registry"))
     .option("--remove", "remove it again")

@@ -23,6 +23,8 @@ const context: CommandContext = {
     query: async (statePath, query) => (await import("./query.ts")).runQuery(statePath, query),
     checkResilience: async (within, isFencing) =>
       (await import("./resilience.ts")).readReport(within, isFencing),
+    closedRoutes: async (client) =>
+      (await import("#ingress/control/closed-routes.ts")).findClosedRoutes(client),
     releaseFacts: async () => (await import("./release-facts.ts")).releaseFacts(),
     storedFormat: async (dataDir) =>
       (await import("#store/stored-format.ts")).readStoredFormat(join(dataDir, "replica/state.db")),

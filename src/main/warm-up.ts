@@ -58,6 +58,7 @@ await Promise.all([
   import("#balancer/start.ts"),
   import("#balancer/api-bearer.ts"),
   import("#ingress/control/controller.ts"),
+  import("#ingress/control/closed-routes.ts"),
   import("#ingress/node/keeper.ts"),
   import("./query.ts"),
   import("./release-facts.ts"),

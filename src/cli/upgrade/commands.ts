@@ -11,7 +11,10 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
     .argument("[file|version]", "a package file or a version (default: the release of this command)")
     .option("--cluster", "all nodes, one after the other")
     .option("--dry-run", "check and show the plan, change nothing")
-    .option("--force", "in spite of nodes that are away or not Ready, and of removed APIs that are in use")
+    .option(
+      "--force",
+      "in spite of nodes that are away or not Ready, removed APIs in use, and Ingresses that would close",
+    )
     .addOption(
       new Option("--release-source <place>", "directory or https URL that has the packages of a version").env(
         "TRIVET_RELEASE_SOURCE",

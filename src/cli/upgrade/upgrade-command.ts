@@ -22,6 +22,7 @@ import type { SurveyedNode } from "./checks.ts";
 import { claim } from "./claims.ts";
 import { blindView, viewFrom } from "./cluster-view.ts";
 import type { ClusterView } from "./cluster-view.ts";
+import { ingressRisks } from "./ingress-check.ts";
 import { identityOf } from "./local-node.ts";
 import { localSteps } from "./local-steps.ts";
 
@@ -153,7 +154,10 @@ async function check(run: Run, offer: Offer): Promise<{ nodes: SurveyedNode[]; p
   const others = admin && flags.cluster ? await admin.otherNodes() : [];
   const patienceMs = unfinished === undefined ? 0 : Math.min(run.timeoutMs, recoveryMs);
   const survey = await surveyNodes(run.view, [local, ...others], offer, patienceMs);
-  return { nodes: survey.nodes, plan: planUpgrade(survey) };
+  const plan = planUpgrade(survey);
+  const from = plan.moves.filter(({ role }) => role === "control-plane").map(({ version }) => version);
+  if (admin) plan.risks.push(...(await ingressRisks(context.hooks, admin.client, from, offer.version)));
+  return { nodes: survey.nodes, plan };
 }
 
 async function backUp({ context, flags, view }: Run): Promise<void> {

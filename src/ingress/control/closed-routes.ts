@@ -1,0 +1,44 @@
+/** Plans once from a running cluster, to tell an upgrade which Ingresses and routes this release would close. Writes nothing. */
+import { unlessMissing } from "#addons/custom/any-objects.ts";
+import { configMaps, enabledIn, stateName, stateNamespace } from "#addons/state.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import type { Client } from "#client/types.ts";
+import { addonName } from "../names.ts";
+import { plan } from "../plan/plan.ts";
+import { keyOf } from "../plan/view.ts";
+import { Reading } from "./reading.ts";
+import { storedSeniority } from "./seniority-record.ts";
+import { Watched } from "./watched.ts";
+
+const timeoutMs = 60_000;
+
+/** Each as "KIND NAMESPACE/NAME (causes)". Rejects if the objects cannot be read. */
+export async function findClosedRoutes(client: Client): Promise<string[]> {
+  if (!enabledIn(await unlessMissing(client.get(configMaps, stateNamespace, stateName))).has(addonName))
+    return [];
+  let change = Promise.withResolvers<void>();
+  let cause = "timed out";
+  const warn = (_message: string, fields?: object): void => void (cause = JSON.stringify(fields));
+  const logger = { debug() {}, info() {}, warn, error: warn };
+  const watched = new Watched({ client, clock, logger }, () => change.resolve());
+  const timer = clock.setTimer(timeoutMs, () =>
+    change.reject(new Error(`failed to read the Ingresses and routes: ${cause}`)),
+  );
+  try {
+    for (;;) {
+      await change.promise;
+      change = Promise.withResolvers();
+      if (!watched.isComplete) continue;
+      const reading = new Reading(watched, () => false);
+      const { closed } = plan(reading, { seniority: storedSeniority(reading) });
+      // The plan may have started to watch another kind.
+      if (watched.isComplete)
+        return [...closed].map(
+          ([object, causes]) => `${object.kind} ${keyOf(object)} (${[...causes].join("; ")})`,
+        );
+    }
+  } finally {
+    timer.cancel();
+    watched.stop();
+  }
+}
