@@ -1,6 +1,7 @@
 /** The add-on `ingress` with the real nginx, on one stage without containers. `ingress-cluster.test.ts` has it on nodes. */
 import { test } from "node:test";
 import { readTail } from "#client/file-tail.ts";
+import { accessControlScenarios } from "./ingress/access-control.ts";
 import { chartScenarios } from "./ingress/charts.ts";
 import { expectAnswers, startPod } from "./ingress/clients.ts";
 import { browserScenarios } from "./ingress/browsers.ts";
@@ -20,6 +21,7 @@ const scenarios = {
   ...ingressScenarios,
   ...chartScenarios,
   ...guardScenarios,
+  ...accessControlScenarios,
   ...browserScenarios,
   ...gatewayScenarios,
   ...listenerScenarios,
