@@ -160,6 +160,15 @@ export class Draft {
     return stored.certificate;
   }
 
+  /** Gives the hostname the certificate that it would have without these wildcards, or else the placeholder. */
+  excludeFromWildcards(hostname: string, wildcards: readonly string[]): void {
+    const keyOf = (name: string): string => `sni ${httpsPort} ${name}`;
+    const names = widenings(hostname).filter((each) => this.#entries.has(keyOf(each)));
+    const name = names.find((each) => !wildcards.includes(each));
+    if (name !== names[0])
+      this.put(keyOf(hostname), () => (name ? this.#entries.get(keyOf(name)) : { certificate: "" }));
+  }
+
   /** Returns its name. */
   addFile(text: string): string {
     const name = this.view.digest(text);

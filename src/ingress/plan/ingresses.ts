@@ -11,6 +11,7 @@ import { serveClaims } from "./ingress-paths.ts";
 import { readIngress } from "./ingress-reading.ts";
 import type { ReadIngress } from "./ingress-reading.ts";
 import type { Candidate } from "./model.ts";
+import { routesOf } from "./owners.ts";
 import { anyHostname, widenings } from "./patterns.ts";
 import { closedProtection, restrictsAccess } from "./sites.ts";
 import type { Status } from "./status.ts";
@@ -73,8 +74,17 @@ export function serveIngresses(
     mains.flatMap((each) => (each.object.spec?.tls ? serveCertificates(draft, each) : [])),
   );
   const hasWildcards = securedHosts.values().some((host) => host.startsWith("*"));
-  const isSecured = (host: string): boolean =>
-    securedHosts.has(host) || (hasWildcards && securedHosts.has(host.replace(/^[^.]+/, "*")));
+  const later = draft.owners.laterWildcards();
+  for (const [host, wildcards] of later) {
+    // An owner accepts another namespace's certificate by asking for TLS without a Secret, or by using its Gateway.
+    const [owner = ""] = draft.owners.holdersOf(host);
+    const accepts = securedHosts.has(host) || draft.owners.holdersOf(routesOf(host)).includes(owner);
+    if (!accepts) draft.excludeFromWildcards(host, wildcards);
+  }
+  const isSecured = (host: string): boolean => {
+    const wildcard = hasWildcards ? host.replace(/^[^.]+/, "*") : host;
+    return securedHosts.has(host) || (securedHosts.has(wildcard) && !later.get(host)?.includes(wildcard));
+  };
   serveClaims(draft, backends, claims.values(), isSecured);
   for (const { object, hosts, options, hostProtection } of mains)
     for (const host of hosts) {

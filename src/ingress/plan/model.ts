@@ -69,6 +69,7 @@ export interface Endpoint {
 }
 
 export interface ServerName {
+  /** Empty for the placeholder. */
   certificate: string;
   /** The hostname of the Gateway's listener. A request for another listener than the connection's is misdirected. */
   listener?: string;

@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from "#kinds/object.ts";
 import { shareWildcardAnnotation } from "../names.ts";
-import { anyHostname } from "./patterns.ts";
+import { anyHostname, widenings } from "./patterns.ts";
 import { keyOf, namespaceOf, oldestFirst, Problem } from "./view.ts";
 
 /**
@@ -110,6 +110,28 @@ export class Owners {
         ? `the older ${owner.kind} ${keyOf(owner)}`
         : `namespace ${holder}, which claimed the hostname first`;
     return new Problem("HostnameConflict", `the TLS of ${hostname} is decided by ${name}`);
+  }
+
+  /** By hostname: the wildcards above it that other namespaces claimed later. Call it after all claims; it records its result. */
+  laterWildcards(): Map<string, string[]> {
+    const later = new Map<string, string[]>();
+    const hostnames = [...this.hostnames];
+    const wildcards = new Set(hostnames.filter((each) => each.startsWith("*")));
+    for (const hostname of wildcards.size > 0 ? hostnames : []) {
+      const owner = this.#claims
+        .get(hostname)!
+        .find(({ holder }) => holder === this.#recorded.get(hostname)?.[0]);
+      if (owner === undefined) continue;
+      for (const wildcard of widenings(hostname).filter((each) => wildcards.has(each))) {
+        const [holder] = this.holdersOf(wildcard);
+        const subject = `${hostname}/before/${wildcard}`;
+        const isLater = this.#recorded.has(subject) || !this.#recorded.get(wildcard)?.includes(holder!);
+        if (holder === owner.holder || !isLater) continue;
+        this.claim(subject, owner.object);
+        later.getOrInsert(hostname, []).push(wildcard);
+      }
+    }
+    return later;
   }
 
   /** The record for the next plan. `isOutdated`: this plan may have refused something in favor of a holder that has left. */

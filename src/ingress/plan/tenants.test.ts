@@ -65,6 +65,14 @@ test("names below a wildcard are served if they existed before the record, or if
   }
 });
 
+test("a later wildcard gives another namespace's host neither its certificate nor a redirect", () => {
+  const shop = app("b/shop", ["www.shop.test/"]);
+  const both = [...app("a/old", ["old/"], {}, tls("*.shop.test")), ...shop];
+  const seen = (made: Plan) => [outcomeOf(made, "www.shop.test/"), made.table.get("sni 443 www.shop.test")];
+  assert.deepEqual(seen(afterSteps(shop, both, both, both)), ["b/shop", '{"certificate":""}']);
+  assert.deepEqual(seen(afterSteps(both, both)), ["308", undefined]);
+});
+
 test("an edited route or Gateway displaces nobody", () => {
   const [shop, thief] = [app("b/shop", ["h/"]), route("HTTPRoute", "a", ["h"])];
   const shared = [gatewayClass, gateway("a", {})];
