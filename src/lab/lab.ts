@@ -3,7 +3,7 @@
  * switch; what runs on it is a command that the lab is given and starts again after a power cut. All of
  * the lab is written down in its directory, so every command may be the first one after a crash.
  */
-import { rm, rmdir, writeFile } from "node:fs/promises";
+import { rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { processesOf, processesOutsideContainers, removeCgroups } from "./cgroups.ts";
@@ -22,6 +22,7 @@ import {
 import type { RunOptions } from "./host.ts";
 import { delayOf, layOut } from "./layout.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
+import { removeLabFiles, requireUnusedNames } from "./lab-directory.ts";
 import { findNodeProcess } from "./node-process.ts";
 import { childrenOf, identify, isAlive, programName, signal, waitForExit } from "./processes.ts";
 import type { CommandResult } from "./processes.ts";
@@ -78,6 +79,7 @@ export async function createLab(options: LabOptions): Promise<Lab> {
   if (known !== undefined) {
     throw new Error(`there is a lab in ${dir} already; remove it with \`lab down\``);
   }
+  requireUnusedNames(dir);
   const state = layOut(dir, options);
   await saveState(state);
   const lab = new Lab(state);
@@ -347,7 +349,8 @@ export class Lab {
     for (const path of this.#state.madePaths) await attempt(() => removeIfEmpty(path));
     if (failures.length > 0)
       throw new AggregateError(failures, `the lab is not quite removed: ${String(failures[0])}`);
-    await rm(this.#state.dir, { recursive: true, force: true });
+    await removeLabFiles(this.#state.dir);
+    await removeIfEmpty(this.#state.dir);
   }
 
   /** Boots the host and connects it, with its disk as it is. */
