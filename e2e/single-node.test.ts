@@ -594,7 +594,7 @@ describe("one node", { skip }, () => {
     const refused = await run(launcher, ["up"], { env: { ...environment, TRIVET_DATA_DIR: broken } });
     assert.match(
       refused.stderr,
-      /trivet: .*node\.json can't be used: it is not JSON; restore it, or run "trivet reset"/,
+      /trivet: .*node\.json can't be used: it is not JSON; restore it, or run "trivet reset --keep-volumes"/,
     );
     assert.notEqual(refused.code, 0);
   });

@@ -46,24 +46,24 @@ export async function addNodeCommand(
 
 export async function leaveCommand(
   context: CommandContext,
-  flags: { dataDir: string; yes?: boolean },
+  flags: { dataDir: string; yes?: boolean; keepVolumes?: boolean },
 ): Promise<void> {
   requireRoot("leave");
   requireNode(flags.dataDir);
   const identity = readIdentity(flags.dataDir);
   if (identity?.role === "worker" || identity?.role === "witness")
     throw new Error(
-      `a ${identity.role} can't leave by itself: run "trivet remove-node ${identity.name}" on a control-plane node, then "trivet reset --yes" here`,
+      `a ${identity.role} can't leave by itself: run "trivet remove-node ${identity.name}" on a control-plane node, then "trivet reset --yes --keep-volumes" here`,
     );
   const status = await readStatus(flags.dataDir);
   if (status.highAvailability.members.length < 2)
     throw new Error(
-      `node "${status.node}" is the only one of its cluster and can't leave: "trivet reset --yes" removes it with all its data`,
+      `node "${status.node}" is the only one of its cluster and can't leave: "trivet reset --yes --keep-volumes" removes the cluster and keeps the local volumes`,
     );
-  const volumes = flags.yes === true ? "" : await volumeLines(flags.dataDir);
+  const volumes = flags.yes === true || flags.keepVolumes === true ? "" : await volumeLines(flags.dataDir);
   if (volumes !== "")
     throw new Error(
-      `this node has local volumes, which the cluster would lose: move their data, or say so with "trivet leave --yes"${volumes}`,
+      `this node has local volumes, which the cluster would lose: "trivet leave --keep-volumes" keeps them on this machine, and "trivet leave --yes" deletes them${volumes}`,
     );
   if (status.addons.enabled.includes("registry")) await refuseLeavingPrimary(flags.dataDir, status.node);
   await context.progress.step(`removing node ${status.node} from the cluster`, async () => {
@@ -78,7 +78,7 @@ export async function leaveCommand(
     await callManagement(flags.dataDir, "DELETE", path, undefined, leaveTimeoutMs, endpoints);
     return "removed";
   });
-  await removeNodeFromMachine(context, flags.dataDir);
+  await removeNodeFromMachine(context, flags);
 }
 
 export async function removeNodeCommand(

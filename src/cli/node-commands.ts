@@ -1,5 +1,5 @@
 /** Starting, stopping and removing the node of this machine. */
-import { existsSync, lstatSync, readdirSync, rmdirSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { keptFileName } from "#agentconfig/settings.ts";
 import type { Period } from "#agentconfig/shutdown-periods.ts";
@@ -10,9 +10,11 @@ import { readNodeSettings } from "#cluster/node-settings.ts";
 import { deleteVolumes, volumeFates } from "#storage/node/removal.ts";
 import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import type { CommandContext } from "./context.ts";
+import { isDataDirectory, removeDataDirectory } from "./data-directory.ts";
 import { stopIdleContainerd } from "./idle-containerd.ts";
 import type { MoveFlags } from "./moved-node.ts";
 import { noteMove } from "./moved-node.ts";
+import { printable } from "./printable.ts";
 import { findNode, isStarted, shutDownNode, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { attempt } from "./progress.ts";
 import { requireRoot } from "./system.ts";
@@ -93,32 +95,45 @@ export async function restartCommand(
   await startCommand(context, flags);
 }
 
-export async function resetCommand(
-  context: CommandContext,
-  flags: { dataDir: string; yes?: boolean },
-): Promise<void> {
+interface RemovalFlags {
+  dataDir: string;
+  yes?: boolean;
+  keepVolumes?: boolean;
+}
+
+export async function resetCommand(context: CommandContext, flags: RemovalFlags): Promise<void> {
+  const { dataDir } = flags;
   requireRoot("reset");
-  if (!existsSync(flags.dataDir) && !hasUnit(flags.dataDir)) {
-    context.progress.line(`there is no node in ${flags.dataDir}: nothing to do`);
+  if (!isDataDirectory(dataDir) && !hasUnit(dataDir) && !isStarted(dataDir)) {
+    context.progress.line(`there is no node in ${dataDir}: nothing to do`);
     // "leave" keeps them, for the next "join".
-    if (flags.yes === true) unlinkCommands(context.launcher, flags.dataDir);
+    if (flags.yes === true) unlinkCommands(context.launcher, dataDir);
     return;
   }
   if (flags.yes !== true)
     throw new Error(
-      `reset removes this node with all its containers and data (${flags.dataDir}) for good: say so with "trivet reset --yes"${await volumeLines(flags.dataDir)}`,
+      flags.keepVolumes === true
+        ? `reset removes this node (${dataDir}), except for its local volumes and backups: confirm with "trivet reset --yes --keep-volumes"`
+        : `reset removes this node with all its containers and data (${dataDir}) for good: confirm with "--yes", or keep its local volumes with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
     );
-  await removeNodeFromMachine(context, flags.dataDir);
-  unlinkCommands(context.launcher, flags.dataDir);
+  await removeNodeFromMachine(context, flags);
+  unlinkCommands(context.launcher, dataDir);
 }
 
-/** Stops the node and removes everything of it from this machine. */
-export async function removeNodeFromMachine(context: CommandContext, dataDir: string): Promise<void> {
+/** Stops the node and removes what Trivet created for it on this machine. */
+export async function removeNodeFromMachine(
+  context: CommandContext,
+  { dataDir, keepVolumes = false }: RemovalFlags,
+): Promise<void> {
   await removeAllButData(context, dataDir);
-  for (const line of await volumeFates(dataDir, true)) context.progress.line(line);
+  if (!isDataDirectory(dataDir)) return;
+  for (const line of await volumeFates(dataDir, keepVolumes ? "is kept" : "is deleted"))
+    context.progress.line(line);
   await context.progress.step("removing the data", async (report) => {
-    await attempt("removing local volumes", report, () => deleteVolumes(dataDir));
-    return `${dataDir} ${removeDirectory(dataDir)}`;
+    if (!keepVolumes) await attempt("removing local volumes", report, () => deleteVolumes(dataDir));
+    const kept = await removeDataDirectory(dataDir, { keepVolumes });
+    if (kept.length > 0) return printable([`kept in ${dataDir}: ${kept.join(", ")}`]);
+    return `${dataDir} ${existsSync(dataDir) ? "emptied" : "removed"}`;
   });
 }
 
@@ -143,18 +158,4 @@ export async function removeAllButData(context: CommandContext, dataDir: string)
 export function requireNode(dataDir: string): void {
   if (readIdentity(dataDir) === undefined)
     throw new Error(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
-}
-
-/** A directory that is a mount point or a link to another disk is emptied, and stays. */
-function removeDirectory(directory: string): "removed" | "emptied" {
-  if (!existsSync(directory)) return "removed";
-  for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true, force: true });
-  if (lstatSync(directory).isSymbolicLink()) return "emptied";
-  try {
-    rmdirSync(directory);
-    return "removed";
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EBUSY") return "emptied";
-    throw error;
-  }
 }

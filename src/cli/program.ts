@@ -47,6 +47,10 @@ export function createProgram(context: CommandContext): Command {
     .action(async (flags) => (await import("./node-commands.ts")).restartCommand(context, flags));
   dataDir(program.command("reset").description("remove the node with all its containers and data"))
     .option("--yes", "do it without asking")
+    .option(
+      "--keep-volumes",
+      "keep local volumes, snapshots and backups, so that the node can rejoin with them",
+    )
     .action(async (flags) => (await import("./node-commands.ts")).resetCommand(context, flags));
   program
     .command("version")
@@ -71,6 +75,7 @@ export function createProgram(context: CommandContext): Command {
     .action(async (flags) => (await import("./membership-commands.ts")).addNodeCommand(context, flags));
   dataDir(program.command("leave").description("take this node out of its cluster and remove its data"))
     .option("--yes", "also when it has local volumes")
+    .option("--keep-volumes", "keep local volumes, snapshots and backups on this machine")
     .action(async (flags) => (await import("./membership-commands.ts")).leaveCommand(context, flags));
   dataDir(program.command("remove-node <name>").description("remove another node from the cluster"))
     .option("--force", "also when it is online")

@@ -12,6 +12,7 @@ import { restoreDataKeys } from "#encryption/command-side.ts";
 import type { BackupInput, PassphraseFlags } from "./backup-command.ts";
 import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
+import { withDataDirectory } from "./data-directory.ts";
 import { movedAddress } from "./moved-node.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { checkApiServerFiles } from "./setup/api-server-groups.ts";
@@ -58,17 +59,19 @@ export async function restoreCommand(
   // Everything that can fail for the backup's sake fails before the present node is touched.
   await context.progress.step("restoring", async (report) => {
     try {
-      const restored = await prepareRestore({
-        node,
-        source: input.read(),
-        takeOver: flags.takeOver === true,
-        nowMs: Date.now(),
-        keepSecrets: keysKeeper(flags),
-        onChunk: (chunks) => {
-          if (chunks % 400 === 0) report(`${chunks} of ${summary.chunks} chunks`);
-        },
-        ...(at === undefined ? {} : { at }),
-      });
+      const restored = await withDataDirectory(flags.dataDir, () =>
+        prepareRestore({
+          node,
+          source: input.read(),
+          takeOver: flags.takeOver === true,
+          nowMs: Date.now(),
+          keepSecrets: keysKeeper(flags),
+          onChunk: (chunks) => {
+            if (chunks % 400 === 0) report(`${chunks} of ${summary.chunks} chunks`);
+          },
+          ...(at === undefined ? {} : { at }),
+        }),
+      );
       return `content of revision ${restored.content}; the cluster begins at revision ${restored.revision}`;
     } catch (error) {
       throw error instanceof StatusError
@@ -198,7 +201,7 @@ function explain(
             `${others.join(", ")} become members of it as soon as they reach this node; their own copies are laid aside.`,
           ]
         : [
-            `${others.join(", ")} stay in the old cluster until they are reset and join again (or are taken over: --take-over).`,
+            `${others.join(", ")} stay in the old cluster until they are reset with --keep-volumes and join again (or are taken over: --take-over).`,
           ]),
   ];
 }
@@ -212,7 +215,7 @@ function afterwards({ header }: BackupSummary, node: NewNode, takeOver: boolean)
     ...(takeOver
       ? [`  start ${others.join(", ")}: they join by themselves`]
       : [
-          `  on each of ${others.join(", ")}: trivet reset --yes, then trivet join with an invitation of "trivet add-node"`,
+          `  on each of ${others.join(", ")}: trivet reset --yes --keep-volumes, then trivet join with an invitation of "trivet add-node"`,
           "  those that never come back: trivet remove-node NAME",
         ]),
   ];

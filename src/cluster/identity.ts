@@ -114,7 +114,7 @@ export function writeIdentity(dataDir: string, identity: NodeIdentity): void {
 function broken(path: string, why: string, cause?: unknown): FatalError {
   return new FatalError(
     "badDataDir",
-    `${path} can't be used: ${why}; restore it, or run "trivet reset" to remove this node's data`,
+    `${path} can't be used: ${why}; restore it, or run "trivet reset --keep-volumes" to remove this node`,
     { cause },
   );
 }

@@ -141,6 +141,6 @@ export function requireNoDatastore(dataDir: string): void {
   if (existsSync(join(dataDir, "replica")))
     throw new FatalError(
       "badDataDir",
-      `${dataDir} has a datastore but no node.json: restore node.json, or run "trivet reset --yes" to begin anew`,
+      `${dataDir} has a datastore but no node.json: restore node.json, or run "trivet reset --yes --keep-volumes" to begin anew`,
     );
 }

@@ -41,7 +41,7 @@ export interface NodePki {
 /** What helps against a broken key file. */
 const remedy =
   'bring the keys back from a backup ("trivet restore FILE --keys-only --yes"), or, with other nodes in the cluster, ' +
-  'run "trivet reset --yes" to remove this node\'s data and join again';
+  'run "trivet reset --yes --keep-volumes" and join again';
 
 /** The common name of their serving certificates. */
 export const apiServerName = "kube-apiserver";

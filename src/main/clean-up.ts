@@ -13,6 +13,7 @@ import { removeTree } from "#files/remove-tree.ts";
 import { removeLogsExcept } from "#agent/log-directories.ts";
 import { AgentPaths, machineKubeletDir } from "#agent/paths.ts";
 import { removeBalancer } from "#balancer/start.ts";
+import { ownMounts } from "#cli/data-directory.ts";
 import { attempt } from "#cli/progress.ts";
 import { removeKubeletSockets } from "#hardware/sockets.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
@@ -22,7 +23,7 @@ import { removeOwnAddresses } from "#network/foreign/start.ts";
 import { removeNetwork } from "#network/start.ts";
 import { closeVolumes } from "#storage/node/removal.ts";
 import { VolumeLayout } from "#volumes/layout.ts";
-import { unmountInside } from "#volumes/mounts.ts";
+import { unmountBelow } from "#volumes/mounts.ts";
 import { removePluginSockets, removeVolumeRemains } from "#volumes/remains.ts";
 import { keyPath } from "#wireguard/keys.ts";
 import { removeMesh } from "#wireguard/mesh.ts";
@@ -71,7 +72,7 @@ export async function cleanUp(dataDir: string, report: (detail: string) => void)
       removePluginSockets(layout).then(tidySharedDirectories),
     );
   await attempt("closing local volumes", report, () => closeVolumes(dataDir));
-  await unmountInside(dataDir);
+  for (const point of ownMounts(dataDir)) await unmountBelow(point);
   // Containers have filled these, perhaps deeper than an ordinary removal reaches.
   await removeTree(agentPaths.pods);
 }

@@ -34,7 +34,7 @@ export function readReplicaIdentity(dataDir: string): ReplicaIdentity | undefine
     throw new FatalError(
       "badDataDir",
       `${path} is damaged: put it back from a copy, bring the node back from a backup ("trivet restore FILE"), ` +
-        `or, if other nodes hold the cluster, run "trivet reset --yes" and join again`,
+        `or, if other nodes hold the cluster, run "trivet reset --yes --keep-volumes" and join again`,
       { cause },
     );
   }

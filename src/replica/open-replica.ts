@@ -379,7 +379,7 @@ function refuseOrphan(dataDir: string): void {
     throw new FatalError(
       "badDataDir",
       `${dataDir} holds a replica's log, but replica.json is missing: put it back from a copy, bring the node back ` +
-        'from a backup ("trivet restore FILE"), or, if other nodes hold the cluster, run "trivet reset --yes" and join again',
+        'from a backup ("trivet restore FILE"), or, if other nodes hold the cluster, run "trivet reset --yes --keep-volumes" and join again',
     );
   }
 }

@@ -6,16 +6,18 @@ import { KeptReleases } from "#release/kept-releases.ts";
 import { readManifest } from "#release/manifest.ts";
 import { defaultDataDir } from "../context.ts";
 import type { CommandContext } from "../context.ts";
+import { purgeList } from "../data-directory.ts";
 import { removeAllButData, stopCommand, stopPodsCommand } from "../node-commands.ts";
 import { findNode, retiredMarkPath } from "../process-control.ts";
 import { requireRoot } from "../system.ts";
 import { readLinks } from "../tools/links.ts";
 
-/** Prints each directory that is safe to delete from now on. A node that runs from a clone or another package stays. */
+/** Prints each directory that may be purged from now on. A node that runs from a clone or another package stays. */
 export async function retireNodes(context: CommandContext): Promise<void> {
   requireRoot("retire-nodes");
   const tree = dirname(context.launcher);
-  if (readManifest(tree) === undefined) throw new Error('this is no package: "trivet reset" removes a node');
+  if (readManifest(tree) === undefined)
+    throw new Error('this is no package: "trivet reset --keep-volumes" removes a node');
   for (const dataDir of new Set([defaultDataDir, ...readLinks().dataDirs].map(canonicalPath))) {
     if (!existsSync(join(dataDir, "node.json"))) continue;
     if (!belongsTo(tree, dataDir)) {
@@ -25,7 +27,7 @@ export async function retireNodes(context: CommandContext): Promise<void> {
     await stopCommand(context, { dataDir });
     await stopPodsCommand(context, { dataDir });
     await removeAllButData(context, dataDir);
-    writeFileSync(retiredMarkPath(dataDir), "");
+    writeFileSync(retiredMarkPath(dataDir), purgeList(dataDir));
     context.print(dataDir);
   }
 }

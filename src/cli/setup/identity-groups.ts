@@ -103,7 +103,7 @@ const join: Group = {
       hosts.length > 0 &&
       !hosts.some((host) => host === identity.address || host === identity.name);
     if (!isElsewhere) return { facts, present: facts };
-    const ways = `run "trivet reset --yes" to join another, or list ${identity.address} too if these are its nodes`;
+    const ways = `run "trivet reset --yes --keep-volumes" to join another, or list ${identity.address} too if these are its nodes`;
     return { facts, refusal: `this node has made a cluster of its own: ${ways}` };
   },
 };

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { withDataDirectory } from "../data-directory.ts";
 import { findProcess, writeProcess } from "../pid-file.ts";
 
 const triesMax = 4;
@@ -12,7 +13,7 @@ export async function withSetupLock(dataDir: string, work: () => Promise<void>):
   const own = join(dataDir, `setup-${process.pid}.pid`);
   try {
     await announce(dataDir, own);
-    await work();
+    await withDataDirectory(dataDir, work);
   } finally {
     rmSync(own, { force: true });
     if (isNew && existsSync(dataDir) && readdirSync(dataDir).length === 0) rmdirSync(dataDir);

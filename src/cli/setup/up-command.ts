@@ -70,7 +70,7 @@ export async function joinCommand(
     if (run.identity !== undefined && wasInterrupted) return changeNode(run, run.identity);
     if (run.identity !== undefined)
       throw new Error(
-        `this machine already is node "${run.identity.name}" of a cluster (${flags.dataDir}): run "trivet leave" or "trivet reset" first`,
+        `this machine already is node "${run.identity.name}" of a cluster (${flags.dataDir}): run "trivet leave --keep-volumes" or "trivet reset --keep-volumes" first`,
       );
     await makeNode(run, invitation);
   });

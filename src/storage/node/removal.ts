@@ -8,11 +8,13 @@ import type { Volume } from "./shelf.ts";
 import { VolumeStore } from "./store.ts";
 
 /** A line for each volume and snapshot: whose it is, and what removing the node does to it. */
-export async function volumeFates(dataDir: string, isDone = false): Promise<string[]> {
+export async function volumeFates(
+  dataDir: string,
+  fate: "would be deleted" | "is deleted" | "is kept" = "would be deleted",
+): Promise<string[]> {
   const store = storeOf(dataDir);
   const present = (await store.list()).map((volume) => {
     const what = `${volume.isSnapshot ? "snapshot" : "volume of claim"} ${volume.owner} (${sizeText(volume.sizeBytes)})`;
-    const fate = isDone ? "is deleted" : "would be deleted";
     return `${what} ${goesWith(dataDir, volume) ? fate : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
   });
   const absent = (await store.absent()).map((path) => `${path} stays on its disk, which is not mounted`);

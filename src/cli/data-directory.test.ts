@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, relative } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { nodePaths } from "#main/paths.ts";
+import { purgeList, removeDataDirectory, withDataDirectory } from "./data-directory.ts";
+
+const node = ["node.json", "node.json.new", "pki/ca.key", "replica/replica.json", "registry/blobs/a"];
+const userData = [
+  "backups/scheduled-20261123T201500Z-0123abcd.backup",
+  `storage/pvc-${randomUUID()}/volume.json`,
+];
+const everything = { keepVolumes: false };
+
+function directoryWith(t: TestContext, files: string[]): string {
+  const directory = mkdtempSync(join(tmpdir(), "trivet-data-"));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  write(directory, files);
+  return directory;
+}
+
+function write(directory: string, files: string[]): void {
+  for (const file of files) {
+    mkdirSync(dirname(join(directory, file)), { recursive: true });
+    writeFileSync(join(directory, file), "");
+  }
+}
+
+function filesIn(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => relative(directory, join(parentPath, name)))
+    .sort();
+}
+
+test("a directory that never had a node is not touched, whatever its files are called", async (t) => {
+  const files = ["cni/net.d/a", "containerd/config.toml", "kubeconfig", "pki/ca.key", "trivet.log"];
+  const directory = directoryWith(t, files);
+  await withDataDirectory(directory, async () => undefined);
+  await removeDataDirectory(directory, everything);
+  assert.deepEqual(filesIn(directory), files);
+});
+
+test("a node without a mark is removed completely", async (t) => {
+  const directory = directoryWith(t, [...node, ...userData]);
+  for (const path of Object.values({ ...nodePaths(directory) })) mkdirSync(path, { recursive: true });
+  await removeDataDirectory(directory, everything);
+  assert.equal(existsSync(directory), false);
+});
+
+test("other files stay, whether they are older or newer than the node", async (t) => {
+  const older = ["audit", "registry/mine", `storage/pvc-${randomUUID()}/table`];
+  const newer = ["backups/mine.backup", "photos/a", "storage/notes"];
+  const directory = directoryWith(t, older);
+  await withDataDirectory(directory, async () => write(directory, [...node, ...userData]));
+  write(directory, newer);
+  const purged = purgeList(directory).split("\0").slice(0, -1);
+  const afterPurge = filesIn(directory).filter((file) => !purged.some((path) => file.startsWith(path)));
+  await removeDataDirectory(directory, everything);
+  assert.deepEqual(filesIn(directory), [...older, ...newer].sort());
+  assert.deepEqual(afterPurge, filesIn(directory));
+});
+
+test("the targets of symbolic links stay", async (t) => {
+  const [directory, target] = [directoryWith(t, node), directoryWith(t, ["mine"])];
+  for (const name of ["audit", "pki/link", "storage"]) symlinkSync(target, join(directory, name));
+  assert.deepEqual(await removeDataDirectory(directory, everything), ["storage"]);
+  assert.deepEqual(filesIn(target), ["mine"]);
+});
+
+test("volumes and backups can be kept, and deleted by a later reset", async (t) => {
+  const directory = directoryWith(t, [...node, ...userData]);
+  await removeDataDirectory(directory, { keepVolumes: true });
+  assert.deepEqual(filesIn(directory), [".trivet-data", ...userData]);
+  await removeDataDirectory(directory, everything);
+  assert.equal(existsSync(directory), false);
+});
