@@ -41,6 +41,7 @@ export interface Membership {
 /** The cluster's Node objects. */
 export interface NodeDirectory extends TaintedNodes, HostDirectory {
   exists(name: string): Promise<boolean>;
+  isControlPlane(name: string): Promise<boolean>;
   /** Removes the Node object; nothing happens where there is none. */
   remove(name: string): Promise<void>;
   /** host:port of all API servers. */

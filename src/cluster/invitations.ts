@@ -3,6 +3,7 @@ import { StatusError } from "#base/errors.ts";
 import type { AdmissionOptions, JoinAnswer, JoinRequest } from "./admission.ts";
 import { admit, checkRole } from "./admission.ts";
 import { fingerprint } from "./certificates.ts";
+import { requireAvailableNode } from "./former-member.ts";
 import { claimName, nameTaken, releaseName } from "./name-claims.ts";
 import { decode, encode } from "./stored-json.ts";
 import type { NodeRole, TokenRecord } from "./token.ts";
@@ -48,8 +49,8 @@ export async function admitInvited(options: AdmissionOptions, request: JoinReque
       `the join token is for a ${record.role} node, not for a ${request.role}: use "trivet add-node${request.role === "control-plane" ? "" : ` --${request.role}`}"`,
     );
   const members = await options.membership.members();
-  if (members.some((each) => each.name === request.name) || (await options.nodes.exists(request.name)))
-    throw nameTaken(request.name);
+  if (members.some((each) => each.name === request.name)) throw nameTaken(request.name);
+  await requireAvailableNode(options, request);
   const used = await options.backend.transact({
     compare: [{ key, operator: "=", target: "mod", number: found?.modRevision ?? 0 }],
     success: [{ type: "put", key, value: encode({ ...record, usedBy: request.name }) }],

@@ -23,7 +23,8 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
     nowMs: () => state.nowMs,
     status: () => Promise.resolve({ ready: true }),
     nodes: {
-      exists: (name) => Promise.resolve(name === "object-only"),
+      exists: (name) => Promise.resolve(name === "object-only" || name === "restored"),
+      isControlPlane: async (name) => name === "restored",
       serviceRanges: async () => ["10.44.0.0/24", "2001:db8::/64"],
       hostsExcept: async (name) => (name === "object-only" ? [] : ["object-only", "10.0.0.7"]),
       remove: () => Promise.resolve(),

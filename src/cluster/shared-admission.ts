@@ -5,6 +5,7 @@
 import { StatusError } from "#base/errors.ts";
 import type { AdmissionOptions, JoinAnswer, JoinRequest } from "./admission.ts";
 import { admit, checkRole } from "./admission.ts";
+import { requireAvailableNode } from "./former-member.ts";
 import { claimName, nameTaken } from "./name-claims.ts";
 import type { ProofAnswer, ProofRequest } from "./shared-token.ts";
 import { findSharedToken, proofOf, unknownSharedToken } from "./shared-token.ts";
@@ -36,8 +37,8 @@ export async function admitBySharedToken(
       `this token admits workers only, not a ${role} node: set "role: worker"`,
     );
   const member = (await options.membership.members()).find((each) => each.name === name);
-  if ((member !== undefined && role === "worker") || (await options.nodes.exists(name)))
-    throw nameTaken(name);
+  if (member !== undefined && role === "worker") throw nameTaken(name);
+  await requireAvailableNode(options, request);
   await claimName(options.backend, {
     name,
     claim,

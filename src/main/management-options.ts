@@ -91,6 +91,8 @@ export function managementOptions(
     },
     nodes: {
       exists: async (name) => (await getNode(name)) !== undefined,
+      isControlPlane: async (name) =>
+        (await getNode(name))?.metadata.labels?.["node-role.kubernetes.io/control-plane"] !== undefined,
       remove: async (name) => {
         if ((await getNode(name)) !== undefined) await started().delete(nodes, undefined, name);
       },

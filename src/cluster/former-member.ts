@@ -1,0 +1,22 @@
+/** A restore keeps the Node objects of the other control-plane nodes, but not their memberships. They rejoin under their names. */
+import type { AdmissionOptions, JoinRequest } from "./admission.ts";
+import { nameTaken, releaseName } from "./name-claims.ts";
+
+/**
+ * Rejects with `nameTaken` if a Node has the requested name, unless a former member is rejoining. A worker's token never
+ * takes over a Node, because that would expose the Secrets of its pods. The caller has verified the token and its role.
+ */
+export async function requireAvailableNode(
+  options: AdmissionOptions,
+  { name, role }: JoinRequest,
+): Promise<void> {
+  const { nodes, membership, settings } = options;
+  if (!(await nodes.exists(name))) return;
+  const isFormerMember =
+    role === "control-plane" &&
+    settings.datastore === undefined &&
+    (await nodes.isControlPlane(name)) &&
+    !(await membership.members()).some((member) => member.name === name);
+  if (!isFormerMember) throw nameTaken(name);
+  await releaseName(options.backend, name);
+}
