@@ -62,6 +62,7 @@ import { nodeSignOn } from "./sign-on.ts";
 import { version } from "#base/version.ts";
 import { moreApiNames } from "#cluster/pki.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
+import { finishRestore } from "./after-restore.ts";
 import { followApiAddress } from "./api-address.ts";
 
 const masters: HttpUser = { name: "system:trivet", groups: ["system:masters", "system:authenticated"] };
@@ -140,6 +141,7 @@ export async function startControlPlane(
     if (!options.apiOnly && (await startsWithoutApi(dataDir, identity, api.ready())))
       renewal.components = await startComponents();
     await api.ready();
+    await finishRestore(dataDir, encryption.backend, logger);
     if (!options.apiOnly) await settleNewCluster(as(masters), identity);
     const directory = journalDirectory(dataDir);
     const recorder = new Recorder({ backend: encryption.backend, directory, clock: systemClock, logger });

@@ -31,6 +31,7 @@ await Promise.all([
   import("./worker.ts"),
   import("./witness.ts"),
   import("./clean-up.ts"),
+  import("#undo/restored-data.ts"),
   import("./stand-down.ts"),
   import("#agent/fencing/machine.ts"),
   import("./stop-pods.ts"),

@@ -6,6 +6,8 @@ import { StatusError } from "#base/errors.ts";
 import type { Clock } from "#base/ports.ts";
 import type { KubeObject, OwnerReference } from "#kinds/object.ts";
 import { forEachAtOnce, unless } from "./objects.ts";
+import { policyFieldOf } from "./plan/data-graph.ts";
+import type { GuardedStep } from "./plan/data-guard.ts";
 import { definedType, idOf, ownerIds, ownersOf, titleOf, typeOf } from "./plan/identity.ts";
 import { inStages } from "./plan/order.ts";
 import type { Step } from "./plan/step.ts";
@@ -25,9 +27,12 @@ export interface Execution extends Writing {
 }
 
 /** Resolves with the steps that failed, and why. Rejects where the API does not answer or a deletion does not end. */
-export async function execute(execution: Execution, plan: readonly Step[]): Promise<Map<Step, string>> {
+export async function execute(
+  execution: Execution,
+  plan: readonly GuardedStep[],
+): Promise<Map<Step, string>> {
   const steps = plan.filter(({ action }) => action !== "leave");
-  await saveVolumes(execution, steps);
+  await retainData(execution, steps);
   await awaitDeletions(execution, steps);
   const run = new Run(execution, steps);
   await repeat(execution, () => run.pass());
@@ -131,11 +136,18 @@ function isOutage({ reason, message }: StatusError): boolean {
   return (reason === "ServiceUnavailable" || reason === "Timeout") && !message.includes("webhook");
 }
 
-async function saveVolumes({ objects }: Execution, steps: readonly Step[]): Promise<void> {
-  const patch = { spec: { persistentVolumeReclaimPolicy: "Retain" } };
-  for (const { volume } of steps)
-    if (volume?.isAtRisk === true)
-      await objects.patch(volume.object, "merge", patch, volumeWrite).catch(unless("NotFound"));
+/** A failure stops the run before its first step. */
+async function retainData({ objects }: Execution, steps: readonly GuardedStep[]): Promise<void> {
+  for (const holder of new Set(steps.flatMap(({ retain }) => retain))) {
+    const patch = { spec: { [policyFieldOf(holder)]: "Retain" } };
+    try {
+      await objects.patch(holder, "merge", patch, volumeWrite).catch(unless("NotFound"));
+    } catch (cause) {
+      if (!(cause instanceof StatusError)) throw cause;
+      const message = `failed to set ${titleOf(holder)} to Retain, which protects its data: ${cause.message}`;
+      throw new StatusError(cause.reason, message, { cause });
+    }
+  }
 }
 
 /** Kubernetes can't call a deletion off. */

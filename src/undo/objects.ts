@@ -60,11 +60,12 @@ export class Objects {
   }
 }
 
-/** Those that undo deals with. */
+/** By default, the objects that undo deals with. */
 export async function listKept(
   client: Client,
   resource: ResourceName,
   namespace?: string,
+  keeps = isKept,
 ): Promise<KubeObject[]> {
   const objects: KubeObject[] = [];
   let next: string | undefined;
@@ -74,7 +75,7 @@ export async function listKept(
       ...(namespace === undefined ? {} : { namespace }),
       ...(next === undefined ? {} : { continue: next }),
     });
-    objects.push(...page.items.filter(isKept));
+    objects.push(...page.items.filter(keeps));
     next = page.continue;
   } while (next !== undefined);
   return objects;

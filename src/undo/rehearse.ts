@@ -1,33 +1,41 @@
 /** Asks the API server, by dry runs, which updates of a plan it would refuse: it alone knows what is immutable. */
 import { StatusError, hasReason } from "#base/errors.ts";
 import { forEachAtOnce } from "./objects.ts";
+import type { GuardedStep } from "./plan/data-guard.ts";
+import { guardStep } from "./plan/data-guard.ts";
 import { typeOf } from "./plan/identity.ts";
 import { asReplacement } from "./plan/rollback.ts";
 import type { Step } from "./plan/step.ts";
 import type { Survey } from "./survey.ts";
 import { update } from "./write-step.ts";
 
-/** The steps with a note on each refusal. With `force`, those that would work as replacements are that. */
-export async function rehearse(survey: Survey, steps: readonly Step[], force: boolean): Promise<Step[]> {
-  const revised = new Map<Step, Step>();
+/** The guarded steps, with a note on each refusal. With `force`, those that would work as replacements become replacements. */
+export async function rehearse(
+  survey: Survey,
+  steps: readonly Step[],
+  force: boolean,
+): Promise<GuardedStep[]> {
+  const revised = new Map(steps.map((planned) => [planned, guardStep(survey, planned)]));
   await forEachAtOnce(
-    steps.filter(({ action }) => action === "update"),
-    async (step) => {
-      const notes = [...step.notes];
-      revised.set(step, { ...step, notes });
+    [...revised].filter(([, { action }]) => action === "update"),
+    async ([planned, step]) => {
+      const { notes } = step;
       try {
         await update({ ...survey, note: (_, text) => notes.push(text) }, step, { dryRun: true });
       } catch (error) {
         if (!(error instanceof StatusError)) throw error;
         if (error.reason === "Conflict") return;
-        const replacement = error.reason === "Invalid" ? await workingReplacement(survey, step) : undefined;
-        if (replacement !== undefined && force) revised.set(step, replacement);
         notes.push(`will be refused: ${briefly(error)}`);
-        if (replacement !== undefined) notes.push("--force deletes it and creates it anew");
+        const candidate = error.reason === "Invalid" ? await workingReplacement(survey, planned) : undefined;
+        if (candidate === undefined) return;
+        const replacement = guardStep(survey, candidate);
+        if (replacement.action === "leave") notes.push(...replacement.notes);
+        else if (force) revised.set(planned, replacement);
+        else notes.push("--force deletes it and creates it anew");
       }
     },
   );
-  return steps.map((step) => revised.get(step) ?? step);
+  return [...revised.values()];
 }
 
 /** Without the refused values, which the server quotes at any length. */

@@ -5,8 +5,9 @@ import type { KubeObject } from "#kinds/object.ts";
 import type { Journal } from "./journal/read.ts";
 import { forEachAtOnce, listKept, Objects } from "./objects.ts";
 import { Catalog, isBuiltIn, versionOf } from "./plan/catalog.ts";
+import { DataGraph } from "./plan/data-graph.ts";
 import { definitionType, idOf, typeOf } from "./plan/identity.ts";
-import { isKeptKind } from "./plan/kept.ts";
+import { isKept, isKeptKind } from "./plan/kept.ts";
 import { formatTime } from "./plan/moment.ts";
 import type { Selection, SelectionFlags } from "./plan/selection.ts";
 import { parseSelection } from "./plan/selection.ts";
@@ -22,6 +23,7 @@ export type Past =
 export interface Survey {
   selection: Selection;
   timeline: Timeline;
+  graph: DataGraph;
   objects: Objects;
   warnings: string[];
 }
@@ -43,12 +45,13 @@ export async function survey(
     ...(await listKept(client, definitions)),
   ]);
   const selection = parseSelection(words, flags, catalog);
-  const { live, warnings } = await listLive(client, catalog, namespaceOf(selection), known);
+  const { live: all, warnings } = await listLive(client, catalog, namespaceOf(selection), known);
+  const live = all.filter(isKept);
   const timeline =
     "backup" in past
       ? Timeline.since(past.backup, past.timeMs, live)
       : withNews(past.journal.changes, live, await past.news());
-  return { selection, timeline, objects: new Objects(client, catalog), warnings };
+  return { selection, timeline, graph: new DataGraph(all), objects: new Objects(client, catalog), warnings };
 }
 
 /** A deletion may be under way: what it took while the lists were made is in the news, and perhaps in a list too. */
@@ -94,6 +97,8 @@ async function listLive(
           client,
           { group, version, plural },
           namespaced && type !== "Service" ? namespace : undefined,
+          // The data graph also needs derived objects: a controlled pod may own a PVC.
+          () => true,
         ),
       );
     } catch (error) {

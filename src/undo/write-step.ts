@@ -97,7 +97,7 @@ async function create(writing: Writing, step: Step): Promise<KubeObject | undefi
   // The server checks addresses and quota before the name, and a volume must not be taken from a claim that is there.
   let there = await objects.find(object);
   if (there === undefined) {
-    if (volume !== undefined) await reserve(objects, volume.object, object);
+    if (volume !== undefined) await reserve(objects, volume, object);
     const send = (each: KubeObject) => objects.create(each);
     const created = await sendWithFreeAddresses(writing, step, object, send).catch(unless("AlreadyExists"));
     if (created !== undefined) return created;

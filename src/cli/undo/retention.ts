@@ -6,8 +6,9 @@ import { journalDirectory } from "#undo/journal/segments.ts";
 import { counted } from "#undo/plan/step.ts";
 import { describeGaps, describeReach } from "#undo/report.ts";
 import { confirmed } from "../ask.ts";
+import { withCluster } from "../cluster-client.ts";
 import type { CommandContext } from "../context.ts";
-import { currentJournal, withCluster } from "./sources.ts";
+import { currentJournal } from "./sources.ts";
 
 export async function undoHistoryCommand(
   context: CommandContext,

@@ -1,15 +1,9 @@
-/** Where the undo commands get the cluster and its past from: this node's API, its journal, or a backup. */
+/** Where the undo commands get the cluster's past from: this node's journal or a backup. */
 import { statSync } from "node:fs";
 import { StatusError } from "#base/errors.ts";
-import { createClient } from "#client/client.ts";
-import { httpsTransport } from "#client/https-transport.ts";
-import { readKubeconfig } from "#client/kubeconfig.ts";
 import { systemClock as clock } from "#client/system-clock.ts";
-import type { Client } from "#client/types.ts";
-import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { BackupSecrets } from "#cluster/backup.ts";
 import { readBackupValues } from "#cluster/backup.ts";
-import { readIdentity } from "#cluster/identity.ts";
 import { withDecrypt } from "#encryption/command-side.ts";
 import type { Journal } from "#undo/journal/read.ts";
 import { parseObject } from "#undo/journal/sieve.ts";
@@ -20,34 +14,6 @@ import { fileInput } from "../backup-command.ts";
 import type { CommandContext } from "../context.ts";
 import { readNodeJournal } from "../encryption/stored-values.ts";
 import { callManagement } from "../management-client.ts";
-import { requireNode } from "../node-commands.ts";
-import { requireRoot } from "../system.ts";
-
-/** A webhook may take 30 s to fail, and its failure says more than a deadline. */
-const deadlineMs = 40_000;
-
-export async function withCluster<T>(
-  context: CommandContext,
-  command: string,
-  dataDir: string,
-  use: (client: Client) => Promise<T>,
-): Promise<T> {
-  requireRoot(command);
-  requireNode(dataDir);
-  const role = readIdentity(dataDir)?.role;
-  if (role !== "control-plane")
-    throw new Error(`this machine is a ${role}: run "trivet ${command}" on a control-plane node`);
-  // For its clear words where the node does not run.
-  await callManagement(dataDir, "GET", "status");
-  const transport = httpsTransport(readKubeconfig(ownKubeconfigPath(dataDir)).transport);
-  try {
-    return await use(
-      createClient({ transport: transport.handler, userAgent: `trivet-cli/${context.version}`, deadlineMs }),
-    );
-  } finally {
-    await transport.close();
-  }
-}
 
 /** With all that was acknowledged before. Undefined where history is off. */
 export async function currentJournal(dataDir: string, afterRevision?: number): Promise<Journal | undefined> {

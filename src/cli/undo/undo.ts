@@ -4,6 +4,7 @@ import { systemClock } from "#client/system-clock.ts";
 import type { Client } from "#client/types.ts";
 import { execute } from "#undo/execute.ts";
 import { journalDirectory } from "#undo/journal/segments.ts";
+import type { GuardedStep } from "#undo/plan/data-guard.ts";
 import { titleOf, typeOf } from "#undo/plan/identity.ts";
 import { formatTime } from "#undo/plan/moment.ts";
 import { covers } from "#undo/plan/selection.ts";
@@ -16,11 +17,12 @@ import type { Past, Survey } from "#undo/survey.ts";
 import { survey } from "#undo/survey.ts";
 import { readRunNote, runNotePath, writeRunNote } from "#undo/unfinished-run.ts";
 import { confirmed } from "../ask.ts";
+import { withCluster } from "../cluster-client.ts";
 import type { CommandContext } from "../context.ts";
 import { listDeletions } from "./deletions.ts";
 import type { UndoFlags, Verb } from "./request.ts";
 import { isQuestion, planOf } from "./request.ts";
-import { pastOfBackup, pastOfJournal, withCluster } from "./sources.ts";
+import { pastOfBackup, pastOfJournal } from "./sources.ts";
 
 const again = "the same command again finishes the work";
 
@@ -110,7 +112,7 @@ async function undo(
 async function write(
   { progress }: CommandContext,
   found: Survey,
-  steps: readonly Step[],
+  steps: readonly GuardedStep[],
   timeoutMs: number,
 ): Promise<Map<Step, string>> {
   const onInterrupt = (): never => {

@@ -62,7 +62,12 @@ export const provisionerController: Controller = {
     const claim = view.get(persistentVolumeClaims, namespace, name);
     if (claim === undefined) return;
     const storageClass = localClassOf(view, claim);
-    if (view.get(persistentVolumes, undefined, volumeNameOf(claim)) !== undefined)
+    const volumeName = volumeNameOf(claim);
+    // A volume that was ever bound may hold data, even if its PersistentVolume has been deleted since.
+    if (
+      claim.spec.volumeName === volumeName ||
+      view.get(persistentVolumes, undefined, volumeName) !== undefined
+    )
       yield* mark(persistentVolumeClaims, claim, settled);
     else if (storageClass === undefined || isDeleted(claim) || claim.spec.volumeName)
       yield* undo(view, claim);

@@ -1,6 +1,7 @@
 /** Tells what people have written into an object from what the cluster has, and puts only the first back. */
 import { copyOf, deepEqual } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { snapshotContentType } from "./data-graph.ts";
 import { toId, idOf, typeOf } from "./identity.ts";
 import { accountOfToken, accountUidAnnotation, jobUidLabels } from "./special-kinds.ts";
 import type { Timeline } from "./timeline.ts";
@@ -40,6 +41,8 @@ function assignedFields(live: KubeObject, past: KubeObject): Path[] {
       return spec("volumeName", "storageClassName");
     case "PersistentVolume":
       return spec("claimRef");
+    case snapshotContentType:
+      return spec("volumeSnapshotRef");
     case "Job.batch":
       return jobUidLabels.flatMap((label) => [
         ["metadata", "labels", label],

@@ -3,6 +3,7 @@ import { copyOf } from "#kinds/equality.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { isBuiltIn } from "./catalog.ts";
 import { differs, withContentOf } from "./content.ts";
+import { snapshotType } from "./data-graph.ts";
 import { idOf, ownerIds, ownersOf, typeOf } from "./identity.ts";
 import { reviveService } from "./services.ts";
 import {
@@ -16,7 +17,7 @@ import {
 import type { Step } from "./step.ts";
 import { isUnfinished } from "./step.ts";
 import type { Timeline } from "./timeline.ts";
-import { reviveClaim, reviveVolume } from "./volumes.ts";
+import { reviveClaim, reviveSnapshot, reviveVolume } from "./volumes.ts";
 
 /** Each changes the step that it is given. */
 const revivers = new Map<string, (step: Step, timeline: Timeline) => void>([
@@ -26,6 +27,7 @@ const revivers = new Map<string, (step: Step, timeline: Timeline) => void>([
   ["Service", reviveService],
   ["PersistentVolumeClaim", reviveClaim],
   ["PersistentVolume", reviveVolume],
+  [snapshotType, reviveSnapshot],
 ]);
 
 const rolloutHistory = new Set(["ReplicaSet.apps", "ControllerRevision.apps"]);

@@ -3,7 +3,8 @@ import type { KubeObject } from "#kinds/object.ts";
 import type { Root } from "./cascade.ts";
 import { withCascade } from "./cascade.ts";
 import { differs, withContentOf } from "./content.ts";
-import { definitionType, idOf, isControlled, ownersOf, typeOf } from "./identity.ts";
+import { containsData } from "./data-guard.ts";
+import { idOf, isControlled, ownersOf, typeOf } from "./identity.ts";
 import { needsName } from "./kept.ts";
 import { creation, reviveAll } from "./revive.ts";
 import type { Selection } from "./selection.ts";
@@ -23,9 +24,6 @@ export interface RollbackRequest {
   /** Delete what was created after `at`. */
   prune: boolean;
 }
-
-/** Deleting one of these takes data or other objects along: rollback never does. */
-const neverDeleted = new Set(["Namespace", definitionType, "PersistentVolumeClaim", "PersistentVolume"]);
 
 /** Throws where a name or the whole selection finds nothing. */
 export function planRollback(timeline: Timeline, request: RollbackRequest): Plan {
@@ -53,7 +51,7 @@ export function planRollback(timeline: Timeline, request: RollbackRequest): Plan
 
 /** For an update that immutable fields forbid. Undefined where deleting would cost more than the object. */
 export function asReplacement(timeline: Timeline, { past, live }: Step): Step | undefined {
-  if (past === undefined || live === undefined || neverDeleted.has(typeOf(live))) return undefined;
+  if (past === undefined || live === undefined || containsData(live)) return undefined;
   const step = creation(timeline, past);
   return { ...step, action: "replace", live, notes: ["is deleted and created anew", ...step.notes] };
 }
@@ -137,8 +135,7 @@ function changedSince(timeline: Timeline, live: KubeObject, past: KubeObject): S
 function createdSince(live: KubeObject, prune: boolean): Step | undefined {
   if (isBlankAccount(live) || ownersOf(live).length > 0) return undefined;
   const leave = (note: string): Step => ({ action: "leave", object: live, notes: [note] });
-  if (neverDeleted.has(typeOf(live)))
-    return leave("was created since and stays: deleting it would take data along");
+  if (containsData(live)) return leave("was created since and stays: deleting it would take data along");
   if (prune) return { action: "delete", object: live, live, notes: [] };
   const effect = helmStatusOf(live) === undefined ? "" : ", so Helm takes this release for the current one";
   return leave(`was created since and stays${effect} (--prune deletes it)`);

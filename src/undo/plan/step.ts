@@ -13,8 +13,8 @@ export interface Step {
   past?: KubeObject;
   /** What has the name now. A creation waits until it is gone. */
   live?: KubeObject;
-  /** Of a claim: the volume to reserve for it first. `isAtRisk`: the old claim is about to take it along. */
-  volume?: { object: KubeObject; isAtRisk: boolean };
+  /** Of a claim: the volume to reserve for it first. */
+  volume?: KubeObject;
   notes: string[];
 }
 

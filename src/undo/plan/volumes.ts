@@ -1,13 +1,14 @@
 /** Claims find their volumes again where those were retained. Data is in no history: each step says what becomes of it. */
 import type { PersistentVolumeClaimSpec, PersistentVolumeSpec } from "kubernetes-types/core/v1.d.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { isRetained, specOf } from "./data-graph.ts";
 import { toId, typeOf } from "./identity.ts";
 import type { Step } from "./step.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** What binder, scheduler and provisioner note on claims and volumes. */
 export const bindingAnnotation =
-  /^(pv|volume|volume\.beta)\.kubernetes\.io\/(bind-completed|bound-by-controller|selected-node|storage-provisioner)$/;
+  /^(pv|volume|volume\.beta)\.kubernetes\.io\/(bind-completed|bound-by-controller|selected-node|storage-provisioner)$|^local\.trivet\.dev\/(provisioning-on|node-uid|snapshot)$/;
 
 export function reviveClaim(step: Step, timeline: Timeline): void {
   const { object: claim, notes } = step;
@@ -27,10 +28,8 @@ export function reviveClaim(step: Step, timeline: Timeline): void {
     const fate = volume === undefined ? "was deleted" : "belongs to another claim now";
     notes.push(`volume ${name} ${fate}: its data can't come back, and the claim asks for a new volume`);
   } else {
-    const isAtRisk = !isRetained(volume) && step.live !== undefined;
-    step.volume = { object: volume, isAtRisk };
-    if (isAtRisk) notes.push(`volume ${name} is set to Retain, to save its data from the deletion under way`);
-    else if (isRetained(volume))
+    step.volume = volume;
+    if (isRetained(volume) || step.live !== undefined)
       notes.push(`binds to the retained volume ${name} again, with the data that is on it`);
     else notes.push(`binds to volume ${name} again; data that was already reclaimed can't come back`);
   }
@@ -47,6 +46,13 @@ export function reviveVolume({ object, notes }: Step, timeline: Timeline): void 
   notes.push("points to the same storage; data that was removed there can't come back");
 }
 
+export function reviveSnapshot({ object, notes }: Step): void {
+  const claim = specOf<{ source: { persistentVolumeClaimName?: string } }>(object).source
+    ?.persistentVolumeClaimName;
+  if (claim !== undefined)
+    notes.push(`takes a new snapshot of PVC ${claim}; it does not contain the earlier data`);
+}
+
 /** The id of a claim's volume, if that was deleted as an object only and its storage stayed. */
 export function retainedVolumeOf(timeline: Timeline, claim: KubeObject): string | undefined {
   if (typeOf(claim) !== "PersistentVolumeClaim") return undefined;
@@ -61,10 +67,6 @@ export function isFreeFor(volume: KubeObject, { metadata }: KubeObject): boolean
   return (
     claimRef === undefined || (claimRef.namespace === metadata.namespace && claimRef.name === metadata.name)
   );
-}
-
-function isRetained(volume: KubeObject): boolean {
-  return (volume["spec"] as PersistentVolumeSpec).persistentVolumeReclaimPolicy === "Retain";
 }
 
 function volumeIdOf(claim: KubeObject): string {

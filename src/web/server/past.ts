@@ -11,9 +11,11 @@ import type { Journal } from "#undo/journal/read.ts";
 import { describeDifference } from "#undo/object-changes.ts";
 import { forEachAtOnce, Objects, unless } from "#undo/objects.ts";
 import { Catalog } from "#undo/plan/catalog.ts";
+import { guardStep } from "#undo/plan/data-guard.ts";
 import { definitionType, idOf, titleOf, typeOf } from "#undo/plan/identity.ts";
 import { isKeptName, needsName } from "#undo/plan/kept.ts";
 import { planRollback } from "#undo/plan/rollback.ts";
+import type { Step } from "#undo/plan/step.ts";
 import { NotInHistoryError } from "#undo/plan/step.ts";
 import type { Change } from "#undo/plan/timeline.ts";
 import { describeGaps, summarize } from "#undo/report.ts";
@@ -85,10 +87,9 @@ export async function bringBack(
     prune: false,
   };
   try {
-    const { steps } = planRollback(found.timeline, request);
+    const steps = planRollback(found.timeline, request).steps.map((step) => guardStep(found, step));
     const notes = steps.flatMap((step) => step.notes.map((note) => `${titleOf(step.object)}: ${note}`));
-    const note = (step: (typeof steps)[number], text: string) =>
-      void notes.push(`${titleOf(step.object)}: ${text}`);
+    const note = (step: Step, text: string) => void notes.push(`${titleOf(step.object)}: ${text}`);
     const failures = await execute(
       { ...found, clock, timeoutMs: writingMs, note, onWait: () => undefined },
       steps,

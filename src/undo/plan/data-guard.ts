@@ -1,0 +1,197 @@
+/**
+ * Enforces that old state never deletes data. Undo and restore write objects of the past, which controllers would take for a
+ * request of the present. Every undo step passes through `guardStep`, and every restored datastore through `guardRestore`.
+ */
+import type { StatefulSetSpec } from "kubernetes-types/apps/v1.d.ts";
+import type { HorizontalPodAutoscalerSpec } from "kubernetes-types/autoscaling/v2.d.ts";
+import { deepEqual } from "#kinds/equality.ts";
+import { matchesLabelSelector } from "#kinds/label-selector.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { isBuiltIn } from "./catalog.ts";
+import { differs } from "./content.ts";
+import type { DataGraph } from "./data-graph.ts";
+import { deletesClaimsWhenScaled, isHolder, isRetained, ordinalsOf, policyFieldOf } from "./data-graph.ts";
+import { representsData, requiredUids, specOf, statefulSetType, withSpec } from "./data-graph.ts";
+import { definitionType, idOf, isControlled, ownersOf, titleOf, toId, typeOf } from "./identity.ts";
+import type { Step } from "./step.ts";
+import { isUnfinished } from "./step.ts";
+import type { Timeline } from "./timeline.ts";
+
+/** The only kind of step that can be executed. */
+export interface GuardedStep extends Step {
+  /** The holders to set to Retain before anything is written. */
+  retain: KubeObject[];
+}
+
+export interface Cluster {
+  timeline: Timeline;
+  graph: DataGraph;
+  /** One for each kind that could not be listed. */
+  warnings: readonly string[];
+}
+
+/** The type of the Secret that stores a custom add-on. The leader deletes whatever its manifests no longer contain. */
+const addonRecordType = "trivet.dev/addon.v1";
+
+/** Returns a step that deletes no data, directly or through a controller. Its notes explain each difference. */
+export function guardStep(cluster: Cluster, planned: Step): GuardedStep {
+  if (planned.action === "leave") return { ...planned, retain: [] };
+  const refusal = whyRefused(cluster, planned);
+  if (refusal !== undefined) return leave(planned, [refusal]);
+  const step = keepReplicas(keepClaimRetention(keepPolicy(planned)));
+  const { action, object, live = object, past = object } = step;
+  if (action === "update" && step !== planned && !differs(live, past, cluster.timeline))
+    return isUnfinished(live, past)
+      ? guardStep(cluster, { ...step, action: "finish" })
+      : leave(step, step.notes);
+  const retain = cluster.graph.endangeredBy(mayBeDeleted(cluster.graph, step));
+  const notes = retain.map(
+    (holder) => `${titleOf(holder)} is set to Retain, because its data could otherwise be deleted`,
+  );
+  return { ...step, retain, notes: [...step.notes, ...notes] };
+}
+
+/**
+ * Returns the holders to set to Retain in a restored datastore: those whose deletion was in progress in the backup, since it
+ * may have been called off later, and those with an id in `retainedIds`, which were retained before the restore.
+ */
+export function guardRestore(graph: DataGraph, retainedIds: ReadonlySet<string>): KubeObject[] {
+  const uids = new Set(graph.objects.map(({ metadata }) => metadata.uid));
+  const roots = graph.objects.filter(
+    (object) =>
+      object.metadata.deletionTimestamp !== undefined ||
+      requiredUids(object).some((uid) => !uids.has(uid)) ||
+      isReleased(object) ||
+      retainedIds.has(idOf(object)),
+  );
+  return graph.endangeredBy([...roots, ...graph.objects.flatMap((each) => graph.surplusClaims(each))]);
+}
+
+/** Objects that undo never deletes, whatever they own. */
+export function containsData(object: KubeObject): boolean {
+  return representsData(object) || ["Namespace", definitionType].includes(typeOf(object));
+}
+
+function whyRefused(
+  { graph, warnings }: Cluster,
+  { action, object, live = object }: Step,
+): string | undefined {
+  if (typeOf(live) === "Secret" && live["type"] === addonRecordType)
+    return 'is left alone: changing an add-on can delete its PVCs; use "trivet enable"';
+  if (action !== "delete" && action !== "replace") return undefined;
+  if (warnings.length > 0) return "is not deleted: some kinds could not be listed, so it may own data";
+  const isOrphaning = action === "replace" && typeOf(live) === statefulSetType;
+  const deleted = isOrphaning ? [live] : graph.cascade([live]);
+  const data = deleted.find(containsData);
+  if (data !== undefined) return `is not deleted: the data of ${titleOf(data)} would be deleted with it`;
+  // Storage operators delete volumes in their finalizers, without any owner reference.
+  const finalized = deleted.find((each) => !isBuiltIn(typeOf(each)) && each.metadata.finalizers?.length);
+  return finalized && `is not deleted: the finalizer of ${titleOf(finalized)} may delete data`;
+}
+
+/** A holder's policy only ever changes to Retain. */
+function keepPolicy(step: Step): Step {
+  const { action, object, live = object } = step;
+  if (!isHolder(object) || isRetained(object)) return step;
+  const field = policyFieldOf(object);
+  if (action === "create") return revise(step, { [field]: "Retain" }, `comes back with ${field}: Retain`);
+  const policy = specOf<Record<string, string>>(live)[field];
+  if (policy === specOf(object)[field]) return step;
+  return revise(
+    step,
+    { [field]: policy },
+    `${field} stays ${policy}: the earlier policy would delete the data`,
+  );
+}
+
+function keepClaimRetention(step: Step): Step {
+  if (typeOf(step.object) !== statefulSetType || step.live === undefined) return step;
+  const field = "persistentVolumeClaimRetentionPolicy";
+  const [now, wanted] = [step.live, step.object].map((set) => specOf<StatefulSetSpec>(set)[field]);
+  const weakened = (["whenDeleted", "whenScaled"] as const).filter(
+    (when) => wanted?.[when] === "Delete" && now?.[when] !== "Delete",
+  );
+  if (weakened.length === 0) return step;
+  const policy = { ...wanted, ...Object.fromEntries(weakened.map((when) => [when, "Retain"])) };
+  return revise(step, { [field]: policy }, `${field} stays Retain: the earlier policy would delete PVCs`);
+}
+
+function keepReplicas(step: Step): Step {
+  if (!deletesClaimsWhenScaled(step.object) || step.live === undefined) return step;
+  const [now, wanted] = [ordinalsOf(step.live), ordinalsOf(step.object)];
+  if (now.start === now.end || (wanted.start <= now.start && wanted.end >= now.end)) return step;
+  const { replicas, ordinals } = specOf<StatefulSetSpec>(step.live);
+  return revise(
+    step,
+    { replicas, ordinals },
+    `replicas stays ${replicas}: scaling down would delete PVCs (whenScaled: Delete)`,
+  );
+}
+
+/** The existing objects that a controller may delete in response to the step. Errs on the side of too many. */
+function mayBeDeleted(graph: DataGraph, step: Step): KubeObject[] {
+  const { action, object, live, past = object, volume } = step;
+  if (action === "delete") return [];
+  const indirect = [...graph.surplusClaims(object), ...autoscaledAway(graph, object)];
+  if (action === "create" || live === undefined) {
+    const terminating = live !== undefined && representsData(live) ? [live] : [];
+    return [...indirect, ...adoptedBy(graph, object), ...terminating, ...(volume ? [volume] : [])];
+  }
+  const getsFormerOwners =
+    live.metadata.uid !== past.metadata.uid && ownersOf(live).length < ownersOf(past).length;
+  // Labels decide which controller adopts a pod, and annotations decide which provisioner reclaims a released volume.
+  const changesController = typeOf(live) === "Pod" || isReleased(live);
+  if (action === "replace" || getsFormerOwners || changesController) return [...indirect, live];
+  return [...indirect, ...replacedByUpdate(graph, live, object)];
+}
+
+/** A new spec makes a workload replace its pods, with their ephemeral volumes. An operator may delete anything that it owns. */
+function replacedByUpdate(graph: DataGraph, live: KubeObject, object: KubeObject): KubeObject[] {
+  if (containsData(live)) return [];
+  const { replicas: now = 0, ...rest } = specOf<{ replicas: number }>(live);
+  const { replicas: wanted = 0, ...wantedRest } = specOf<{ replicas: number }>(object);
+  if (wanted >= now && deepEqual(rest, wantedRest)) return [];
+  return disposableDependents(graph, live);
+}
+
+/** A StatefulSet deletes its own PVCs only by scaling down, which `surplusClaims` covers. */
+function disposableDependents(graph: DataGraph, owner: KubeObject): KubeObject[] {
+  return graph
+    .dependentsOf(owner)
+    .filter((each) => typeOf(owner) !== statefulSetType || !representsData(each));
+}
+
+function autoscaledAway(graph: DataGraph, object: KubeObject): KubeObject[] {
+  if (typeOf(object) !== "HorizontalPodAutoscaler.autoscaling") return [];
+  const { scaleTargetRef: reference, minReplicas = 1 } = specOf<HorizontalPodAutoscalerSpec>(object);
+  const target = reference && graph.find(toId(typeOf(reference), object.metadata.namespace, reference.name));
+  return target ? [...graph.surplusClaims(target, minReplicas), ...disposableDependents(graph, target)] : [];
+}
+
+/** A workload that comes back adopts the orphans that match its selector, and may then replace them. */
+function adoptedBy(graph: DataGraph, workload: KubeObject): KubeObject[] {
+  if (!/\.(apps|batch)$/.test(typeOf(workload))) return [];
+  const { selector } = specOf<StatefulSetSpec>(workload);
+  return graph.objects.filter(
+    (each) =>
+      each.metadata.namespace === workload.metadata.namespace &&
+      ["Pod", "ReplicaSet.apps"].includes(typeOf(each)) &&
+      !isControlled(each) &&
+      matchesLabelSelector(selector, each.metadata.labels),
+  );
+}
+
+function isReleased(object: KubeObject): boolean {
+  const { phase = "" } = (object["status"] ?? {}) as { phase?: string };
+  return isHolder(object) && ["Released", "Failed"].includes(phase);
+}
+
+/** Changes `past` too, because an update is computed from it again when it is written. */
+function revise(step: Step, fields: Record<string, unknown>, note: string): Step {
+  const { object, past = object, notes } = step;
+  return { ...step, object: withSpec(object, fields), past: withSpec(past, fields), notes: [...notes, note] };
+}
+
+function leave({ object, live = object }: Step, notes: string[]): GuardedStep {
+  return { action: "leave", object: live, notes, retain: [] };
+}

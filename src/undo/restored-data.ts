@@ -1,0 +1,87 @@
+/** Applies the data guard to a restored datastore. Writes bypass the API, because admission webhooks are not running yet. */
+import type { Backend, KeyValue } from "#base/backend.ts";
+import { prefixEnd } from "#base/key-range.ts";
+import type { Client } from "#client/types.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { parseObject } from "./journal/sieve.ts";
+import { unless } from "./objects.ts";
+import {
+  DataGraph,
+  isRetained,
+  policyFieldOf,
+  representsData,
+  statefulSetType,
+  withSpec,
+} from "./plan/data-graph.ts";
+import { guardRestore } from "./plan/data-guard.ts";
+import { definitionType, idOf, titleOf, typeOf } from "./plan/identity.ts";
+
+const root = "/registry/";
+const pageSize = 200;
+const holderResources = [
+  { group: "", version: "v1", plural: "persistentvolumes" },
+  { group: "snapshot.storage.k8s.io", version: "v1", plural: "volumesnapshotcontents" },
+];
+
+/** The ids of the volumes and snapshot contents that are retained in the cluster about to be replaced. Needs no quorum. */
+export async function readRetainedIds(client: Client): Promise<string[]> {
+  const lists = await Promise.all(
+    holderResources.map((resource) =>
+      client.list(resource, { resourceVersion: "0" }).catch(unless("NotFound")),
+    ),
+  );
+  return lists
+    .flatMap((list) => list?.items ?? [])
+    .filter(isRetained)
+    .map(idOf);
+}
+
+/** Must finish before the controllers start. Can be repeated. Resolves with the objects that were set to Retain. */
+export async function retainRestoredData(
+  backend: Backend,
+  retainedIds: readonly string[],
+): Promise<string[]> {
+  const keys = new Map<KubeObject, string>();
+  for await (const { key, value } of storedValues(backend)) {
+    // An object that can't be decrypted counts as deleted, so the data that depends on it is retained.
+    const object = parseObject(value);
+    if (object !== undefined) keys.set(essentialsOf(object), key);
+  }
+  const holders = guardRestore(new DataGraph([...keys.keys()]), new Set(retainedIds)).filter((each) =>
+    keys.has(each),
+  );
+  for (const holder of holders) await retain(backend, keys.get(holder)!);
+  return holders.map(titleOf);
+}
+
+async function* storedValues(backend: Backend): AsyncIterable<KeyValue> {
+  for (let key = root; ;) {
+    const { kvs, more } = await backend.range({ key, end: prefixEnd(root), limit: pageSize });
+    yield* kvs;
+    if (!more) return;
+    key = `${kvs.at(-1)!.key}\0`;
+  }
+}
+
+/** Avoids holding the whole datastore in memory. */
+function essentialsOf(object: KubeObject): KubeObject {
+  if (representsData(object) || [statefulSetType, definitionType].includes(typeOf(object))) return object;
+  const { managedFields: _, annotations: __, ...metadata } = object.metadata;
+  return { apiVersion: object.apiVersion ?? "", kind: object.kind ?? "", metadata };
+}
+
+async function retain(backend: Backend, key: string): Promise<void> {
+  for (;;) {
+    const [stored] = (await backend.range({ key })).kvs;
+    if (stored === undefined) return;
+    const holder = parseObject(stored.value);
+    if (holder === undefined) throw new Error(`failed to read ${key}`, { cause: stored.failure });
+    const value = Buffer.from(JSON.stringify(withSpec(holder, { [policyFieldOf(holder)]: "Retain" })));
+    const { succeeded } = await backend.transact({
+      compare: [{ key, operator: "=", target: "mod", number: stored.modRevision }],
+      success: [{ type: "put", key, value }],
+      failure: [],
+    });
+    if (succeeded) return;
+  }
+}
