@@ -2,8 +2,10 @@
 import { StatusError } from "#base/errors.ts";
 import { objectProblems } from "#problems/objects.ts";
 import type { Problem } from "#problems/problem.ts";
+import { failuresFirst } from "#problems/problem.ts";
 import { printable } from "./printable.ts";
 import type { ClientWithin } from "./shared-lists.ts";
+import { readVolumeProblems } from "./volumes/problems.ts";
 
 const shownMax = 8;
 const firstAnswerMs = 2_000;
@@ -21,7 +23,10 @@ export async function readProblems(within: ClientWithin): Promise<Problem[]> {
       list("", "persistentvolumeclaims"),
       list("storage.k8s.io", "storageclasses"),
     ]);
-    return objectProblems({ nodes, pods, deployments, claims, storageClasses }, Date.now());
+    return failuresFirst([
+      ...objectProblems({ nodes, pods, deployments, claims, storageClasses }, Date.now()),
+      ...(await readVolumeProblems(within(listsMs), within(firstAnswerMs))),
+    ]);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     return [{ severity: "warning", title: "not checked", cause: error.message, nextStep: "Ask again." }];

@@ -6,6 +6,7 @@ import type { CommandContext } from "./context.ts";
 import { sourceFlags, waitingFlags } from "./custom-addons/flags.ts";
 import { addEncryptionCommands } from "./encryption/commands.ts";
 import { dataDir, formats } from "./flags.ts";
+import { addVolumeCommands } from "./volumes/commands.ts";
 import { addRegistryCommands } from "./registry/commands.ts";
 import { addServeCommand } from "./serve-command.ts";
 import { addSetupCommands } from "./setup/commands.ts";
@@ -133,6 +134,7 @@ export function createProgram(context: CommandContext): Command {
   addImageCommands(program, context);
   addUndoCommands(program, context);
   addRegistryCommands(program, context);
+  addVolumeCommands(program, context);
   addAddonCommands(program, context);
   return program;
 }

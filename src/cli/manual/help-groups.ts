@@ -18,7 +18,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   ],
   "This node:": ["start", "stop", "shutdown", "stop-pods", "restart", "reset", "serve", "certs", "inspect"],
   "History:": ["undelete", "rollback", "undo-history", "history", "sql"],
-  "Backup and recovery:": ["backup", "backups", "restore", "recover"],
+  "Backup and recovery:": ["backup", "backups", "restore", "recover", "volumes"],
   "Add-ons and images:": ["enable", "disable", "addons", "images", "registry"],
 };
 const others = "Other:";

@@ -72,6 +72,8 @@ export class Answers {
         return store.room(placementIn(request));
       case "inspect":
         return store.inspect(idIn(request));
+      case "inventory":
+        return store.inventory();
       case "remove":
         return store.remove(idIn(request));
       case "grow":

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { ignoring } from "#files/pinned.ts";
-import type { NewVolume, Placement, RequestOf, VolumeFacts } from "../plan/calls.ts";
+import type { Inventory, NewVolume, Placement, RequestOf, VolumeFacts } from "../plan/calls.ts";
 import { sizeText, volumeSize } from "../plan/placement.ts";
 import type { Backend } from "./backend.ts";
 import { directories } from "./directories.ts";
@@ -82,6 +82,25 @@ export class VolumeStore {
   async inspect(id: string): Promise<VolumeFacts | null> {
     const volume = await this.#shelf.read(id);
     return volume?.state === "ready" ? this.#facts(volume) : null;
+  }
+
+  async inventory(): Promise<Inventory> {
+    const inventory: Inventory = { volumes: [], unreadable: [] };
+    for (const id of await this.#shelf.ids()) {
+      try {
+        const volume = await this.#shelf.read(id).catch(ignoring("ENOTDIR"));
+        if (volume?.state !== "ready") continue;
+        inventory.volumes.push({
+          ...this.#facts(volume),
+          id,
+          owner: volume.owner,
+          isSnapshot: volume.isSnapshot,
+        });
+      } catch (error) {
+        inventory.unreadable.push({ id, message: (error as Error).message });
+      }
+    }
+    return inventory;
   }
 
   create(request: NewVolume): Promise<VolumeFacts> {

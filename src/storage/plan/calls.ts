@@ -49,6 +49,20 @@ export interface NewVolume {
   source?: string;
 }
 
+/** A volume or a snapshot on a node's disks. */
+export interface StoredVolume extends VolumeFacts {
+  id: string;
+  /** "namespace/name" of the PVC or VolumeSnapshot that it was created for. */
+  owner: string;
+  isSnapshot: boolean;
+}
+
+export interface Inventory {
+  volumes: StoredVolume[];
+  /** Volumes whose record is corrupt or whose disk is not mounted. */
+  unreadable: { id: string; message: string }[];
+}
+
 /** Each may be repeated at any time. */
 export interface Calls {
   /** Bytes that can still be promised. Fails where the node can make no such volume. */
@@ -58,6 +72,8 @@ export interface Calls {
   grow(request: { id: string; sizeBytes: number }): VolumeFacts;
   inspect(request: { id: string }): VolumeFacts | null;
   remove(request: { id: string }): null;
+  /** Releases up to 0.2.0 respond with NotFound. */
+  inventory(request: Record<string, never>): Inventory;
 }
 
 export type RequestOf<C extends keyof Calls> = Parameters<Calls[C]>[0];

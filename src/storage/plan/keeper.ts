@@ -93,7 +93,7 @@ function* checkNode(
   if (node === undefined)
     return yield* tell(
       "VolumeNodeGone",
-      `The data of this claim is on node "${name}" alone, which is no longer in the cluster. It is back if the node returns with its data directory. ${anew}`,
+      `The data of this claim is on node "${name}" alone, which is no longer in the cluster. The data is available again if the node rejoins after "trivet reset --yes --keep-volumes". ${anew}`,
     );
   if (!isNodeReady(node)) {
     const since = findCondition(node.status.conditions, "Ready")?.lastTransitionTime;

@@ -16,13 +16,12 @@ export function persistentVolumeOf(
   claim: PersistentVolumeClaim,
   storageClass: StorageClass,
   node: Node,
-  { sizeBytes, enforcement, location }: VolumeFacts,
+  facts: VolumeFacts,
 ): Unsaved<PersistentVolume> {
   const id = volumeNameOf(claim);
   const { namespace = "", name = "", uid = "" } = claim.metadata;
   const { accessModes = [], volumeMode = "Filesystem", volumeAttributesClassName } = claim.spec;
   const { reclaimPolicy = "Delete", mountOptions } = storageClass;
-  const onNode = { key: hostnameLabel, operator: "In", values: [hostnameOf(node)] };
   return {
     metadata: {
       name: id,
@@ -30,20 +29,32 @@ export function persistentVolumeOf(
       finalizers: [reclaimFinalizer],
     },
     spec: {
-      capacity: { storage: sizeText(sizeBytes) },
+      capacity: { storage: sizeText(facts.sizeBytes) },
       accessModes,
       volumeMode,
       storageClassName: keyOf(storageClass),
       persistentVolumeReclaimPolicy: reclaimPolicy,
       claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name, uid },
-      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
-      csi: {
-        driver: driverName,
-        volumeHandle: handleText({ node: keyOf(node), id }),
-        volumeAttributes: { enforcement, location },
-      },
+      ...volumeSourceOf(node, id, facts),
       ...(mountOptions && { mountOptions }),
       ...(volumeAttributesClassName && { volumeAttributesClassName }),
+    },
+  };
+}
+
+/** The fields of a PersistentVolume's spec that locate the data. */
+export function volumeSourceOf(
+  node: Node,
+  id: string,
+  { enforcement, location }: VolumeFacts,
+): Pick<PersistentVolume["spec"], "nodeAffinity" | "csi"> {
+  const onNode = { key: hostnameLabel, operator: "In", values: [hostnameOf(node)] };
+  return {
+    nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+    csi: {
+      driver: driverName,
+      volumeHandle: handleText({ node: keyOf(node), id }),
+      volumeAttributes: { enforcement, location },
     },
   };
 }

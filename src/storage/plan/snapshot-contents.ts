@@ -18,10 +18,7 @@ export function* planContent(view: View, name: string, nowMs: number): Plan {
   if (found?.spec.driver !== driverName) return;
   const { volumeHandle, snapshotHandle } = found.spec.source;
   const source = parseHandle(volumeHandle);
-  const named = parseHandle(found.status?.snapshotHandle ?? snapshotHandle);
-  const own = source && { node: source.node, id: `${idPrefix}${found.metadata.uid}` };
-  // A volume is no snapshot, and must never be removed as one.
-  const handle = named?.id.startsWith(idPrefix) ? named : own;
+  const handle = snapshotHandleOf(found);
   if (isDeleted(found)) return yield* discard(view, found, handle);
   const content = yield* mark(snapshotContents, found, { finalizers: { [finalizers.boundContent]: true } });
   if (content.status?.readyToUse === true) return;
@@ -47,6 +44,16 @@ export function* planContent(view: View, name: string, nowMs: number): Plan {
     error: null,
   };
   yield* patch(snapshotContents, content, "merge", { status }, "status");
+}
+
+/** Where the snapshot is stored, or will be. Undefined for other drivers. */
+export function snapshotHandleOf({ metadata, spec, status }: SnapshotContent): Handle | undefined {
+  if (spec.driver !== driverName) return undefined;
+  const named = parseHandle(status?.snapshotHandle ?? spec.source.snapshotHandle);
+  // A volume must never be removed as if it were a snapshot.
+  if (named?.id.startsWith(idPrefix)) return named;
+  const source = parseHandle(spec.source.volumeHandle);
+  return source && { node: source.node, id: `${idPrefix}${metadata.uid}` };
 }
 
 function* discard(view: View, content: SnapshotContent, handle: Handle | undefined): Plan {

@@ -1,0 +1,78 @@
+/** What the subcommands of `trivet volumes` do and print. */
+import { takeInventory } from "#storage/inventory.ts";
+import { adoptOrphan, findOrphan, removeOrphan } from "#storage/orphans.ts";
+import { handleText } from "#storage/plan/calls.ts";
+import { sizeText } from "#storage/plan/placement.ts";
+import { confirmed } from "../ask.ts";
+import { withCluster } from "../cluster-client.ts";
+import type { CommandContext } from "../context.ts";
+import { printable } from "../printable.ts";
+import { table } from "../status.ts";
+
+export async function list(
+  context: CommandContext,
+  flags: { dataDir: string; format: "pretty" | "json" },
+): Promise<void> {
+  const { entries, unchecked } = await withCluster(context, "volumes", flags.dataDir, takeInventory);
+  const volumes = entries.map(({ node, id, state, reason, stored, reference }) => ({
+    node,
+    id,
+    state,
+    reason,
+    owner: reference?.owner ?? stored?.owner,
+    sizeBytes: stored?.sizeBytes,
+    location: stored?.location,
+  }));
+  if (flags.format === "json") {
+    const nodes = unchecked.map(({ node, reason }) => ({ node, reason }));
+    return context.print(JSON.stringify({ volumes, unchecked: nodes }, undefined, 2));
+  }
+  const rows = volumes.map((each) => [
+    handleText(each),
+    each.owner || "-",
+    each.sizeBytes === undefined ? "-" : sizeText(each.sizeBytes),
+    each.reason === undefined ? each.state : `${each.state}: ${each.reason}`,
+  ]);
+  context.print(
+    printable([
+      ...(rows.length === 0
+        ? ["no local volumes found"]
+        : table(["VOLUME", "OWNER", "SIZE", "STATE"], rows).split("\n")),
+      ...unchecked.map(({ node, reason }) => `node ${node} was not checked: ${reason}`),
+    ]),
+  );
+}
+
+export async function adopt(
+  context: CommandContext,
+  name: string,
+  flags: { dataDir: string; as?: string },
+): Promise<void> {
+  const object = await withCluster(context, "volumes adopt", flags.dataDir, (client) =>
+    adoptOrphan(client, name, flags.as),
+  );
+  context.print(printable([`${object} now uses ${name}, with the policy Retain`]));
+}
+
+export async function remove(
+  context: CommandContext,
+  name: string,
+  flags: { dataDir: string; yes?: boolean },
+): Promise<void> {
+  await withCluster(context, "volumes remove", flags.dataDir, async (client) => {
+    const orphan = await findOrphan(client, name);
+    const what = printable([
+      `${handleText(orphan)} (${sizeText(orphan.stored.sizeBytes)}, created for ${orphan.stored.owner})`,
+    ]);
+    if (
+      flags.yes !== true &&
+      !(await confirmed(
+        `Permanently delete ${what}?`,
+        `this permanently deletes ${what}: confirm with "--yes"`,
+      ))
+    )
+      throw new Error("nothing was changed");
+    await removeOrphan(client, handleText(orphan));
+    context.print(`deleted ${what}`);
+  });
+}

@@ -1,0 +1,21 @@
+/** The commands and flags of `trivet volumes`. */
+import type { Command } from "commander";
+import type { CommandContext } from "../context.ts";
+import { dataDir, formats } from "../flags.ts";
+
+export function addVolumeCommands(program: Command, context: CommandContext): void {
+  const volumes = program.command("volumes").description("list local volumes; adopt or remove orphaned ones");
+  const actions = () => import("./actions.ts");
+  dataDir(volumes.command("list", { isDefault: true }))
+    .description("compare the volumes and snapshots on all nodes with their API objects")
+    .addOption(formats(["pretty", "json"]))
+    .action(async (flags) => (await actions()).list(context, flags));
+  dataDir(volumes.command("adopt <volume>"))
+    .description("create the API objects for an orphaned or moved volume or snapshot")
+    .option("--as <namespace/name>", "the PVC or VolumeSnapshot to create (default: the original one)")
+    .action(async (name, flags) => (await actions()).adopt(context, name, flags));
+  dataDir(volumes.command("remove <volume>"))
+    .description("delete the data of an orphaned volume or snapshot")
+    .option("--yes", "do it without asking")
+    .action(async (name, flags) => (await actions()).remove(context, name, flags));
+}

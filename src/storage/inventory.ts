@@ -1,0 +1,183 @@
+/** Compares the volumes and snapshots on the nodes' disks with the API objects that refer to them. Runs in the CLI. */
+import { hasReason, StatusError } from "#base/errors.ts";
+import type { Client } from "#client/types.ts";
+import { keyOf } from "#controllers/controller.ts";
+import { nodes, persistentVolumeClaims, persistentVolumes, storageClasses } from "#controllers/kubernetes.ts";
+import type { Node, PersistentVolume, Resource } from "#controllers/kubernetes.ts";
+import { isNodeReady } from "#controllers/nodes/node-conditions.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { callsPath, driverName, handleText, isVolumeId } from "./plan/calls.ts";
+import type { Answer, Calls, Handle, Inventory, RequestOf, StoredVolume } from "./plan/calls.ts";
+import { volumeNameOf } from "./plan/new-volume.ts";
+import { handleOf, isDeleted, selectedNodeAnnotation } from "./plan/objects.ts";
+import { snapshotContents } from "./plan/snapshot-api.ts";
+import type { SnapshotContent } from "./plan/snapshot-api.ts";
+import { snapshotHandleOf } from "./plan/snapshot-contents.ts";
+
+export interface VolumeEntry extends Handle {
+  /**
+   * "orphaned": data without an object. "missing": an object without data. "moved": the object names another node, which
+   * does not report the data. "unreadable": see `reason`. "unknown": the node did not respond.
+   */
+  state: "ok" | "orphaned" | "missing" | "moved" | "unreadable" | "unknown";
+  stored?: StoredVolume | undefined;
+  reference?: Reference | undefined;
+  reason?: string;
+}
+
+/** An object that refers to data on a node. */
+export interface Reference extends Handle {
+  object: KubeObject;
+  /** "namespace/name" of the PVC or VolumeSnapshot, or empty. */
+  owner: string;
+  /** False while the data is being created or deleted. */
+  needsData: boolean;
+}
+
+export interface ClusterInventory {
+  entries: VolumeEntry[];
+  /** `isExpected`: the node is not ready, or runs a release that can't list its volumes. */
+  unchecked: { node: string; reason: string; isExpected: boolean }[];
+}
+
+type NodeResult = Inventory | { reason: string; isExpected: boolean };
+
+const cached = { resourceVersion: "0" };
+
+export async function usesLocalStorage(client: Client): Promise<boolean> {
+  return (
+    (await listAll(client, storageClasses, cached)).some(({ provisioner }) => provisioner === driverName) ||
+    (await listAll(client, persistentVolumes, cached)).some(handleOf)
+  );
+}
+
+/** `nodeClient` queries the nodes, and may have a shorter deadline. */
+export async function takeInventory(client: Client, nodeClient = client): Promise<ClusterInventory> {
+  const before = await readReferences(client, cached);
+  const queries = (await listAll(client, nodes, cached)).map(
+    async (node) => [keyOf(node), await queryNode(nodeClient, node)] as const,
+  );
+  const results = new Map(await Promise.all(queries));
+  const unchecked = [...results].flatMap(([node, result]) => ("reason" in result ? { node, ...result } : []));
+  const entries = compare(results, before);
+  if (entries.every(({ state }) => state === "ok" || state === "unknown")) return { entries, unchecked };
+  // A difference counts only if it existed both before and after the nodes were queried.
+  const after = await readReferences(client, {});
+  for (const [key, reference] of [...before, ...after])
+    after.set(key, { ...reference, needsData: [before, after].every((each) => each.get(key)?.needsData) });
+  return { entries: compare(results, after), unchecked };
+}
+
+/** Resolves with undefined while the node is still working. Rejects with a StatusError if the call fails. */
+export async function callNode<C extends keyof Calls>(
+  client: Client,
+  node: string,
+  call: C,
+  request: RequestOf<C>,
+): Promise<ReturnType<Calls[C]> | undefined> {
+  const path = `proxy/${callsPath}/${call}`;
+  const answer = (await client.post(nodes, undefined, node, path, request as never)) as unknown as Answer<
+    ReturnType<Calls[C]>
+  >;
+  if (answer.state === "failed")
+    throw new StatusError("ServiceUnavailable", `node "${node}": ${answer.message}`);
+  return answer.state === "done" ? answer.result : undefined;
+}
+
+async function queryNode(client: Client, node: Node): Promise<NodeResult> {
+  if (!isNodeReady(node)) return { reason: "the node is not ready", isExpected: true };
+  if (!node.status.daemonEndpoints?.kubeletEndpoint?.Port)
+    return { reason: "the node has no agent", isExpected: true };
+  try {
+    const inventory = await callNode(client, keyOf(node), "inventory", {});
+    if (inventory && Array.isArray(inventory.volumes) && Array.isArray(inventory.unreadable))
+      return {
+        volumes: inventory.volumes.filter(({ id }) => isVolumeId(id)),
+        unreadable: inventory.unreadable,
+      };
+    return { reason: "the node did not list its volumes in time", isExpected: false };
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    return error.code === 404
+      ? { reason: "the node's release can't list its volumes", isExpected: true }
+      : { reason: error.message, isExpected: false };
+  }
+}
+
+function compare(
+  results: ReadonlyMap<string, NodeResult>,
+  references: ReadonlyMap<string, Reference>,
+): VolumeEntry[] {
+  const entries = new Map<string, VolumeEntry>();
+  for (const [node, result] of results) {
+    if ("reason" in result) continue;
+    for (const stored of result.volumes)
+      entries.set(handleText({ node, id: stored.id }), { node, id: stored.id, state: "orphaned", stored });
+    for (const { id, message } of result.unreadable)
+      entries.set(handleText({ node, id }), { node, id, state: "unreadable", reason: message });
+  }
+  const orphans = new Map<string, VolumeEntry>();
+  for (const [key, entry] of entries) {
+    entry.reference = references.get(key);
+    if (entry.state !== "orphaned") continue;
+    if (entry.reference === undefined) orphans.set(entry.id, entry);
+    else entry.state = "ok";
+  }
+  for (const [key, reference] of references) {
+    if (entries.has(key) || !reference.needsData) continue;
+    const { node, id } = reference;
+    const orphan = orphans.get(id);
+    if (orphan !== undefined) Object.assign(orphan, { state: "moved", reference });
+    else entries.set(key, { node, id, reference, ...whyAbsent(results.get(node)) });
+  }
+  return [...entries.values()];
+}
+
+function whyAbsent(result: NodeResult | undefined): Pick<VolumeEntry, "state" | "reason"> {
+  if (result === undefined) return { state: "missing", reason: "the node is not in the cluster" };
+  if ("reason" in result) return { state: "unknown", reason: result.reason };
+  return { state: "missing", reason: "the node does not have the data" };
+}
+
+/** Keyed by handle. PVCs are read before volumes, so that a volume being provisioned is in at least one of the lists. */
+async function readReferences(client: Client, options: object): Promise<Map<string, Reference>> {
+  const provisioning = (await listAll(client, persistentVolumeClaims, options)).flatMap((claim) => {
+    const node = claim.metadata.annotations?.[selectedNodeAnnotation];
+    if (node === undefined || claim.spec.volumeName) return [];
+    return { node, id: volumeNameOf(claim), object: claim, owner: keyOf(claim), needsData: false };
+  });
+  const volumes = (await listAll(client, persistentVolumes, options)).flatMap(volumeReference);
+  const contents = (await listAll(client, snapshotContents, options)).flatMap(contentReference);
+  return new Map([...provisioning, ...volumes, ...contents].map((each) => [handleText(each), each]));
+}
+
+function volumeReference(volume: PersistentVolume): Reference | [] {
+  const handle = handleOf(volume);
+  const { claimRef = {}, persistentVolumeReclaimPolicy: policy } = volume.spec;
+  const needsData = volume.status.phase !== "Released" || policy !== "Delete";
+  return handle ? { ...handle, object: volume, owner: keyOf({ metadata: claimRef }), needsData } : [];
+}
+
+function contentReference(content: SnapshotContent): Reference | [] {
+  const handle = snapshotHandleOf(content);
+  const { source, volumeSnapshotRef } = content.spec;
+  const needsData =
+    !isDeleted(content) && (content.status?.readyToUse === true || source.snapshotHandle !== undefined);
+  return handle
+    ? { ...handle, object: content, owner: keyOf({ metadata: volumeSnapshotRef }), needsData }
+    : [];
+}
+
+/** Empty if the kind's CRD is not installed. */
+async function listAll<T extends KubeObject>(
+  client: Client,
+  resource: Resource<T>,
+  options: object,
+): Promise<T[]> {
+  try {
+    return (await client.list<T>(resource, options)).items;
+  } catch (error) {
+    if (hasReason(error, "NotFound")) return [];
+    throw error;
+  }
+}

@@ -1,0 +1,199 @@
+/** Adopts or deletes volumes and snapshots that no API object refers to. Runs in the CLI, with the administrator's rights. */
+import { hasReason } from "#base/errors.ts";
+import type { Client } from "#client/types.ts";
+import { keyOf, splitKey } from "#controllers/controller.ts";
+import { nodes, persistentVolumeClaims, persistentVolumes, storageClasses } from "#controllers/kubernetes.ts";
+import type { Node, PersistentVolumeClaim, Resource, StorageClass } from "#controllers/kubernetes.ts";
+import { isDefaultStorageClass } from "#kinds/default-class.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { callNode, takeInventory } from "./inventory.ts";
+import type { VolumeEntry } from "./inventory.ts";
+import { driverName, handleText } from "./plan/calls.ts";
+import type { StoredVolume } from "./plan/calls.ts";
+import { volumeSourceOf } from "./plan/new-volume.ts";
+import { isDeleted, provisionedByAnnotation, reclaimFinalizer } from "./plan/objects.ts";
+import { sizeText } from "./plan/placement.ts";
+import { snapshotContents, snapshotGroup, snapshots } from "./plan/snapshot-api.ts";
+
+type Orphan = VolumeEntry & { stored: StoredVolume };
+type Owner = ReturnType<typeof splitKey>;
+
+const snapshotApi = `${snapshotGroup}/v1`;
+
+/** `name` is NODE/ID, or an ID that only one node has. Throws unless the volume is orphaned or moved. */
+export async function findOrphan(client: Client, name: string): Promise<Orphan> {
+  const { entries, unchecked } = await takeInventory(client);
+  const matches = entries.filter((entry) => entry.id === name || handleText(entry) === name);
+  const [entry] = matches;
+  if (entry === undefined) throw new Error(`no reachable node has volume "${name}": see "trivet volumes"`);
+  if (matches.length > 1)
+    throw new Error(`"${name}" is ambiguous: use ${matches.map(handleText).join(" or ")}`);
+  const { state, stored, reference, reason } = entry;
+  if (stored === undefined) throw new Error(`failed to read volume ${handleText(entry)}: ${reason}`);
+  if (state === "ok") throw new Error(`${name} is not orphaned: ${titleOf(reference!.object)} refers to it`);
+  const former = unchecked.find(({ node }) => node === reference?.node)?.node;
+  if (former !== undefined)
+    throw new Error(
+      `${name} belongs to node "${former}", which could not be checked: if that node is now "${entry.node}", run "trivet remove-node ${former}" first`,
+    );
+  return { ...entry, stored };
+}
+
+/** Deletes the data. The node refuses while a pod uses it. */
+export async function removeOrphan(client: Client, name: string): Promise<void> {
+  const { node, id, reference } = await findOrphan(client, name);
+  if (reference !== undefined)
+    throw new Error(
+      `${name} is the data of ${titleOf(reference.object)}: adopt it, or delete that object first`,
+    );
+  // The node holds each call for a few seconds, so this loop does not spin.
+  while ((await callNode(client, node, "remove", { id })) === undefined);
+}
+
+/**
+ * Creates the objects for the data, with the policy Retain. `owner` is "namespace/name" of the PVC or VolumeSnapshot, by
+ * default the original one. Can be repeated after an interruption. Resolves with the object that refers to the data.
+ */
+export async function adoptOrphan(client: Client, name: string, owner?: string): Promise<string> {
+  const orphan = await findOrphan(client, name);
+  const { stored, reference } = orphan;
+  if (reference !== undefined && owner !== undefined && owner !== reference.owner)
+    throw new Error(`${name} still belongs to ${titleOf(reference.object)}: omit --as`);
+  if (reference !== undefined) {
+    await (stored.isSnapshot ? moveSnapshot : moveVolume)(client, orphan, reference.object);
+    return titleOf(reference.object);
+  }
+  const key = owner ?? stored.owner;
+  if (!/^[^/]+\/[^/]+$/.test(key)) throw new Error(`"${key}" is not a valid owner: use --as NAMESPACE/NAME`);
+  return titleOf(await (stored.isSnapshot ? adoptSnapshot : adoptVolume)(client, orphan, splitKey(key)));
+}
+
+async function adoptVolume(client: Client, orphan: Orphan, owner: Owner): Promise<KubeObject> {
+  const name = await freeName(client, persistentVolumes, orphan);
+  const capacity = { storage: sizeText(orphan.stored.sizeBytes) };
+  const volumeMode = orphan.stored.isBlock ? "Block" : "Filesystem";
+  const wanted = { accessModes: ["ReadWriteOnce"], storageClassName: await localClassName(client) };
+  const claim =
+    (await find(client, persistentVolumeClaims, owner)) ??
+    ((await client.create<KubeObject>(persistentVolumeClaims, {
+      metadata: owner,
+      spec: { ...wanted, volumeMode, volumeName: name, resources: { requests: capacity } },
+    })) as PersistentVolumeClaim);
+  if (claim.spec.volumeName !== name || isDeleted(claim)) throw nameTaken(claim);
+  const { accessModes, storageClassName } = claim.spec;
+  await client.create(persistentVolumes, {
+    metadata: {
+      name,
+      annotations: { [provisionedByAnnotation]: driverName },
+      finalizers: [reclaimFinalizer],
+    },
+    spec: {
+      capacity,
+      accessModes,
+      storageClassName,
+      volumeMode,
+      persistentVolumeReclaimPolicy: "Retain",
+      claimRef: { apiVersion: "v1", kind: persistentVolumeClaims.kind, ...owner, uid: claim.metadata.uid },
+      ...(await sourceOf(client, orphan)),
+    },
+  });
+  return claim;
+}
+
+async function adoptSnapshot(client: Client, orphan: Orphan, owner: Owner): Promise<KubeObject> {
+  const name = await freeName(client, snapshotContents, orphan);
+  const existing = await find(client, snapshots, owner);
+  if (existing && (existing.spec.source.volumeSnapshotContentName !== name || isDeleted(existing)))
+    throw nameTaken(existing);
+  const type = { apiVersion: snapshotApi, kind: snapshots.kind };
+  const snapshot =
+    existing ??
+    (await client.create(snapshots, {
+      ...type,
+      metadata: owner,
+      spec: { source: { volumeSnapshotContentName: name } },
+    }));
+  await client.create(snapshotContents, {
+    apiVersion: snapshotApi,
+    kind: snapshotContents.kind,
+    metadata: { name },
+    spec: {
+      driver: driverName,
+      deletionPolicy: "Retain",
+      source: { snapshotHandle: handleText(orphan) },
+      sourceVolumeMode: orphan.stored.isBlock ? "Block" : "Filesystem",
+      volumeSnapshotRef: { ...type, ...owner },
+    },
+  });
+  return snapshot;
+}
+
+async function moveVolume(client: Client, orphan: Orphan, volume: KubeObject): Promise<void> {
+  const retain = { persistentVolumeReclaimPolicy: "Retain" };
+  await recreate(client, persistentVolumes, volume, retain, await sourceOf(client, orphan));
+}
+
+async function moveSnapshot(client: Client, orphan: Orphan, content: KubeObject): Promise<void> {
+  const source = { snapshotHandle: handleText(orphan) };
+  await recreate(client, snapshotContents, content, { deletionPolicy: "Retain" }, { source });
+}
+
+/** A handle is immutable. The object keeps its name, so its PVC or VolumeSnapshot binds to it again. */
+async function recreate(
+  client: Client,
+  resource: Resource,
+  old: KubeObject,
+  retain: object,
+  changes: object,
+): Promise<void> {
+  const { name = "", uid = "", labels = {}, annotations = {}, finalizers = [] } = old.metadata;
+  await client.patch(resource, undefined, name, "merge", { metadata: { uid }, spec: retain });
+  await client.delete(resource, undefined, name, { preconditions: { uid } });
+  await client
+    .patch(resource, undefined, name, "merge", { metadata: { uid, finalizers: null } })
+    .catch(unlessNotFound);
+  const spec = { ...(old["spec"] as object), ...retain, ...changes };
+  await client.create(resource, {
+    ...old,
+    metadata: { name, labels, annotations, finalizers },
+    spec,
+    status: undefined,
+  });
+}
+
+async function sourceOf(client: Client, { node, id, stored }: Orphan): Promise<object> {
+  return volumeSourceOf(await client.get<Node>(nodes, undefined, node), id, stored);
+}
+
+/** After a restore, a PVC can be provisioned a second time, with the same id on another node. */
+async function freeName(client: Client, resource: Resource, { node, id }: Orphan): Promise<string> {
+  return (await find(client, resource, { name: id })) === undefined ? id : `${id}-${node}`;
+}
+
+/** A PVC needs a class in order to be expanded. */
+async function localClassName(client: Client): Promise<string> {
+  const classes = (await client.list<StorageClass>(storageClasses)).items.filter(
+    ({ provisioner }) => provisioner === driverName,
+  );
+  return (classes.find(isDefaultStorageClass) ?? classes[0])?.metadata.name ?? "";
+}
+
+function find<T extends KubeObject>(
+  client: Client,
+  resource: Resource<T>,
+  { namespace, name }: { namespace?: string; name: string },
+): Promise<T | undefined> {
+  return client.get<T>(resource, namespace, name).catch(unlessNotFound);
+}
+
+function unlessNotFound(error: unknown): undefined {
+  if (!hasReason(error, "NotFound")) throw error;
+}
+
+function nameTaken(object: KubeObject): Error {
+  return new Error(`${titleOf(object)} already exists: choose another name with --as NAMESPACE/NAME`);
+}
+
+function titleOf(object: KubeObject): string {
+  return `${object.kind} ${keyOf(object)}`;
+}
