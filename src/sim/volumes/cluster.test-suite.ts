@@ -1,0 +1,238 @@
+/** The real API server, controllers, undo journal and volume stores under a simulated clock. Pods never run. */
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { changeEnabled } from "#addons/state.ts";
+import { testServer } from "#api/server.test-suite.ts";
+import type { ApiServer } from "#api/server.ts";
+import type { KeyValue } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import { MemoryBackend } from "#base/memory-backend.ts";
+import type { Clock } from "#base/ports.ts";
+import { removeDataDirectory, withDataDirectory } from "#cli/data-directory.ts";
+import { planOf } from "#cli/undo/request.ts";
+import type { UndoFlags, Verb } from "#cli/undo/request.ts";
+import { createClient } from "#client/client.ts";
+import { systemClock } from "#client/system-clock.ts";
+import type { ApiClient } from "#client/types.ts";
+import { leases, nodes, storageClasses } from "#controllers/kubernetes.ts";
+import type { Resource } from "#controllers/kubernetes.ts";
+import { timestamp } from "#controllers/pod.ts";
+import type { KubeObject } from "#kinds/object.ts";
+import { startManager } from "#manager/manager.ts";
+import { Answers } from "#storage/node/answers.ts";
+import { BookQuotas, quiet as logger } from "#storage/node/fakes.test-suite.ts";
+import { VolumeStore } from "#storage/node/store.ts";
+import { driverName } from "#storage/plan/calls.ts";
+import { storageControllers } from "#storage/plan/controllers.ts";
+import { execute } from "#undo/execute.ts";
+import { readJournal } from "#undo/journal/read.ts";
+import { Recorder } from "#undo/journal/recorder.ts";
+import { parseObject } from "#undo/journal/sieve.ts";
+import { isKept } from "#undo/plan/kept.ts";
+import { rehearse } from "#undo/rehearse.ts";
+import { readRetainedIds, retainRestoredData } from "#undo/restored-data.ts";
+import { survey } from "#undo/survey.ts";
+import { SimulatedClock } from "../control-plane/simulated-clock.ts";
+import { SeededRandom } from "../seeded-random.ts";
+
+/** A deliberate fault: the operation that bypasses the data guard. */
+export type Unguarded = "undo" | "restore";
+
+export const className = "immediate";
+const user = { name: "admin", groups: ["system:masters"] };
+const settleMs = 2000;
+/** Flushing and copying are skipped, so snapshots start empty. */
+const tools = { has: () => true, run: async () => "" };
+
+interface ControlPlane {
+  backend: MemoryBackend;
+  server: ApiServer;
+  recorder: Recorder;
+  /** Of the undo journal. */
+  directory: string;
+  manager?: { close(): Promise<void> };
+}
+
+export class VolumeCluster {
+  readonly client: ApiClient;
+  readonly store: VolumeStore;
+  nodeName = "a";
+  readonly #directory = mkdtempSync(join(tmpdir(), "trivet-volumes-"));
+  readonly #dataDir = join(this.#directory, "node");
+  readonly #clock = new SimulatedClock();
+  readonly #random: SeededRandom;
+  readonly #unguarded: Unguarded | undefined;
+  #plane!: ControlPlane;
+  #requests = 0;
+  /** Calls to the node. They run one by one from `settle`, so that the speed of the disk can't change their order. */
+  readonly #calls: (() => Promise<void>)[] = [];
+
+  constructor(seed: number, unguarded?: Unguarded) {
+    this.#random = new SeededRandom(seed, "cluster");
+    this.#unguarded = unguarded;
+    const directory = join(this.#dataDir, "storage");
+    this.store = new VolumeStore({ directory, clock: this.#clock, logger, tools, quotas: new BookQuotas() });
+    this.client = this.#clientWith((call) => call());
+  }
+
+  async start(): Promise<this> {
+    await this.#boot(new MemoryBackend());
+    await changeEnabled(this.client, () => new Set(["storage"]));
+    await this.client.create(storageClasses, { metadata: { name: className }, provisioner: driverName });
+    await this.#join();
+    await this.settle();
+    return this;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stop();
+    rmSync(this.#directory, { recursive: true });
+  }
+
+  /** Lets the controllers work for a fixed span of simulated time. */
+  async settle(): Promise<void> {
+    const spec = { renewTime: new Date(this.#clock.nowMs()).toISOString().replace("Z", "000Z") };
+    const lease = {
+      apiVersion: "coordination.k8s.io/v1",
+      kind: "Lease",
+      metadata: { name: this.nodeName },
+      spec,
+    };
+    await this.client.patch(leases, "kube-node-lease", this.nodeName, "apply", lease, {
+      fieldManager: "test",
+    });
+    do {
+      for (const call of this.#calls.splice(0)) await call();
+      await this.#clock.runUntil(this.#clock.monotonicMs() + settleMs, () => this.#requests);
+    } while (this.#calls.length > 0);
+  }
+
+  async list<T extends KubeObject>(resource: Resource<T>): Promise<T[]> {
+    return (await this.client.list<T>(resource)).items;
+  }
+
+  revision(): Promise<number> {
+    return this.#plane.backend.readRevision();
+  }
+
+  async setReady(isReady: boolean): Promise<void> {
+    const condition = {
+      type: "Ready",
+      status: isReady ? "True" : "False",
+      lastHeartbeatTime: timestamp(this.#clock.nowMs()),
+    };
+    const status = { daemonEndpoints: { kubeletEndpoint: { Port: 10250 } }, conditions: [condition] };
+    await this.client.patch(nodes, undefined, this.nodeName, "merge", { status }, { subresource: "status" });
+  }
+
+  /** `reset --keep-volumes`, `remove-node` and `join`. */
+  async rejoin(name: string): Promise<void> {
+    await removeDataDirectory(this.#dataDir, { keepVolumes: true });
+    await this.client.deleteCollection(nodes);
+    await this.settle();
+    this.nodeName = name;
+    await this.#join();
+  }
+
+  async backup(): Promise<KeyValue[]> {
+    return (await this.#plane.backend.range({ key: "/", end: "\0" })).kvs;
+  }
+
+  /** On a new machine, the policies of the replaced cluster are unknown. */
+  async restore(backup: readonly KeyValue[], isNewMachine: boolean): Promise<void> {
+    const retainedIds = isNewMachine ? [] : await readRetainedIds(this.client);
+    await this.#stop();
+    const backend = new MemoryBackend();
+    for (const { key, value } of backup)
+      await backend.transact({ compare: [], success: [{ type: "put", key, value }], failure: [] });
+    if (this.#unguarded !== "restore") await retainRestoredData(backend, retainedIds);
+    await this.#boot(backend);
+    if ((await this.list(nodes))[0]?.metadata.name === this.nodeName) await this.setReady(true);
+    else await this.rejoin(this.nodeName);
+  }
+
+  /** Resolves with the notes of the plan. */
+  async undo(line: string, given: Partial<UndoFlags> = {}, backup?: readonly KeyValue[]): Promise<string> {
+    const [verb, ...words] = line.split(" ");
+    const flags: UndoFlags = { dataDir: "", timeout: 0, format: "pretty", allNamespaces: true, ...given };
+    await this.#plane.recorder.catchUp();
+    const journal = (await readJournal(this.#plane.directory))!;
+    const objects = backup?.flatMap(({ value }) => parseObject(value) ?? []).filter(isKept);
+    const past = objects ? { backup: objects, timeMs: 0 } : { journal, news: async () => [] };
+    const found = await survey(this.client, past, words, flags);
+    const planned = planOf(verb as Verb, flags, past, found, journal.end).steps;
+    const steps =
+      this.#unguarded === "undo"
+        ? planned.map((step) => ({ ...step, retain: [] }))
+        : await rehearse(found, planned, flags.force === true);
+    const clock: Clock = {
+      nowMs: () => this.#clock.nowMs(),
+      monotonicMs: () => this.#clock.monotonicMs(),
+      setTimer: (_, callback) => {
+        void this.settle().then(callback);
+        return { cancel() {} };
+      },
+    };
+    await execute({ ...found, clock, timeoutMs: 2 * settleMs, note() {}, onWait() {} }, steps);
+    await this.settle();
+    return steps.flatMap(({ notes }) => notes).join("\n");
+  }
+
+  async #join(): Promise<void> {
+    await withDataDirectory(this.#dataDir, async () => mkdirSync(join(this.#dataDir, "agent")));
+    await this.store.start();
+    await this.client.create(nodes, { metadata: { name: this.nodeName } });
+    await this.setReady(true);
+  }
+
+  async #boot(backend: MemoryBackend): Promise<void> {
+    const [clock, random] = [this.#clock, this.#random];
+    const server = testServer({ backend, clock, random });
+    await server.ready();
+    const directory = mkdtempSync(join(this.#directory, "undo"));
+    const recorder = new Recorder({ backend, directory, clock: systemClock, logger });
+    await recorder.catchUp();
+    this.#plane = { backend, server, recorder, directory };
+    this.#plane.manager = startManager({
+      client: this.#clientWith(
+        (call) => new Promise((resolve, reject) => this.#calls.push(() => call().then(resolve, reject))),
+      ),
+      onLeadership: (callback) => backend.onLeadership(callback),
+      clock,
+      random,
+      logger,
+      nodeName: "leader",
+      clusterCidr: "10.32.0.0/12",
+      serviceCidr: "10.96.0.0/16",
+      rootCa: "",
+      moreControllers: storageControllers,
+    });
+  }
+
+  async #stop(): Promise<void> {
+    const { manager, recorder, server, backend } = this.#plane;
+    for (const each of [manager, recorder, server, backend]) await each?.close();
+    this.#calls.length = 0;
+  }
+
+  #clientWith(schedule: (call: () => Promise<unknown>) => Promise<unknown>): ApiClient {
+    const client = createClient({
+      transport: (request) => {
+        this.#requests++;
+        return this.#plane.server.handler({ ...request, user });
+      },
+      userAgent: "kube-controller-manager",
+    });
+    const post: ApiClient["post"] = async (resource, namespace, name, subresource, body, options) => {
+      if (resource.plural !== "nodes")
+        return client.post(resource, namespace, name, subresource, body, options);
+      if (name !== this.nodeName) throw new StatusError("ServiceUnavailable", `no route to ${name}`);
+      const call = subresource.split("/").at(-1)!;
+      // The real free space differs between runs.
+      if (call === "room") return { state: "done", result: 2 ** 30 } as never;
+      return (await schedule(() => new Answers(this.store, this.#clock).answer(call, body))) as never;
+    };
+    return { ...client, post };
+  }
+}

@@ -1,0 +1,33 @@
+/** Data is deleted only on request. `VOLUME_SEEDS=200` runs more seeds. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { VolumeCluster } from "./cluster.test-suite.ts";
+import type { Unguarded } from "./cluster.test-suite.ts";
+import { RandomUser } from "./random-user.test-suite.ts";
+
+const seeds = Number(process.env["VOLUME_SEEDS"] ?? 6);
+const operations = 50;
+const searchedSeedsMax = 100;
+
+/** Resolves with the operations that led to a loss, if there was one. */
+async function findLoss(seed: number, unguarded?: Unguarded): Promise<string | undefined> {
+  await using cluster = await new VolumeCluster(seed, unguarded).start();
+  const user = new RandomUser(cluster, seed);
+  for (let count = 0; count < operations; count++) {
+    const lost = await user.step();
+    if (lost.length > 0) return [...user.trace, `lost ${lost.join(", ")}`].join("\n");
+  }
+  return undefined;
+}
+
+for (let seed = 1; seed <= seeds; seed++)
+  test(`seed ${seed}: no data is deleted without a request`, async () =>
+    assert.ifError(await findLoss(seed)));
+
+for (const unguarded of ["undo", "restore"] as const)
+  test(`a loss is found when ${unguarded} bypasses the guard`, async (t) => {
+    let seed = 1;
+    while ((await findLoss(seed, unguarded)) === undefined)
+      assert.ok(++seed <= searchedSeedsMax, "no seed lost data");
+    t.diagnostic(`found by seed ${seed}`);
+  });
