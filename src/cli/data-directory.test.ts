@@ -44,6 +44,12 @@ test("a directory that never had a node is not touched, whatever its files are c
   assert.deepEqual(filesIn(directory), files);
 });
 
+test("another program's node.json is not taken for a node", async (t) => {
+  const directory = directoryWith(t, ["kubeconfig"]);
+  writeFileSync(join(directory, "node.json"), '{"name":"web"}');
+  assert.deepEqual(await removeDataDirectory(directory, everything), ["kubeconfig", "node.json"]);
+});
+
 test("a node without a mark is removed completely", async (t) => {
   const directory = directoryWith(t, [...node, ...userData]);
   for (const path of Object.values({ ...nodePaths(directory) })) mkdirSync(path, { recursive: true });

@@ -4,9 +4,11 @@
  */
 import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { rmdir, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { parseFileName } from "#backup/names.ts";
+import { FatalError } from "#base/errors.ts";
 import { readIfThere, writePrivateFile } from "#cluster/files.ts";
+import { readIdentity } from "#cluster/identity.ts";
 import { visibleMountsBelow } from "#files/host-mounts.ts";
 import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
@@ -61,10 +63,19 @@ const userData: Record<string, (name: string, directory: string) => boolean> = {
 };
 
 /** Releases up to 0.2.0 and `serve` write no mark. No common name suffices alone: /etc has `pki`, `cni` and `containerd`. */
-const signatures = [[markName], ["replica/replica.json"], ["node.json", "pki"], ["agent/pods", "cni"]];
+const signatures = [
+  [markName],
+  ["replica/replica.json"],
+  ["replica/state.db"],
+  ["node.json", "pki"],
+  ["agent/pods", "cni"],
+];
 
 export function isDataDirectory(directory: string): boolean {
-  return signatures.some((paths) => paths.every((path) => existsSync(join(directory, path))));
+  return (
+    signatures.some((paths) => paths.every((path) => existsSync(join(directory, path)))) ||
+    hasIdentity(directory)
+  );
 }
 
 /** Marks the directory before `work` creates a node in it. Removes the mark again if `work` created nothing. */
@@ -109,8 +120,12 @@ export function ownMounts(dataDir: string): string[] {
   if (!isDataDirectory(dataDir)) return [];
   const root = realpathSync(dataDir);
   const prefixes = nodeFiles(root).map((path) => `${join(root, path)}/`);
+  // A shared subdirectory may be a disk of its own.
+  const parents = [...new Set(prefixes.map((path) => dirname(path)))];
   return [
-    ...visibleMountsBelow(root).filter(({ point }) => prefixes.some((each) => `${point}/`.startsWith(each))),
+    ...parents
+      .flatMap(visibleMountsBelow)
+      .filter(({ point }) => prefixes.some((each) => `${point}/`.startsWith(each))),
     ...userFiles(root).flatMap((path) => visibleMountsBelow(join(root, path))),
   ].map(({ point }) => point);
 }
@@ -121,6 +136,16 @@ export function purgeList(dataDir: string): string {
     .filter((path) => path !== "retired")
     .map((path) => `${path}\0`)
     .join("");
+}
+
+function hasIdentity(directory: string): boolean {
+  try {
+    return readIdentity(directory) !== undefined;
+  } catch (error) {
+    // Another program's node.json.
+    if (error instanceof FatalError) return false;
+    throw error;
+  }
 }
 
 function nodeFiles(dataDir: string): string[] {
@@ -142,7 +167,7 @@ function userFiles(dataDir: string): string[] {
 
 /** Other provisioners also call their directories `pvc-UID`, so a directory with content must have Trivet's record. */
 function isVolumeEntry(name: string, directory: string): boolean {
-  if (!/^(pvc|snap)-[0-9a-f-]{36}(\.closing|\.passing)?$/.test(name)) return false;
+  if (!/^(pvc|snap)-[0-9a-f-]{36}(\.(closing|passing|failed))?$/.test(name)) return false;
   const path = join(directory, name);
   const names = lstatSync(path).isDirectory() ? namesIn(path) : [];
   return names.length === 0 || names.some((each) => each.startsWith("volume.json"));
