@@ -11,14 +11,13 @@ import { requireNode } from "./node-commands.ts";
 import { requireRoot } from "./system.ts";
 
 /** A webhook may take 30 s to fail, and its failure says more than a deadline. */
-const defaultDeadlineMs = 40_000;
+const deadlineMs = 40_000;
 
 export async function withCluster<T>(
   context: CommandContext,
   command: string,
   dataDir: string,
   use: (client: Client) => Promise<T>,
-  deadlineMs = defaultDeadlineMs,
 ): Promise<T> {
   requireRoot(command);
   requireNode(dataDir);

@@ -8,23 +8,20 @@ import type { NewNode } from "#cluster/join.ts";
 import type { ApiServerFlags } from "#cluster/node-settings.ts";
 import { changeNodeSettings, readNodeSettings } from "#cluster/node-settings.ts";
 import { dropPrepared, prepareRestore, putInPlace, restoreKeys } from "#cluster/restore.ts";
-import { readRestoreMark, writeRestoreMark } from "#cluster/restore-mark.ts";
+import { writeRestoreMark } from "#cluster/restore-mark.ts";
 import { restoreDataKeys } from "#encryption/command-side.ts";
-import { readRetainedIds } from "#undo/restored-data.ts";
 import type { BackupInput, PassphraseFlags } from "./backup-command.ts";
 import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
 import { withDataDirectory } from "./data-directory.ts";
 import { movedAddress } from "./moved-node.ts";
-import { findNode, isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
+import { retainedBeforeRestore } from "./retained-before-restore.ts";
 import { checkApiServerFiles } from "./setup/api-server-groups.ts";
 import { requireLinux, requireRoot } from "./system.ts";
-import { withCluster } from "./cluster-client.ts";
 import type { NodeFlags } from "./up.ts";
 import { describeNode, prepareMachine, requireFreePorts, startAndWait } from "./up.ts";
 import { kubectlUsers } from "./user-kubeconfig.ts";
-
-const policiesDeadlineMs = 5000;
 
 export interface RestoreFlags extends NodeFlags, PassphraseFlags {
   encryptionKeyFile?: string;
@@ -84,7 +81,7 @@ export async function restoreCommand(
         : error;
     }
   });
-  const retainedIds = await retainedBeforeRestore(context, flags.dataDir);
+  const retainedIds = await retainedBeforeRestore(context, flags.dataDir, present !== undefined);
   try {
     if (isStarted(flags.dataDir))
       await context.progress.step("stopping the node (containers go on running)", () =>
@@ -101,21 +98,6 @@ export async function restoreCommand(
   if (aside !== undefined) context.progress.line(`  what was here lies in ${aside}`);
   await startAndWait(context, flags, kubectlUsers());
   context.print(afterwards(summary, node, flags.takeOver === true).join("\n"));
-}
-
-/** A restore must work when the node is broken, so a failure is only reported. */
-async function retainedBeforeRestore(context: CommandContext, dataDir: string): Promise<string[]> {
-  if (findNode(dataDir) !== undefined) {
-    try {
-      return await withCluster(context, "restore", dataDir, readRetainedIds, policiesDeadlineMs);
-    } catch (error) {
-      context.progress.line(`  failed to read the current reclaim policies: ${(error as Error).message}`);
-    }
-  }
-  context.progress.line(
-    '  volumes get the reclaim policies of the backup: check "kubectl get pv" before you delete a PVC',
-  );
-  return readRestoreMark(dataDir) ?? [];
 }
 
 /** For a node whose keys are damaged and whose datastore is whole. */

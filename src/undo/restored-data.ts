@@ -1,40 +1,14 @@
 /** Applies the data guard to a restored datastore. Writes bypass the API, because admission webhooks are not running yet. */
 import type { Backend, KeyValue } from "#base/backend.ts";
 import { prefixEnd } from "#base/key-range.ts";
-import type { Client } from "#client/types.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { parseObject } from "./journal/sieve.ts";
-import { unless } from "./objects.ts";
-import {
-  DataGraph,
-  isRetained,
-  policyFieldOf,
-  representsData,
-  statefulSetType,
-  withSpec,
-} from "./plan/data-graph.ts";
+import { DataGraph, policyFieldOf, representsData, statefulSetType, withSpec } from "./plan/data-graph.ts";
 import { guardRestore } from "./plan/data-guard.ts";
-import { definitionType, idOf, titleOf, typeOf } from "./plan/identity.ts";
+import { definitionType, titleOf, typeOf } from "./plan/identity.ts";
 
 const root = "/registry/";
 const pageSize = 200;
-const holderResources = [
-  { group: "", version: "v1", plural: "persistentvolumes" },
-  { group: "snapshot.storage.k8s.io", version: "v1", plural: "volumesnapshotcontents" },
-];
-
-/** The ids of the volumes and snapshot contents that are retained in the cluster about to be replaced. Needs no quorum. */
-export async function readRetainedIds(client: Client): Promise<string[]> {
-  const lists = await Promise.all(
-    holderResources.map((resource) =>
-      client.list(resource, { resourceVersion: "0" }).catch(unless("NotFound")),
-    ),
-  );
-  return lists
-    .flatMap((list) => list?.items ?? [])
-    .filter(isRetained)
-    .map(idOf);
-}
 
 /** Must finish before the controllers start. Can be repeated. Resolves with the objects that were set to Retain. */
 export async function retainRestoredData(

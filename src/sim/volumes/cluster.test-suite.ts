@@ -29,9 +29,10 @@ import { execute } from "#undo/execute.ts";
 import { readJournal } from "#undo/journal/read.ts";
 import { Recorder } from "#undo/journal/recorder.ts";
 import { parseObject } from "#undo/journal/sieve.ts";
+import { retainedIdsOf } from "#undo/plan/data-graph.ts";
 import { isKept } from "#undo/plan/kept.ts";
 import { rehearse } from "#undo/rehearse.ts";
-import { readRetainedIds, retainRestoredData } from "#undo/restored-data.ts";
+import { retainRestoredData } from "#undo/restored-data.ts";
 import { survey } from "#undo/survey.ts";
 import { SimulatedClock } from "../control-plane/simulated-clock.ts";
 import { SeededRandom } from "../seeded-random.ts";
@@ -141,7 +142,7 @@ export class VolumeCluster {
 
   /** On a new machine, the policies of the replaced cluster are unknown. */
   async restore(backup: readonly KeyValue[], isNewMachine: boolean): Promise<void> {
-    const retainedIds = isNewMachine ? [] : await readRetainedIds(this.client);
+    const retainedIds = isNewMachine ? [] : retainedIdsOf(objectsOf(await this.backup()));
     await this.#stop();
     const backend = new MemoryBackend();
     for (const { key, value } of backup)
@@ -158,7 +159,7 @@ export class VolumeCluster {
     const flags: UndoFlags = { dataDir: "", timeout: 0, format: "pretty", allNamespaces: true, ...given };
     await this.#plane.recorder.catchUp();
     const journal = (await readJournal(this.#plane.directory))!;
-    const objects = backup?.flatMap(({ value }) => parseObject(value) ?? []).filter(isKept);
+    const objects = backup && objectsOf(backup).filter(isKept);
     const past = objects ? { backup: objects, timeMs: 0 } : { journal, news: async () => [] };
     const found = await survey(this.client, past, words, flags);
     const planned = planOf(verb as Verb, flags, past, found, journal.end).steps;
@@ -169,8 +170,8 @@ export class VolumeCluster {
     const clock: Clock = {
       nowMs: () => this.#clock.nowMs(),
       monotonicMs: () => this.#clock.monotonicMs(),
-      setTimer: (_, callback) => {
-        void this.settle().then(callback);
+      setTimer: (_, resume) => {
+        void this.settle().then(resume);
         return { cancel() {} };
       },
     };
@@ -235,4 +236,8 @@ export class VolumeCluster {
     };
     return { ...client, post };
   }
+}
+
+function objectsOf(backup: readonly KeyValue[]): KubeObject[] {
+  return backup.flatMap(({ value }) => parseObject(value) ?? []);
 }

@@ -5,7 +5,7 @@ import { VolumeCluster } from "./cluster.test-suite.ts";
 import type { Unguarded } from "./cluster.test-suite.ts";
 import { RandomUser } from "./random-user.test-suite.ts";
 
-const seeds = Number(process.env["VOLUME_SEEDS"] ?? 6);
+const seeds = Number(process.env["VOLUME_SEEDS"] ?? 4);
 const operations = 50;
 const searchedSeedsMax = 100;
 

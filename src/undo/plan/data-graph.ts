@@ -112,6 +112,10 @@ export function isRetained(holder: KubeObject): boolean {
   return specOf(holder)[policyFieldOf(holder)] === "Retain";
 }
 
+export function retainedIdsOf(objects: readonly KubeObject[]): string[] {
+  return objects.filter(isHolder).filter(isRetained).map(idOf);
+}
+
 export function policyFieldOf(holder: KubeObject): string {
   return holders.get(typeOf(holder))!.policy;
 }
