@@ -14,6 +14,7 @@ import type { BackupInput, PassphraseFlags } from "./backup-command.ts";
 import { describeBackup, verifyInput } from "./backup-command.ts";
 import type { CommandContext } from "./context.ts";
 import { withDataDirectory } from "./data-directory.ts";
+import { parseMoment } from "./moment.ts";
 import { movedAddress } from "./moved-node.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "./process-control.ts";
 import { retainedBeforeRestore } from "./retained-before-restore.ts";
@@ -146,15 +147,6 @@ function keysKeeper(flags: RestoreFlags): (directory: string, secrets: Partial<B
   const keyFile = apiServerFlags(flags)["encryption-key-file"];
   return (directory, { encryptionKeys = {} }) =>
     restoreDataKeys(flags.dataDir, directory, encryptionKeys, keyFile);
-}
-
-/** A revision ("12345") or a time that JavaScript's Date understands ("2026-11-23T20:15:00Z"). */
-export function parseMoment(text: string): { revision: number } | { timeMs: number } {
-  if (/^\d+$/.test(text)) return { revision: Number(text) };
-  const timeMs = Date.parse(text);
-  if (Number.isNaN(timeMs))
-    throw new Error(`--at takes a revision or a time such as 2026-11-23T20:15:00Z, not "${text}"`);
-  return { timeMs };
 }
 
 /** What can't be read is laid aside like the rest. */

@@ -9,7 +9,7 @@ import type { CommandContext } from "./context.ts";
 import { dataKeysOf } from "./encryption/stored-values.ts";
 import { NotRunningError } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
-import { parseMoment } from "./restore-command.ts";
+import { parseMoment } from "./moment.ts";
 import { table } from "./status.ts";
 import { requireRoot } from "./system.ts";
 
