@@ -170,6 +170,35 @@ describe("local volumes", { skip }, () => {
     await survive({ node: worker, victims: ["agent", "containerd", "agent", "containerd"], pods: 6 });
   });
 
+  test("a worker rejoins with its volumes, and an orphaned volume is adopted", async () => {
+    async function trivet(node: string, ...words: string[]): Promise<string> {
+      const { code, stdout, stderr } = await lab.exec(node, ...words);
+      assert.equal(code, 0, stderr);
+      return stdout.trim();
+    }
+    await lab.kubectl.apply(claim("kept", "8Mi"), pod("kept"));
+    await ready("kept");
+    await sh("kept", "echo precious >/data/file");
+    const volume = await field("pvc/kept", ".spec.volumeName");
+    await trivet(worker, "reset", "--yes", "--keep-volumes");
+    await trivet("n1", "remove-node", worker);
+    assert.match(await trivet("n1", "volumes"), /default\/kept .* missing: the node is not in the cluster/);
+    await kubectl("delete", "pod/kept", "--force", "--ignore-not-found");
+    await kubectl("delete", "pvc/kept");
+    await until("delete", "pv", volume);
+    await trivet(worker, "join", "--worker", await trivet("n1", "add-node", "--worker", "--format", "short"));
+    await waitFor("the orphan in the status", async () =>
+      (await trivet("n1", "status")).includes(`trivet volumes adopt ${worker}/${volume}`),
+    );
+    await trivet("n1", "volumes", "adopt", volume);
+    await lab.kubectl.apply(pod("kept"));
+    await ready("kept");
+    assert.match(await sh("kept", "cat /data/file"), /precious/);
+    await kubectl("delete", "pod/kept", "pvc/kept", `pv/${volume}`, "--now");
+    await trivet("n1", "volumes", "remove", volume, "--yes");
+    assert.doesNotMatch(await trivet("n1", "volumes"), /kept/);
+  });
+
   test(
     "reset names the volumes that it deletes, and leaves no loop device",
     { skip: skipUnlessLong },
