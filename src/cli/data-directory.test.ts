@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
 import { nodePaths } from "#main/paths.ts";
 import { purgeList, removeDataDirectory, withDataDirectory } from "./data-directory.ts";
 
@@ -84,3 +86,27 @@ test("volumes and backups can be kept, and deleted by a later reset", async (t) 
   await removeDataDirectory(directory, everything);
   assert.equal(existsSync(directory), false);
 });
+
+test("backups in a linked directory survive reset and purge", async (t) => {
+  const [directory, nas] = [directoryWith(t, node), directoryWith(t, userData)];
+  symlinkSync(join(nas, "backups"), join(directory, "backups"));
+  assert.doesNotMatch(purgeList(directory), /backups/);
+  await removeDataDirectory(directory, everything);
+  assert.deepEqual(filesIn(nas), userData);
+});
+
+test(
+  "backups and volumes on a mounted disk stay",
+  { skip: process.getuid?.() !== 0 && needs.root },
+  async (t) => {
+    const [directory, disk] = [directoryWith(t, node), directoryWith(t, userData)];
+    using mounts = new DisposableStack();
+    for (const name of ["backups", "storage"]) {
+      mkdirSync(join(directory, name));
+      execFileSync("mount", ["--bind", join(disk, name), join(directory, name)]);
+      mounts.defer(() => void execFileSync("umount", [join(directory, name)]));
+    }
+    assert.deepEqual(await removeDataDirectory(directory, everything), ["backups", "storage"]);
+    assert.deepEqual(filesIn(disk), userData);
+  },
+);

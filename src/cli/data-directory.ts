@@ -9,7 +9,7 @@ import { parseFileName } from "#backup/names.ts";
 import { FatalError } from "#base/errors.ts";
 import { readIfThere, writePrivateFile } from "#cluster/files.ts";
 import { readIdentity } from "#cluster/identity.ts";
-import { visibleMountsBelow } from "#files/host-mounts.ts";
+import { isMountedDirectory, visibleMountsBelow } from "#files/host-mounts.ts";
 import { ignoring } from "#files/pinned.ts";
 import { removeTree } from "#files/remove-tree.ts";
 
@@ -158,11 +158,18 @@ function nodeFiles(dataDir: string): string[] {
 }
 
 function userFiles(dataDir: string): string[] {
-  return Object.entries(userData).flatMap(([parent, isOwn]) =>
-    namesIn(join(dataDir, parent))
-      .filter((name) => isOwn(name, join(dataDir, parent)))
-      .map((name) => join(parent, name)),
-  );
+  return Object.entries(userData)
+    .filter(([parent]) => !leadsElsewhere(join(dataDir, parent)))
+    .flatMap(([parent, isOwn]) =>
+      namesIn(join(dataDir, parent))
+        .filter((name) => isOwn(name, join(dataDir, parent)))
+        .map((name) => join(parent, name)),
+    );
+}
+
+/** A linked or mounted directory is the administrator's own disk, such as a NAS that holds every node's backups. */
+function leadsElsewhere(path: string): boolean {
+  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true || isMountedDirectory(path);
 }
 
 /** Other provisioners also call their directories `pvc-UID`, so a directory with content must have Trivet's record. */

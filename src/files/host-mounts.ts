@@ -2,7 +2,8 @@
  * The mounts below a directory as this process sees them. The kernel's table also lists those that lie hidden under a
  * later mount, with the same paths; they are somebody else's.
  */
-import { closeSync, existsSync, openSync, readFileSync, realpathSync } from "node:fs";
+import { closeSync, existsSync, lstatSync, openSync, readFileSync, realpathSync } from "node:fs";
+import { dirname } from "node:path";
 
 export interface Mount {
   id: string;
@@ -36,6 +37,14 @@ export function mountTable(mountinfo = readFileSync("/proc/self/mountinfo", "utf
       const [type = ""] = line.slice(line.indexOf(" - ") + 3).split(" ");
       return { id, parent, point: plain, type, isShared: line.includes(" shared:") };
     });
+}
+
+/** Whether a file system or bind mount is mounted on this directory. False for a symbolic link. */
+export function isMountedDirectory(path: string): boolean {
+  return (
+    lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true &&
+    mountIdOf(path) !== mountIdOf(dirname(path))
+  );
 }
 
 /** Of the mount that the directory is on. */

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { Logger } from "#base/ports.ts";
 import { canonicalPath } from "#client/host-paths.ts";
 import { systemClock } from "#client/system-clock.ts";
+import { isMountedDirectory } from "#files/host-mounts.ts";
 import { sizeText } from "../plan/placement.ts";
 import type { Volume } from "./shelf.ts";
 import { VolumeStore } from "./store.ts";
@@ -32,7 +33,12 @@ export function deleteVolumes(dataDir: string): Promise<void> {
 }
 
 function goesWith(dataDir: string, { directory, volumeGroup }: Volume): boolean {
-  return volumeGroup === undefined && directory.startsWith(`${canonicalPath(join(dataDir, "storage"))}/`);
+  const storage = join(dataDir, "storage");
+  return (
+    volumeGroup === undefined &&
+    directory.startsWith(`${canonicalPath(storage)}/`) &&
+    !isMountedDirectory(storage)
+  );
 }
 
 function storeOf(dataDir: string): VolumeStore {
