@@ -70,6 +70,18 @@ test("a node reads what its pods need; only Trivet's read all pods and nodes", a
   assert.match(await claim({ phase: "Lost" }), /fields other than/);
 });
 
+test("a node cannot choose its pod CIDR, and may keep the assigned one", async () => {
+  const user = { ...worker, name: "system:node:n9" };
+  const withSpec = (spec: object) => ({ metadata: { name: "n9" }, spec });
+  const refusal = /is not allowed to set its pod CIDR/;
+  assert.match(await ask(user, "POST", nodes, withSpec({ podCIDR: "198.51.100.0/24" })), refusal);
+  assert.equal(await ask(user, "POST", nodes, withSpec({})), "passed");
+  const assigned = withSpec({ podCIDR: "10.42.9.0/24", podCIDRs: ["10.42.9.0/24"] });
+  assert.match(await ask(user, "PATCH", `${nodes}/n9`, assigned), refusal);
+  await send("PATCH", `${nodes}/n9`, assigned);
+  assert.equal(await ask(user, "PATCH", `${nodes}/n9`, assigned), "passed");
+});
+
 test("labels that a node may set, by what it is", async () => {
   const users = [kubelet, worker, controlPlaneNodeUser("n1")];
   for (const [label, expected] of Object.entries({

@@ -9,7 +9,7 @@ import type { Caller, Objection } from "./caller.ts";
 import { changedLabels } from "./caller.ts";
 
 export function nodeObjection(
-  { name, operation, object, old, user }: AdmissionRequest,
+  { name, operation, subresource, object, old, user }: AdmissionRequest,
   { node }: Caller,
 ): Objection {
   const mayNot = `node "${node}" is not allowed to`;
@@ -20,6 +20,10 @@ export function nodeObjection(
   const labels = changedLabels(object, old)
     .filter((key) => !maySet(user, key))
     .join(", ");
+  // All other nodes route these addresses to the node, so only the control plane assigns them.
+  const assigned = podCidrsOf(before);
+  if (subresource === "" && podCidrsOf(spec).some((cidr) => !assigned.includes(cidr)))
+    return `${mayNot} set its pod CIDR`;
   if (operation !== "UPDATE") {
     if (spec.configSource) return `${mayNot} create pods with a non-nil configSource`;
     return labels !== "" && `${mayNot} set the following labels: ${labels}`;
@@ -30,6 +34,10 @@ export function nodeObjection(
   if (!deepEqual(object.metadata.ownerReferences, old?.metadata.ownerReferences))
     return `${mayNot} modify ownerReferences`;
   return labels !== "" && `is not allowed to modify labels: ${labels}`;
+}
+
+function podCidrsOf({ podCIDR, podCIDRs }: NodeSpec): string[] {
+  return [...(podCIDR ? [podCIDR] : []), ...(podCIDRs ?? [])];
 }
 
 function maySet({ groups }: HttpUser, label: string): boolean {
