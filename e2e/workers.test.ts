@@ -71,4 +71,28 @@ describe("a worker", { skip }, () => {
     ]);
     assert.equal(ready, "True", "it was never taken for dead");
   });
+
+  test("is locked out and stops its pods when it is removed", async () => {
+    const shell = (script: string) => lab.do("exec", worker, "--", "sh", "-c", script);
+    const pki = "--cert /var/lib/trivet/pki/agent.crt --key /var/lib/trivet/pki/agent.key";
+    const statusOf = async (target: string) =>
+      (
+        await shell(
+          `curl -sk -m 20 -o /dev/null -w '%{http_code}' ${pki} https://${lab.node("n3").address}:${target}`,
+        )
+      ).trim();
+    const statuses = () => Promise.all(["16443/api/v1/nodes", "10250/images/blobs/none"].map(statusOf));
+    assert.deepEqual(await statuses(), ["200", "404"]);
+    const podIP = await lab.kubectl.ok(["get", "pod", "first", "-o", "jsonpath={.status.podIP}"]);
+    const isServing = async () => /first/.test(await shell(`curl -s -m 2 http://${podIP}:8080/ || :`));
+    assert.ok(await isServing());
+
+    const removed = await lab.exec("n3", "remove-node", worker);
+    assert.equal(removed.code, 0, removed.stderr);
+    assert.deepEqual(await statuses(), ["401", "401"]);
+    await waitFor("its pods to stop", async () => !(await isServing()));
+    const { stdout, stderr } = await lab.exec(worker, "status");
+    assert.match(stdout + stderr, /is revoked/);
+    assert.equal(await lab.kubectl.ok(["get", "node", worker, "--ignore-not-found"]), "");
+  });
 });

@@ -7,6 +7,7 @@ import type { Clock, Logger, Random } from "#base/ports.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import type { Auditor } from "#audit/auditor.ts";
 import type { SignOn } from "#auth/access.ts";
+import type { VerifyNode } from "#auth/authenticate.ts";
 import type { ServiceAccountKeys } from "#auth/service-account-tokens.ts";
 
 /** How to reach the agent of a node, for logs, exec, attach, port-forward and proxying. */
@@ -44,6 +45,8 @@ export interface ApiServerOptions {
   advertise?: { address: string; port: number };
   /** Default: certificates and service account tokens, authorized as nodes or by RBAC. */
   signOn?: SignOn | undefined;
+  /** Default: no node certificate is revoked. */
+  verifyNode?: VerifyNode;
   /** Default: nothing is recorded. Whoever made it closes it. */
   auditor?: Auditor | undefined;
   /** The first routes, such as the cluster's management; more may come with `ApiServer.addRoute`. */

@@ -142,7 +142,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     balancer,
     meter: new RequestMeter(),
   };
-  const authenticator = createAuthenticator(registry, tokens, options.signOn);
+  const authenticator = createAuthenticator(registry, tokens, options.signOn, options.verifyNode);
   const gate = new Gate(core, {
     maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
     isEnforced: options.enforcesFlowControl ?? true,

@@ -2,7 +2,7 @@
 import type { Family } from "#base/exposition.ts";
 import type { ResourceRegistry } from "#resources/registry.ts";
 import { Authenticator } from "./authenticate.ts";
-import type { TokenAuthenticator } from "./authenticate.ts";
+import type { TokenAuthenticator, VerifyNode } from "./authenticate.ts";
 import { mastersAuthorizer, unionAuthorizer } from "./authorizer.ts";
 import type { Authorizer, LocalAuthorizer } from "./authorizer.ts";
 import { NodeAuthorizer } from "./node-authorizer.ts";
@@ -26,11 +26,13 @@ export function createAuthenticator(
   registry: ResourceRegistry,
   accounts: ServiceAccountTokens,
   signOn?: SignOn,
+  verifyNode?: VerifyNode,
 ): Authenticator {
   return new Authenticator({
     tokens: [accounts, ...(signOn?.tokens(registry) ?? [])],
     audiences: accounts.defaultAudiences,
     allowsAnonymous: (path) => signOn?.allowsAnonymous(path) ?? true,
+    verifyNode,
   });
 }
 

@@ -2,6 +2,7 @@
  * Who makes a request: a client certificate (verified by the listener), a bearer token (a service
  * account's, or what sign-on is configured to accept), or nobody (anonymous).
  */
+import type { TLSSocket } from "node:tls";
 import type { HttpRequest, HttpUser } from "#base/http.ts";
 import { unauthorizedError } from "#base/status.ts";
 import { aggregate } from "./authorizer.ts";
@@ -12,8 +13,13 @@ export interface Peer {
   certificateUser: HttpUser | undefined;
   /** When that certificate ends. */
   certificateEndMs?: number;
+  /** Set if the certificate is a node's, which can be revoked. */
+  node?: { name: string; socket: TLSSocket };
   address: string;
 }
+
+/** Rejects if the certificate of the node at the other end of the socket is revoked. */
+export type VerifyNode = (name: string, socket: TLSSocket) => Promise<void>;
 
 /** `audiences`: those of the wanted ones that the token is good for. */
 export type TokenVerdict = { user: HttpUser; audiences: readonly string[] } | { error: string };
@@ -29,6 +35,7 @@ export interface AuthenticatorOptions {
   /** Of the API server itself. */
   audiences: readonly string[];
   allowsAnonymous(path: string): boolean;
+  verifyNode?: VerifyNode | undefined;
 }
 
 export const anonymousUser: HttpUser = { name: "system:anonymous", groups: ["system:unauthenticated"] };
@@ -46,6 +53,7 @@ export class Authenticator {
    */
   async authenticate(request: HttpRequest, peer: Peer | undefined, isOpen = false): Promise<HttpUser> {
     if (request.user !== undefined) return withAuthenticated(request.user);
+    if (peer?.node !== undefined) await this.#options.verifyNode?.(peer.node.name, peer.node.socket);
     if (peer?.certificateUser !== undefined) return peer.certificateUser;
     const token = bearerToken(request);
     if (token !== undefined) {

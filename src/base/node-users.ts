@@ -8,6 +8,9 @@ export const trivetNodesGroup = "trivet:nodes";
 /** Only a node that speaks with the API server in its own process is in it. */
 export const controlPlaneGroup = "trivet:control-plane-nodes";
 
+/** The reason of the Status cause with which the API rejects a removed node. */
+export const revokedNodeCause = "NodeCertificateRevoked";
+
 /** The node whose credentials these are. */
 export function nodeNameOf(user: HttpUser): string | undefined {
   if (!user.name.startsWith(prefix) || !user.groups.includes("system:nodes")) return undefined;

@@ -6,6 +6,7 @@ import { joinHostPort } from "#base/host-port.ts";
 import type { JoinGrant } from "#replica/types.ts";
 import { signAgent } from "./agent-certificates.ts";
 import type { ClusterSettings } from "./identity.ts";
+import { bindNodeName, holderOf, memberGroupOf } from "./node-credentials.ts";
 import type { NodeTaint, TaintedNodes } from "./node-taints.ts";
 import { checkTaints, noteOwnTaints } from "./node-taints.ts";
 import type { Authorities } from "./pki.ts";
@@ -128,6 +129,7 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
       { hosts, certificateRequest },
       options.nowMs(),
     );
+    await bindNodeName(options.backend, name, holderOf(agentCertificate), options.nowMs());
     await noteOwnTaints(options.backend, name, request.taints ?? []);
     // The key to an external etcd opens the whole cluster.
     const { datastore: _, ...forWorkers } = settings;
@@ -148,6 +150,13 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
     apiAddress: request.role === "witness" ? "" : joinHostPort(address, request.apiPort),
     failureDomain: request.failureDomain,
     witness: request.role === "witness",
+  });
+  const holder = peerCertificate
+    ? holderOf(peerCertificate)
+    : { memberGroup: memberGroupOf(grant.member.id) };
+  await bindNodeName(options.backend, name, holder, options.nowMs()).catch(async (error: unknown) => {
+    await options.membership.remove(grant.member.id);
+    throw error;
   });
   if (peerCertificate !== undefined) {
     const peerAuthorityCertificate = authorities.peer.certificate;

@@ -8,9 +8,11 @@ import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
 import type { AdmissionOptions, JoinRequest } from "./admission.ts";
 import { checkJoinRequest } from "./admission.ts";
 import { renewAgent } from "./agent-certificates.ts";
+import { reviewCertificate, reviewPath } from "./certificate-review.ts";
 import type { DrillPorts } from "./drill.ts";
 import { runDrillCall } from "./drill.ts";
 import { admitInvited, issueToken } from "./invitations.ts";
+import { revokeNode } from "./node-credentials.ts";
 import { changeTaints, noteOwnTaints } from "./node-taints.ts";
 import { isClaimed, releaseName } from "./name-claims.ts";
 import { admitBySharedToken, proveCluster } from "./shared-admission.ts";
@@ -48,6 +50,8 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
     return changeTaints(options, request.user, parse(request));
   if (path === "certificates" && request.method === "POST")
     return renewAgent(options, request.user, parse(request));
+  if (path === reviewPath && request.method === "POST")
+    return reviewCertificate(options.backend, request.user, parse(request));
   if (path === "certificates/witness" && request.method === "POST")
     return renewWitness(options, parse(request));
   if (!(request.user?.groups ?? []).includes("system:masters"))
@@ -107,6 +111,8 @@ async function removeNode(
       `node "${name}" is online: run "trivet leave" there, or remove it all the same with "trivet remove-node ${name} --force"`,
     );
   if (member !== undefined) await options.membership.remove(member.id);
+  // Before the Node is deleted, or a running worker would register again.
+  await revokeNode(options.backend, name, options.nowMs());
   await options.nodes.remove(name);
   await noteOwnTaints(options.backend, name, []);
   await noteApiNames(options.backend, name, []);

@@ -11,6 +11,7 @@ import { readApiServers } from "./api-servers.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
 import type { NodeIdentity } from "./identity.ts";
+import { memberGroupOf } from "./node-credentials.ts";
 import { readNodeSettings } from "./node-settings.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
@@ -151,11 +152,12 @@ export async function ensureNodePki(
   const { cluster, peer } = authorities;
   const apiHosts = [...new Set([...apiServerHosts(identity), ...moreApiNames(dataDir)])];
   const nodeHosts = [identity.name, identity.address];
+  const nodeGroups = ["system:nodes", memberGroupOf(identity.grant?.member.id)];
   return {
     authorities,
     apiServer: await leaf("api-server", cluster, apiServerName, [], apiHosts, ["server"]),
     apiClient: await leaf("api-client", cluster, apiClientName, ["system:masters"], [], ["client"]),
-    agent: await leaf("agent", cluster, `system:node:${identity.name}`, ["system:nodes"], nodeHosts, [
+    agent: await leaf("agent", cluster, `system:node:${identity.name}`, nodeGroups, nodeHosts, [
       "server",
       "client",
     ]),

@@ -4,8 +4,10 @@
  */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
+import type { Backend } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import { holdsKeyOf, signRequest } from "./certificates.ts";
+import { requireUnrevoked } from "./node-credentials.ts";
 import { leafDays } from "./pki.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
@@ -23,6 +25,7 @@ export interface WitnessCertificateAnswer {
 }
 
 interface WitnessRenewalOptions {
+  backend: Backend;
   authorities: { peer: KeyAndCertificate };
   membership: { members(): Promise<{ name: string }[]> };
   nowMs(): number;
@@ -59,6 +62,7 @@ export async function renewWitness(
   const name = await provenName(authority, request, nowMs);
   if (!(await options.membership.members()).some((member) => member.name === name))
     throw new StatusError("Forbidden", `there is no node "${name}" in this cluster any more`);
+  await requireUnrevoked(options.backend, name, new X509Certificate(request.certificate));
   if (isIP(request.address ?? "") === 0)
     throw new StatusError("BadRequest", "the request for a certificate has no address of the node");
   return { peerCertificate: await signWitness(authority, name, request, nowMs) };

@@ -1,6 +1,7 @@
 /** How the API server reaches agents: TLS with its own client certificate, to the node's address. */
 import { connect } from "node:tls";
 import type { AgentDialer } from "#api/options.ts";
+import type { VerifyNode } from "#auth/authenticate.ts";
 import { StatusError } from "#base/errors.ts";
 import { joinHostPort } from "#base/host-port.ts";
 
@@ -9,7 +10,10 @@ const connectTimeoutMs = 5_000;
 const keepAliveMs = 15_000;
 
 /** `tls` is asked for each connection: certificates are renewed. */
-export function tlsAgentDialer(tls: () => { ca: string; cert: string; key: string }): AgentDialer {
+export function tlsAgentDialer(
+  tls: () => { ca: string; cert: string; key: string },
+  verifyNode?: VerifyNode,
+): AgentDialer {
   return {
     dial({ name, address, port }) {
       return new Promise((resolve, reject) => {
@@ -30,10 +34,16 @@ export function tlsAgentDialer(tls: () => { ca: string; cert: string; key: strin
         socket.once("error", (cause) => fail(cause.message, cause));
         socket.once("secureConnect", () => {
           clearTimeout(timer);
-          socket.removeAllListeners("error");
           socket.setNoDelay(true);
           socket.setKeepAlive(true, keepAliveMs);
-          resolve({ socket, host: `${name}:${port}` });
+          Promise.resolve(verifyNode?.(name, socket)).then(
+            () => {
+              if (socket.destroyed) return fail("connection closed");
+              socket.removeAllListeners("error");
+              resolve({ socket, host: `${name}:${port}` });
+            },
+            (cause: Error) => fail(cause.message, cause),
+          );
         });
         socket.once("close", () => clearTimeout(timer));
       });

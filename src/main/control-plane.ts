@@ -12,6 +12,7 @@ import { dashboardAddon } from "#addons/dashboard.ts";
 import { policyTypeWarnings } from "#admission/policy-types.ts";
 import { createApiServer } from "#api/server.ts";
 import type { ApiServer } from "#api/server.ts";
+import type { VerifyNode } from "#auth/authenticate.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
 import type { ApiClient } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
@@ -20,6 +21,8 @@ import type { BackupOptions } from "#cluster/backup.ts";
 import { createBackupRoute } from "#cluster/backup.ts";
 import { createFrontProxy } from "#cluster/front-proxy.ts";
 import { createManagement } from "#cluster/management.ts";
+import { NodeConnections } from "#cluster/node-connections.ts";
+import { reclaimNodeName } from "#cluster/node-credentials.ts";
 import { createRecoveryRoute } from "#cluster/recovery.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { readRequest, signAsRequested } from "#cluster/certificates.ts";
@@ -103,6 +106,10 @@ export async function startControlPlane(
   const machines = new KnownMachines(systemClock, logger);
   const running: Running[] = [{ close: () => replica.stop() }];
   try {
+    const nodeConnections = new NodeConnections(replica.backend);
+    running.push(nodeConnections);
+    const verifyNode = nodeConnections.verify;
+    options.mesh?.verifyNodesWith(verifyNode);
     const serving: ServingNode = { mesh: options.mesh };
     const files = apiFiles(dataDir, identity.name, serving, logger);
     running.push({ close: async () => files.reloader.close() });
@@ -114,7 +121,7 @@ export async function startControlPlane(
       present,
       replica,
       logger,
-      { ...options, dataDir, machines, files, encryption, addonsStarted: addonsStarted.promise },
+      { ...options, dataDir, machines, files, encryption, verifyNode, addonsStarted: addonsStarted.promise },
       serving,
     );
     running.push({ close: () => api.close() });
@@ -168,7 +175,7 @@ export async function startControlPlane(
       authorize: true,
       handler: (request) => api.management({ ...request, user: masters }),
     });
-    const registry = nodeRegistry({ identity, paths, logger }, as(masters), () => present.pki);
+    const registry = nodeRegistry({ identity, paths, logger }, as(masters), () => present.pki, verifyNode);
     const addons = startAddons({
       api,
       backend: replica.backend,
@@ -202,6 +209,10 @@ export async function startControlPlane(
       // Not awaited: certificates are renewed without a quorum too.
       noteApiNames(replica.backend, identity.name, moreApiNames(dataDir)).catch((error: unknown) =>
         logger.warn("the other nodes could not be told this one's tls-sans", { error: String(error) }),
+      );
+      reclaimNodeName(replica.backend, identity.name, present.pki.agent.certificate, nowMs).catch(
+        (error: unknown) =>
+          logger.warn("failed to register the node's certificate", { error: String(error) }),
       );
       // One at a time: each writes the same files.
       return (renewing = renewing.catch(() => []).then(() => renewNode(renewal, nowMs, anew)));
@@ -254,6 +265,7 @@ async function startApi(
     machines: KnownMachines;
     files: ApiFiles;
     encryption: Encryption;
+    verifyNode: VerifyNode;
     addonsStarted: Promise<void>;
   },
   serving: ServingNode,
@@ -271,6 +283,7 @@ async function startApi(
     random: systemRandom,
     logger,
     signOn: await nodeSignOn(options.files, tokenIssuer(settings), logger),
+    verifyNode: options.verifyNode,
     serviceAccounts: {
       issuer: tokenIssuer(settings),
       extendsExpiration: options.files.flags["service-account-extend-token-expiration"],
@@ -302,11 +315,14 @@ async function startApi(
     machines: options.machines,
     onMembers: (callback) => replica.onStatus(callback),
     frontProxy: createFrontProxy(pki.authorities.cluster, () => systemClock.nowMs()),
-    agentDialer: tlsAgentDialer(() => ({
-      ca: present.pki.authorities.cluster.certificate,
-      cert: present.pki.apiClient.certificate,
-      key: present.pki.apiClient.key,
-    })),
+    agentDialer: tlsAgentDialer(
+      () => ({
+        ca: present.pki.authorities.cluster.certificate,
+        cert: present.pki.apiClient.certificate,
+        key: present.pki.apiClient.key,
+      }),
+      options.verifyNode,
+    ),
   });
   serving.warnings = () => encryptionWarnings(encryption, server.registry);
   const listening = await server.listen({

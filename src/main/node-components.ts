@@ -12,6 +12,7 @@ import { machineKubeletDir } from "#agent/paths.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
+import { verifyNodeByReview } from "#cluster/certificate-review.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { startDns } from "#dns/start.ts";
@@ -99,6 +100,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       cert: options.agentCertificate.certificate,
       key: options.agentCertificate.key,
       clientCa: options.authorityCertificate,
+      verifyNode: (name, socket) => verifyNodeByReview(options.system.transport, name, socket),
       pages: {
         "/metrics": () => pageOf(metrics.agent),
         "/metrics/proxy": () => pageOf(metrics.proxy),

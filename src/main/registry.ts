@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { registryAddon } from "#addons/registry/addon.ts";
 import type { NodeAccess } from "#addons/registry/node-access.ts";
 import { addressesIn, registryKey } from "#addons/registry/service.ts";
+import type { VerifyNode } from "#auth/authenticate.ts";
 import type { Logger } from "#base/ports.ts";
 import { registryObject, registryPort } from "#base/registry.ts";
 import { systemClock as clock } from "#client/system-clock.ts";
@@ -25,6 +26,7 @@ export function nodeRegistry(
   { identity, paths, logger }: Node,
   client: Client,
   pki: () => NodePki,
+  verifyNode: VerifyNode,
 ): NodeRegistry {
   const certificates = (name: "apiServer" | "apiClient") => () => ({
     ca: pki().authorities.cluster.certificate,
@@ -39,6 +41,7 @@ export function nodeRegistry(
       dir: join(paths.dataDir, "registry"),
       serverCertificates: certificates("apiServer"),
       clientCertificates: certificates("apiClient"),
+      verifyNode,
       client,
       clock,
       logger,

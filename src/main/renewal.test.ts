@@ -204,6 +204,7 @@ test("a witness gets its next certificate from any control-plane node, and nobod
   const pki = { peerAuthorityCertificate: peer.certificate, peer: { key, certificate } };
   const members = [{ name: "w1" }];
   const options = {
+    backend: new MemoryBackend(),
     authorities: node.authorities,
     membership: { members: async () => members },
     nowMs: () => laterMs,

@@ -18,6 +18,7 @@ import { keepCertificates } from "./certificate-keeper.ts";
 import { startNodeComponents } from "./node-components.ts";
 import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
+import { noticeRevocation } from "./revocation-notice.ts";
 import type { Running } from "./serve.ts";
 import { version } from "#base/version.ts";
 
@@ -40,11 +41,12 @@ export async function startWorker(
     () => pki.agent,
   );
   const client = createClient({ transport: transport.handler, userAgent: `kubelet/${version}` });
+  const revocation = noticeRevocation(transport.handler);
   const components = await startNodeComponents({
     identity,
     paths: nodePaths(dataDir),
     fencing,
-    agentTransport: transport.handler,
+    agentTransport: revocation.handler,
     system: { transport: transport.handler, program: "kubelet" },
     systemApi: transport.handler,
     agentCertificate: pki.agent,
@@ -72,12 +74,22 @@ export async function startWorker(
   const stopFollowing = followApiEndpoints({ client, dataDir, logger }, endpoints, (now) => {
     endpoints = now;
   });
+  let closing: Promise<void> | undefined;
+  async function close(): Promise<void> {
+    stopFollowing();
+    await closeInReverse([transport, components, certificates]);
+  }
+  // The cluster replaces the pods of a removed node, so they must not continue here.
+  revocation.revoked
+    .then(async () => {
+      logger.error('this node was removed from the cluster and stops its pods: see "trivet status"');
+      await components.shutDown?.();
+      await (closing ??= close());
+    })
+    .catch((error: unknown) => logger.error("failed to stop the removed node", { error: String(error) }));
   return {
-    shutDown: async () => components.shutDown?.(),
-    async close() {
-      stopFollowing();
-      await closeInReverse([transport, components, certificates]);
-    },
+    shutDown: async () => closing ?? components.shutDown?.(),
+    close: () => (closing ??= close()),
   };
 }
 

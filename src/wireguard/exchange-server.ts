@@ -28,6 +28,8 @@ export interface ExchangeServerOptions {
   known: KnownDirectory;
   /** Undefined until the datastore is open. */
   registrar(): Registrar | undefined;
+  /** Rejects if the certificate of this node is revoked. */
+  verifyNode: (name: string, socket: TLSSocket) => Promise<void>;
   clock: Clock;
 }
 
@@ -89,6 +91,7 @@ async function respond(
 ): Promise<Answer> {
   const { known, nodeName } = options;
   const name = callerOf(request.socket as TLSSocket, known);
+  await options.verifyNode(name, request.socket as TLSSocket);
   if (request.method === "POST") {
     const report = checkedReport(await readJson(request));
     const registrar = options.registrar();

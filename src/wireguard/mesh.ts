@@ -11,6 +11,7 @@ import { entryOf } from "./directory.ts";
 import type { Entry, Report } from "./directory.ts";
 import { ExchangeClient } from "./exchange-client.ts";
 import { serveExchange } from "./exchange-server.ts";
+import type { ExchangeServerOptions } from "./exchange-server.ts";
 import { serverNames } from "./exchange.ts";
 import type { Credentials } from "./exchange.ts";
 import { Keys } from "./keys.ts";
@@ -39,6 +40,8 @@ export interface MeshOptions {
 export interface Mesh {
   /** Of a control-plane node, once its datastore is open. */
   attach(backend: Backend): Registrar;
+  /** Call it before `attach`. Until then, every listed name can read the directory, and no node can change it. */
+  verifyNodesWith(verify: ExchangeServerOptions["verifyNode"]): void;
   /** Takes a new key, as soon as the others can be told. */
   rotate(): void;
   /** For `trivet status`. */
@@ -68,6 +71,7 @@ export async function startMesh(options: MeshOptions): Promise<Mesh> {
   });
   const ownEntry = () => entryOf(known.directory, self.name);
   let registrar: Registrar | undefined;
+  let verifyNode: ExchangeServerOptions["verifyNode"] | undefined;
   let routed: { addresses: string; atMs: number } | undefined;
 
   async function keepDevice(): Promise<void> {
@@ -123,6 +127,7 @@ export async function startMesh(options: MeshOptions): Promise<Mesh> {
           credentials: (of) => options.serverCredentials(of),
           known,
           registrar: () => registrar,
+          verifyNode: async (name, socket) => verifyNode?.(name, socket),
           clock,
         })
       : undefined;
@@ -140,6 +145,9 @@ export async function startMesh(options: MeshOptions): Promise<Mesh> {
       registrar = new Registrar(backend, known, options.blocks, clock);
       entryKeeper.trigger();
       return registrar;
+    },
+    verifyNodesWith(verify) {
+      verifyNode = verify;
     },
     rotate() {
       keys.rotate();

@@ -1,5 +1,6 @@
 /** Who a caller of the registry is. Where a request comes from counts for nothing: pods and local users are strangers. */
 import { hash, timingSafeEqual } from "node:crypto";
+import { nodeNameOf } from "#base/node-users.ts";
 import type { RegistryUser } from "#base/registry.ts";
 
 export type Caller = RegistryUser | "administrator";
@@ -24,9 +25,13 @@ export function callerOf({ authorization = "", subject }: Shown, accounts: Accou
   const passwords = accounts.passwords();
   for (const user of ["push", "pull"] as const)
     if (passwords[user] !== "" && isSame(login, `${user}:${passwords[user]}`)) return user;
-  const node = /^system:node:(.+)$/.exec(String(subject?.CN))?.[1];
-  // A removed node's certificate is still valid.
-  return node !== undefined && groups.includes("system:nodes") && accounts.hasNode(node) ? "pull" : undefined;
+  const node = nodeNameIn(subject);
+  // Releases up to 0.2.0 removed nodes without revoking their certificates.
+  return node !== undefined && accounts.hasNode(node) ? "pull" : undefined;
+}
+
+export function nodeNameIn(subject: Shown["subject"]): string | undefined {
+  return nodeNameOf({ name: String(subject?.CN), groups: [subject?.O ?? []].flat() });
 }
 
 function isSame(left: string, right: string): boolean {

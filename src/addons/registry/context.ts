@@ -1,4 +1,5 @@
 /** What a control-plane node lends its part of the registry. */
+import type { TLSSocket } from "node:tls";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { Client } from "#client/types.ts";
 
@@ -17,6 +18,8 @@ export interface RegistryContext {
   serverCertificates: () => Certificates;
   /** Of the group system:masters. */
   clientCertificates: () => Certificates;
+  /** Rejects if the certificate of this node is revoked. */
+  verifyNode?: ((name: string, socket: TLSSocket) => Promise<void>) | undefined;
   client: Client;
   clock: Clock;
   logger: Logger;

@@ -4,15 +4,15 @@ import { createServer } from "node:https";
 import type { TLSSocket } from "node:tls";
 import { strongTls } from "#base/tls.ts";
 import { StatusError } from "#base/errors.ts";
-import { callerOf } from "./access.ts";
+import { callerOf, nodeNameIn } from "./access.ts";
 import type { Accounts } from "./access.ts";
-import type { Certificates } from "./context.ts";
+import type { Certificates, RegistryContext } from "./context.ts";
 import { silenceMs } from "./endpoint.ts";
 import { forward, forwardPush } from "./forward.ts";
 import { listen } from "./listening.ts";
 import type { ImageStore } from "./store.ts";
 
-export interface GateOptions {
+export interface GateOptions extends Pick<RegistryContext, "verifyNode"> {
   address: string;
   certificates: () => Certificates;
   accounts: Accounts;
@@ -61,6 +61,8 @@ async function handle(
   const { method, headers } = request;
   const socket = request.socket as TLSSocket;
   const subject = socket.authorized ? socket.getPeerCertificate().subject : undefined;
+  const node = nodeNameIn(subject);
+  if (node !== undefined) await options.verifyNode?.(node, socket);
   const caller = callerOf({ authorization: headers.authorization, subject }, options.accounts);
   if (caller === undefined)
     throw new StatusError("Unauthorized", "authentication required: see 'trivet registry credentials'");

@@ -36,6 +36,7 @@ export async function startServer(
     address: context.address,
     certificates: context.serverCertificates,
     accounts: records,
+    verifyNode: context.verifyNode,
     store,
     requirePrimary: () => requirePrimary(primary),
     operate: (name, query) => operate(primary, name, query),

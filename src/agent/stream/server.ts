@@ -6,6 +6,7 @@ import { createServer } from "node:https";
 import type { IncomingMessage } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import type { VerifyNode } from "#auth/authenticate.ts";
 import { strongTls } from "#base/tls.ts";
 import { StatusError } from "#base/errors.ts";
 import { announcesBody, HeadMemory, Http1Heads, maxHeadBytes } from "#base/request-heads.ts";
@@ -15,7 +16,7 @@ import { errorText } from "../cri/runtime-client.ts";
 import type { ImageSharing } from "../image-sharing/sharing.ts";
 import { UsageReader } from "../stats/usage.ts";
 import { refuse } from "./answers.ts";
-import { AgentAuthorizer } from "./authorizer.ts";
+import { AgentAuthorizer, certifiedNode } from "./authorizer.ts";
 import { route } from "./pod-requests.ts";
 import { handle, requireDebugging } from "./routes.ts";
 import type { Sources } from "./routes.ts";
@@ -28,6 +29,7 @@ export interface ServingOptions extends Pick<Sources, "pages" | "ownLog" | "call
   key: string | Buffer;
   /** Certificates of those who may sign clients. */
   clientCa: string | Buffer;
+  verifyNode?: VerifyNode;
   /** Takes the connections that ask to switch to its protocol, and decides itself who may. */
   guest?: { protocol: string; accept(socket: TLSSocket): void };
 }
@@ -63,7 +65,12 @@ export async function startAgentServer(
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
   const { pages, ownLog, calls } = options;
   const sources = { ...node, pages, ownLog, calls, usage: new UsageReader(context, node) };
+  const rejectRevoked = async (request: IncomingMessage): Promise<void> => {
+    const caller = certifiedNode(request);
+    if (caller !== undefined) await options.verifyNode?.(caller, request.socket as TLSSocket);
+  };
   const admit = async (request: IncomingMessage): Promise<void> => {
+    await rejectRevoked(request);
     await authorizer.check(request);
     if (aboutPods.test(request.url ?? "")) await node.whenPodsKnown();
   };
@@ -78,7 +85,7 @@ export async function startAgentServer(
     // No role gives a right to images: they are for nodes, which have none here otherwise.
     const answered =
       node.images && request.url?.startsWith("/images/")
-        ? node.images.handle(request, response)
+        ? rejectRevoked(request).then(() => node.images?.handle(request, response))
         : admit(request).then(() => handle(context, sources, request, response));
     answered.catch((error: unknown) => {
       context.logger.debug("a request to the agent failed", { path: request.url, error: errorText(error) });

@@ -1,6 +1,6 @@
 /** Who is at the other end of a connection, as far as its certificate and its address tell. */
 import { unmapped } from "#base/host-port.ts";
-import { trivetNodesGroup } from "#base/node-users.ts";
+import { nodeNameOf, trivetNodesGroup } from "#base/node-users.ts";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { HttpUser } from "#base/http.ts";
 import { withAuthenticated } from "#auth/authenticate.ts";
@@ -19,8 +19,10 @@ export function peerOf(socket: TLSSocket): Peer {
 function readPeer(socket: TLSSocket): Peer {
   const certificate = socket.authorized ? socket.getPeerCertificate() : undefined;
   const user = certificate && certificateUser(certificate);
+  const nodeName = user && nodeNameOf(user);
   return {
     certificateUser: user,
+    ...(nodeName !== undefined && { node: { name: nodeName, socket } }),
     address: unmapped(socket.remoteAddress ?? ""),
     ...(user && { certificateEndMs: Date.parse(certificate.valid_to) }),
   };

@@ -1,0 +1,60 @@
+/** Both ends of the request by which a kubelet, which has no datastore, learns whether another node's certificate is revoked. */
+import { X509Certificate } from "node:crypto";
+import { buffer } from "node:stream/consumers";
+import type { TLSSocket } from "node:tls";
+import type { Backend } from "#base/backend.ts";
+import { hasReason, StatusError } from "#base/errors.ts";
+import type { HttpHandler, HttpUser } from "#base/http.ts";
+import { isObject } from "#base/json.ts";
+import { requireUnrevoked } from "./node-credentials.ts";
+import { decode, encode } from "./stored-json.ts";
+
+export const reviewPath = "certificates/review";
+const timeoutMs = 10_000;
+
+export async function reviewCertificate(
+  backend: Backend,
+  user: HttpUser | undefined,
+  request: { name: string; certificate: string },
+): Promise<{ revoked: boolean }> {
+  if (!user?.groups.some((group) => ["system:nodes", "system:masters"].includes(group)))
+    throw new StatusError("Unauthorized", "only nodes can request a certificate review");
+  try {
+    await requireUnrevoked(backend, request.name, parseCertificate(request.certificate));
+    return { revoked: false };
+  } catch (error) {
+    if (hasReason(error, "Unauthorized")) return { revoked: true };
+    throw error;
+  }
+}
+
+/** Rejects if the certificate of node `name` at the other end of the socket is revoked, or if that is unknown. */
+export async function verifyNodeByReview(api: HttpHandler, name: string, socket: TLSSocket): Promise<void> {
+  const certificate = new X509Certificate(socket.getPeerCertificate().raw);
+  // The local command line uses the kubelet's own key, and must work without the API.
+  if (socket.getX509Certificate()?.publicKey.equals(certificate.publicKey)) return;
+  const { status, body } = await api({
+    method: "POST",
+    path: `/trivet/v1/${reviewPath}`,
+    query: "",
+    headers: { "content-type": "application/json", accept: "application/json" },
+    body: encode({ name, certificate: certificate.toString() }),
+    signal: AbortSignal.timeout(timeoutMs),
+  });
+  const bytes = body instanceof Uint8Array ? body : await buffer(body);
+  // API servers of 0.1.0 and 0.2.0 have no revocation, and forbid nodes all unknown routes.
+  if (status === 403) return;
+  if (status !== 200)
+    throw new StatusError("ServiceUnavailable", `failed to review the client certificate: HTTP ${status}`);
+  const review = decode(bytes);
+  if (!isObject(review) || review["revoked"] !== false)
+    throw new StatusError("Unauthorized", `the certificate of node "${name}" is revoked`);
+}
+
+function parseCertificate(pem: string): X509Certificate {
+  try {
+    return new X509Certificate(pem);
+  } catch (cause) {
+    throw new StatusError("BadRequest", "the certificate is not a valid PEM certificate", { cause });
+  }
+}

@@ -1,0 +1,138 @@
+/** Certificate revocation, through the management API and a real listener. */
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { get } from "node:https";
+import { finished } from "node:stream/promises";
+import { type TestContext, test } from "node:test";
+import { testServer } from "#api/server.test-suite.ts";
+import type { JoinAnswer } from "./admission.ts";
+import { createRequest, issue, requestForKey } from "./certificates.ts";
+import { admin, cluster } from "./management.test-suite.ts";
+import { NodeConnections } from "./node-connections.ts";
+import { acceptsCertificate, memberGroupOf, reclaimNodeName } from "./node-credentials.ts";
+import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
+
+test("a removed worker loses its watches and all routes, also after its name is reused", async (t) => {
+  const { join, remove, request, statusOf, management } = await start(t);
+  const first = await join("worker");
+  const watch = await request(first, "/api/v1/nodes?watch=true");
+  assert.equal(watch.statusCode, 200);
+  const aborted = assert.rejects(finished(watch));
+  await remove("n2");
+  await aborted;
+  assert.equal(await statusOf(first), 401);
+  assert.equal(await statusOf(first, "/trivet/v1/certificates"), 401);
+
+  const second = await join("worker");
+  assert.deepEqual([await statusOf(first), await statusOf(second)], [401, 200]);
+  const review = ({ certificate }: KeyAndCertificate) =>
+    management.call("POST", "certificates/review", { name: "n2", certificate }, admin);
+  assert.deepEqual([await review(first), await review(second)], [{ revoked: true }, { revoked: false }]);
+});
+
+test("a node that joined through an earlier release works until it is removed", async (t) => {
+  const { certify, remove, statusOf } = await start(t);
+  const earlier = await certify("object-only");
+  assert.equal(await statusOf(earlier), 200);
+  await remove("object-only");
+  assert.equal(await statusOf(earlier), 401);
+});
+
+test("a control-plane node may change its key, and reclaims its name after a restore", async (t) => {
+  const { join, certify, remove, statusOf, management } = await start(t);
+  const worker = await join("worker");
+  await remove("n2");
+  await join("control-plane");
+  const [member, restored] = [
+    await certify("n2", [memberGroupOf("2")]),
+    await certify("n2", [memberGroupOf()]),
+  ];
+  const statuses = () => Promise.all([worker, member, restored].map((each) => statusOf(each)));
+  assert.deepEqual(await statuses(), [401, 200, 401]);
+  await reclaimNodeName(management.backend, "n2", restored.certificate, 0);
+  assert.deepEqual(await statuses(), [401, 401, 200]);
+});
+
+test("a removed witness cannot renew its certificate after its name is reused", async (t) => {
+  const { join, remove, management } = await start(t);
+  const renew = async ({ key, certificate }: KeyAndCertificate) =>
+    management.call("POST", "certificates/witness", {
+      address: "10.0.0.2",
+      certificate,
+      certificateRequest: await requestForKey("n2", key),
+    });
+  const first = await join("witness");
+  await remove("n2");
+  await renew(await join("witness"));
+  await assert.rejects(renew(first), /401: .* is revoked/);
+});
+
+test("a plain kubelet's certificate is valid only if it was issued after the removal", async (t) => {
+  const { certify } = await start(t);
+  const certificate = new X509Certificate((await certify("n2", [], ["client"])).certificate);
+  const accepts = (minutes: number) =>
+    acceptsCertificate({ sinceMs: certificate.validFromDate.getTime() + minutes * 60_000 }, certificate);
+  assert.deepEqual([accepts(4), accepts(6)], [true, false]);
+});
+
+test("a node is not authenticated while the records cannot be read", async (t) => {
+  const { join, statusOf, management } = await start(t);
+  const worker = await join("worker");
+  const range = t.mock.method(management.backend, "range", () => Promise.reject(new Error("I/O error")));
+  assert.equal(await statusOf(worker), 500);
+  range.mock.restore();
+  assert.equal(await statusOf(worker), 200);
+});
+
+async function start(t: TestContext) {
+  const management = await cluster();
+  management.state.nowMs = Date.now();
+  const authority = management.authorities.cluster;
+  const connections = new NodeConnections(management.backend);
+  const extraRoutes = [{ prefix: "/trivet/v1/", handler: management.handler }];
+  const api = testServer({ verifyNode: connections.verify, extraRoutes, bootstrap: false });
+  t.after(() => Promise.all([api.close(), connections.close()]));
+  await api.ready();
+  const host = "127.0.0.1";
+  const certify = (
+    name: string,
+    groups: string[] = [],
+    usages: CertificateRequest["usages"] = ["server", "client"],
+  ) =>
+    issue(authority, {
+      commonName: `system:node:${name}`,
+      organizations: ["system:nodes", ...groups],
+      hosts: [host],
+      usages,
+      validDays: 1,
+    });
+  const serving = await certify("server");
+  const ca = authority.certificate;
+  const { address } = await api.listen({
+    host,
+    port: 0,
+    cert: serving.certificate,
+    key: serving.key,
+    clientCa: ca,
+  });
+
+  async function request({ key, certificate }: KeyAndCertificate, path: string): Promise<IncomingMessage> {
+    const [response] = await once(
+      get({ ...address, path, ca, key, cert: certificate, agent: false }),
+      "response",
+    );
+    return (response as IncomingMessage).resume();
+  }
+  async function join(role: string): Promise<KeyAndCertificate> {
+    const { key, request: certificateRequest } = await createRequest("n2");
+    const body = { ...(await management.invite(role)), certificateRequest };
+    const { worker, witness } = await management.call<JoinAnswer>("POST", "join", body);
+    return { key, certificate: worker?.agentCertificate ?? witness?.peerCertificate ?? "" };
+  }
+  const remove = (name: string) => management.call("DELETE", `nodes/${name}`, undefined, admin);
+  const statusOf = async (client: KeyAndCertificate, path = "/api/v1/nodes") =>
+    (await request(client, path)).statusCode;
+  return { management, certify, join, remove, request, statusOf };
+}

@@ -1,0 +1,90 @@
+/**
+ * Records which certificate may use a node name. A join binds the name to the joining machine, and a removal binds it
+ * to nobody. A name without a record accepts every certificate that the CA issued for it: the first node, nodes that
+ * joined through 0.1.0 or 0.2.0, and plain kubelets have none.
+ */
+import { hash, X509Certificate } from "node:crypto";
+import type { Backend } from "#base/backend.ts";
+import { StatusError } from "#base/errors.ts";
+import { isObject } from "#base/json.ts";
+import { revokedNodeCause } from "#base/node-users.ts";
+import { changeStored, readStored } from "./stored-json.ts";
+
+export const credentialPrefix = "/trivet/node-credentials/";
+
+interface Holder {
+  /** SHA-256 of the public key. Workers and witnesses keep their key when they renew, in every release. */
+  keyHash?: string;
+  /** Control-plane nodes change their key without a quorum, so their certificates name the membership instead. */
+  memberGroup?: string;
+}
+
+const memberGroupPrefix = "trivet:member:";
+/** The Certificates API sets `notBefore` this long before the time of issue. */
+const backdatingMs = 5 * 60_000;
+const serverAndClientUsages = ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"];
+
+/** The organization in a control-plane node's kubelet certificate. `memberId` is the one granted at its join. */
+export function memberGroupOf(memberId = "founder"): string {
+  return memberGroupPrefix + memberId;
+}
+
+export function holderOf(certificatePem: string): Holder {
+  return identify(new X509Certificate(certificatePem));
+}
+
+/** Revokes all other certificates of this node name. */
+export function bindNodeName(backend: Backend, name: string, holder: Holder, nowMs: number): Promise<void> {
+  return changeStored(backend, credentialPrefix + name, () => ({ ...holder, sinceMs: nowMs }));
+}
+
+export function revokeNode(backend: Backend, name: string, nowMs: number): Promise<void> {
+  return bindNodeName(backend, name, {}, nowMs);
+}
+
+/** For a running control-plane node: a restored backup may bind its name to an earlier machine. */
+export async function reclaimNodeName(
+  backend: Backend,
+  name: string,
+  certificatePem: string,
+  nowMs: number,
+): Promise<void> {
+  const record = await readStored(backend, credentialPrefix + name);
+  if (!acceptsCertificate(record, new X509Certificate(certificatePem)))
+    await bindNodeName(backend, name, holderOf(certificatePem), nowMs);
+}
+
+/** Rejects with Unauthorized if the certificate is revoked. Needs a quorum. */
+export async function requireUnrevoked(
+  backend: Backend,
+  name: string,
+  certificate: X509Certificate,
+): Promise<void> {
+  if (acceptsCertificate(await readStored(backend, credentialPrefix + name), certificate)) return;
+  throw new StatusError(
+    "Unauthorized",
+    `the certificate of node "${name}" is revoked, because the node was removed or replaced: run "trivet reset --keep-volumes --yes" on that machine and join it again`,
+    { details: { causes: [{ reason: revokedNodeCause }] } },
+  );
+}
+
+/** `record` is the stored value for the certificate's node name. The caller has verified the signature. */
+export function acceptsCertificate(record: unknown, certificate: X509Certificate): boolean {
+  if (record === undefined) return true;
+  if (!isObject(record)) return false;
+  const { keyHash, memberGroup } = identify(certificate);
+  if (keyHash === record["keyHash"]) return true;
+  if (memberGroup !== undefined && memberGroup === record["memberGroup"]) return true;
+  // A plain kubelet does not join: it gets single-purpose certificates from the Certificates API.
+  const usages = (certificate.keyUsage as string[] | undefined) ?? [];
+  if (serverAndClientUsages.every((usage) => usages.includes(usage))) return false;
+  return certificate.validFromDate.getTime() + backdatingMs > Number(record["sinceMs"]);
+}
+
+function identify({ publicKey, subject }: X509Certificate): Holder {
+  const group = subject.split("\n").find((line) => line.startsWith(`O=${memberGroupPrefix}`));
+  return {
+    keyHash: hash("sha256", publicKey.export({ format: "der", type: "spki" })),
+    ...(group !== undefined && { memberGroup: group.slice("O=".length) }),
+  };
+}
