@@ -210,12 +210,14 @@ export async function startControlPlane(
       noteApiNames(replica.backend, identity.name, moreApiNames(dataDir)).catch((error: unknown) =>
         logger.warn("the other nodes could not be told this one's tls-sans", { error: String(error) }),
       );
-      reclaimNodeName(replica.backend, identity.name, present.pki.agent.certificate, nowMs).catch(
-        (error: unknown) =>
-          logger.warn("failed to register the node's certificate", { error: String(error) }),
-      );
       // One at a time: each writes the same files.
-      return (renewing = renewing.catch(() => []).then(() => renewNode(renewal, nowMs, anew)));
+      renewing = renewing.catch(() => []).then(() => renewNode(renewal, nowMs, anew));
+      Promise.allSettled([renewing])
+        .then(() => reclaimNodeName(replica.backend, identity.name, present.pki.agent.certificate, nowMs))
+        .catch((error: unknown) =>
+          logger.warn("failed to register the node's certificate", { error: String(error) }),
+        );
+      return renewing;
     };
     serving.renew = () => {
       options.mesh?.rotate();

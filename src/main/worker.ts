@@ -82,7 +82,9 @@ export async function startWorker(
   // The cluster replaces the pods of a removed node, so they must not continue here.
   revocation.revoked
     .then(async () => {
-      logger.error('this node was removed from the cluster and stops its pods: see "trivet status"');
+      logger.error(
+        'this node was removed from the cluster and stops its pods: run "trivet reset --keep-volumes --yes"',
+      );
       await components.shutDown?.();
       await (closing ??= close());
     })
