@@ -18,6 +18,7 @@ import { Keys } from "./keys.ts";
 import { KnownDirectory } from "./known-directory.ts";
 import { relayBetween } from "./paths.ts";
 import { Peers } from "./peers.ts";
+import { setPrivateKey } from "./private-key.ts";
 import { Registrar } from "./registrar.ts";
 import { compileGuard, reconcileRouting, removeRouting } from "./routing.ts";
 import { tunnel } from "./tunnel.ts";
@@ -83,7 +84,7 @@ export async function startMesh(options: MeshOptions): Promise<Mesh> {
     const changes = peers.follow({ directory, entrances, device: device.peers, nowMs, monotonicMs });
     if (!equalJson(missed, peers.misses)) logger.info("nodes without a direct link", { nodes: peers.misses });
     if (!device.isSetUp) await setDevice(["listen-port", String(tunnel.port), "fwmark", tunnel.mark]);
-    if (device.publicKey !== keys.inUse) await setDevice(["private-key", keys.path]);
+    if (device.publicKey !== keys.inUse) await setPrivateKey(keys.path);
     await guard.apply(compileGuard(self.addresses));
     const addresses = peers.addresses.join();
     // Before the peers, whose first handshake needs the device up.
