@@ -3,7 +3,7 @@ import { existsSync, rmSync } from "node:fs";
 
 import { FatalError } from "#base/errors.ts";
 import { findProgram } from "#client/host-paths.ts";
-import { runCommand } from "#network/command.ts";
+import { exitCodeOf, isNotInstalled, runCommand } from "#network/command.ts";
 import type { DevicePeer } from "./peers.ts";
 import { tunnel } from "./tunnel.ts";
 
@@ -30,9 +30,15 @@ export async function readDevice(): Promise<DeviceState> {
   const dump = () =>
     runCommand(findProgram("wg") ?? "wg", ["show", tunnel.device, "dump"]).catch(({ cause }: Error) => {
       // The error itself may quote the output, which begins with the private key.
-      throw cause as Error;
+      throw new Error(`failed to read the WireGuard device: ${String(cause)}`, { cause });
     });
-  return parseDump(await dump().catch(() => makeDevice().then(dump)));
+  return parseDump(
+    await dump().catch((error: unknown) => {
+      // After a timeout or a failed fork, the device may well exist, and recreating it would interrupt all tunnels.
+      if (!hasExited(error) && !isNotInstalled(error)) throw error;
+      return makeDevice().then(dump);
+    }),
+  );
 }
 
 export async function setDevice(settings: readonly string[]): Promise<void> {
@@ -92,6 +98,14 @@ function deviceExists(): Promise<boolean> {
 function succeeds(...args: string[]): Promise<boolean> {
   return runCommand("ip", args).then(
     () => true,
-    () => false,
+    (error: unknown) => {
+      if (hasExited(error) || isNotInstalled(error)) return false;
+      throw error;
+    },
   );
+}
+
+/** Whether the tool ran and reported the failure itself. */
+function hasExited(error: unknown): boolean {
+  return typeof exitCodeOf(error) === "number";
 }
