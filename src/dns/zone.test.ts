@@ -119,3 +119,16 @@ test("a headless name leaves out silent machines, but not its last address nor o
 function service(name: string, spec: object): Service {
   return { metadata: { name, namespace: "shop" }, spec } as Service;
 }
+
+test("the ports and endpoints of a slice do not multiply without bound", () => {
+  const ports = Array.from({ length: 20_000 }, (_, index) => ({ name: `p${index}`, port: index + 1 }));
+  const endpoints = Array.from({ length: 1000 }, (_, index) => ({
+    addresses: [`10.42.${index >> 8}.${index & 255}`],
+  }));
+  const large = { ...view, slices: () => [{ ...slices[0]!, ports, endpoints }] };
+  const count = (prefix: string, type: RecordType) => {
+    const result = resolve({ name: `${prefix}db.shop.svc.cluster.local`, type }, large, options);
+    return result.kind === "records" && result.answers.length;
+  };
+  assert.deepEqual([count("", "A"), count("_p19999._tcp.", "SRV"), count("", "SRV")], [1000, 1000, 10_000]);
+});

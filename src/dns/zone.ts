@@ -116,26 +116,37 @@ function resolveService(
   // The usual question, to which ports and endpoints do not matter.
   if (labels.length === 0 && question.type !== "SRV" && !isHeadless(service))
     return addresses(question, options, clusterIPs(service));
-  const all =
-    isHeadless(service) || endpoint !== undefined
-      ? endpointTargets(service, view.slices(namespace, serviceName), endpoint, options)
-      : serviceTargets(service, options);
+  const portsOf = (ports: readonly Port[]): readonly Port[] => {
+    const matching =
+      port === undefined
+        ? ports
+        : ports.filter(
+            (each) => (each.name ?? "") === port && (each.protocol ?? "TCP").toLowerCase() === protocol,
+          );
+    // Address records are the same for every port.
+    return question.type === "SRV" ? matching : matching.slice(0, 1);
+  };
   const named =
-    port === undefined
-      ? all
-      : all.filter((target) => target.portName === port && target.protocol.toLowerCase() === protocol);
+    isHeadless(service) || endpoint !== undefined
+      ? endpointTargets(service, view.slices(namespace, serviceName), endpoint, portsOf, options)
+          .take(targetsMax)
+          .toArray()
+      : serviceTargets(service, portsOf(service.spec?.ports ?? []).slice(0, targetsMax), options);
   const targets = answering(named, service, view);
   if (targets.length === 0) return unknownName;
   if (question.type === "SRV") return portRecords(question, targets, options);
   return addresses(question, options, [...new Set(targets.map(({ ip }) => ip))]);
 }
 
+/** More than fit into a DNS message. Bounds the product of a Service's ports and endpoints. */
+const targetsMax = 10_000;
+
+type Port = NonNullable<EndpointSlice["ports"]>[number];
+
 /** One port at one address, and the name of that address. An endpoint without ports counts as one. */
 interface Target {
   name: string;
   ip: string;
-  portName: string;
-  protocol: string;
   port: number | undefined;
 }
 
@@ -146,31 +157,26 @@ function answering(targets: Target[], service: Service, { avoids }: ZoneView): T
   return rest.length > 0 ? rest : targets;
 }
 
-function serviceTargets(service: Service, options: ZoneOptions): Target[] {
-  return (service.spec?.ports ?? []).flatMap(({ name: portName = "", protocol = "TCP", port }) =>
-    clusterIPs(service).map((ip) => ({ name: nameOf(service, options), ip, portName, protocol, port })),
+function serviceTargets(service: Service, ports: readonly Port[], options: ZoneOptions): Target[] {
+  return ports.flatMap(({ port }) =>
+    clusterIPs(service).map((ip) => ({ name: nameOf(service, options), ip, port })),
   );
 }
 
-function endpointTargets(
+function* endpointTargets(
   service: Service,
   slices: readonly EndpointSlice[],
   wanted: string | undefined,
+  portsOf: (ports: readonly Port[]) => readonly Port[],
   options: ZoneOptions,
-): Target[] {
-  return slices.flatMap((slice) =>
-    endpointsOf([slice])
-      .filter(({ label }) => wanted === undefined || label === wanted)
-      .flatMap(({ label, ip }) =>
-        (slice.ports?.length ? slice.ports : [{}]).map(({ name, protocol, port }) => ({
-          name: `${label}.${nameOf(service, options)}`,
-          ip,
-          portName: name ?? "",
-          protocol: protocol ?? "TCP",
-          port,
-        })),
-      ),
-  );
+): Generator<Target> {
+  for (const slice of slices) {
+    const ports = portsOf(slice.ports?.length ? slice.ports : [{}]);
+    for (const { label, ip } of endpointsOf([slice])) {
+      if (wanted !== undefined && label !== wanted) continue;
+      for (const { port } of ports) yield { name: `${label}.${nameOf(service, options)}`, ip, port };
+    }
+  }
 }
 
 /** SRV records, and the addresses of their targets. */

@@ -36,6 +36,7 @@ interface ServiceSpec {
   healthCheckNodePort?: number;
 }
 
+const lastDefaultPort = 32767;
 const portPrefix = "/registry/trivet/servicenodeports/";
 
 export class ServiceAddresses {
@@ -69,9 +70,9 @@ export class ServiceAddresses {
     const taken = new Set<number>();
     this.#assignPorts(object, spec, old === undefined ? undefined : oldSpec, taken, dryRun);
     this.#assignHealthCheckPort(object, spec, oldSpec, taken, dryRun);
-    const [ports, oldPorts] = [portKeys(object), portKeys(old)];
-    const parts = ports.filter((key) => !oldPorts.includes(key)).map((key) => reservation(key, object));
-    const released = oldPorts.filter((key) => !ports.includes(key)).map(deletion);
+    const [ports, oldPorts] = [new Set(portKeys(object)), new Set(portKeys(old))];
+    const parts = [...ports.difference(oldPorts)].map((key) => reservation(key, object));
+    const released = [...oldPorts.difference(ports)].map(deletion);
     const [addresses, oldAddresses] = [addressesOf(object), addressesOf(old)];
     for (const address of addresses)
       if (!oldAddresses.includes(address)) parts.push(this.#book.claim(object, address));
@@ -160,12 +161,16 @@ export class ServiceAddresses {
     /** Of a new Service, by port: the protocols of one port share its node port. */
     const shared = new Map<number, number>();
     const isAllocated = spec.type === "NodePort" || spec.allocateLoadBalancerNodePorts !== false;
+    /** By port: the first node port that any of its protocols asks for. */
+    const requested = new Map<number, number>();
+    for (const { port, nodePort } of ports) if (nodePort) requested.getOrInsert(port, nodePort);
+    let highest = lastDefaultPort;
     for (const [index, each] of ports.entries()) {
       const given = each.nodePort ?? 0;
       if (given === 0 && !isAllocated) continue;
-      const asked = old === undefined && !shared.has(each.port) ? askedPort(each.port, ports) : given;
+      const asked = old === undefined && !shared.has(each.port) ? (requested.get(each.port) ?? 0) : given;
       if (asked === 0)
-        each.nodePort = shared.get(each.port) ?? (dryRun ? dummyPort(chosen) : this.#freePort(isUsed));
+        each.nodePort = shared.get(each.port) ?? (dryRun ? highest + 1 : this.#freePort(isUsed));
       else {
         const isKnown = old === undefined ? shared.get(each.port) === asked : chosen.has(asked);
         if (!isKnown && !own.has(asked))
@@ -175,6 +180,7 @@ export class ServiceAddresses {
       const port = each.nodePort ?? 0;
       if (old === undefined && !shared.has(each.port)) shared.set(each.port, port);
       chosen.add(port);
+      highest = Math.max(highest, port);
     }
   }
 
@@ -234,14 +240,9 @@ function refuse({ metadata }: KubeObject, errors: readonly FieldError[]): void {
     throw invalidError({ group: "", kind: "Service", name: metadata.name ?? "" }, errors);
 }
 
-/** The node port that any protocol of a port asks for; 0: none. */
-function askedPort(port: number, ports: readonly ServicePort[]): number {
-  return ports.find((each) => each.port === port && (each.nodePort ?? 0) !== 0)?.nodePort ?? 0;
-}
-
 /** What a dry run shows for a port that would be allocated: none that exists. */
 function dummyPort(chosen: ReadonlySet<number>): number {
-  return Math.max(32767, ...chosen) + 1;
+  return chosen.values().reduce((highest, port) => Math.max(highest, port), lastDefaultPort) + 1;
 }
 
 function needsHealthCheckPort(spec: ServiceSpec): boolean {

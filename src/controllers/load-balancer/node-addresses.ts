@@ -3,7 +3,7 @@
  * named only after it has said that it can spare them.
  */
 import type { Bearer } from "#kinds/core/load-balancing.ts";
-import { canonical, familyOf, preferring, refusal, wishProblem } from "./request.ts";
+import { canonical, commonPorts, familyOf, preferring, refusal, wishProblem } from "./request.ts";
 import type { Grant, Request } from "./request.ts";
 
 export interface NodeFacts {
@@ -37,7 +37,7 @@ export function grantNodeAddresses(requests: readonly Request[], facts: NodeFact
 }
 
 function keptPorts({ held, ports }: Request): string[] {
-  return held.reason === "PoolAddress" ? [] : ports.filter((port) => held.ports.includes(port));
+  return held.reason === "PoolAddress" ? [] : commonPorts(ports, held.ports);
 }
 
 function choose(request: Request, ports: string[], facts: NodeFacts): Grant {
@@ -54,10 +54,11 @@ function choose(request: Request, ports: string[], facts: NodeFacts): Grant {
       ? refusal("NoAddress", `no node that takes traffic has ${wishes.join(" or ")}, and there is no pool`)
       : refusal("NoAddress", `no node that takes traffic has an IPv${families.join(" or IPv")} address`);
 
+  const wanted = new Set(ports);
   const busyOn = ({ name, offer }: Bearer): string[] =>
-    [...(offer?.busyPorts ?? []), ...facts.hostPorts(name, request)].filter((port) => ports.includes(port));
+    [...(offer?.busyPorts ?? []), ...facts.hostPorts(name, request)].filter((port) => wanted.has(port));
   const willing = nodes.filter(
-    (node) => ports.every((port) => node.offer?.freePorts.includes(port)) && busyOn(node).length === 0,
+    (node) => wanted.isSubsetOf(new Set(node.offer?.freePorts)) && busyOn(node).length === 0,
   );
   if (willing.length === 0) {
     const asked = preferring(nodes, ({ isReady, offer }) => isReady && offer !== undefined);

@@ -4,7 +4,7 @@ import type { Bearer } from "#kinds/core/load-balancing.ts";
 import { addressesOf, formatRange, hostsOf, overlapOf, rangeContains } from "#kinds/ip-ranges.ts";
 import type { IpRange } from "#kinds/ip-ranges.ts";
 import { parseCidr, parseIp } from "#kinds/ip.ts";
-import { canonical, familyOf, preferring, refusal, wishProblem } from "./request.ts";
+import { canonical, commonPorts, familyOf, preferring, refusal, wishProblem } from "./request.ts";
 import type { Grant, Request } from "./request.ts";
 
 export interface PoolFacts {
@@ -19,7 +19,8 @@ const stranger = "another machine on the link";
 /** `requests` are sorted by age. */
 export function grantPoolAddresses(requests: readonly Request[], facts: PoolFacts): Map<Request, Grant> {
   const pool = new Pool(facts);
-  const hasChanged = ({ ports, held }: Request) => Number(ports.some((port) => !held.ports.includes(port)));
+  const hasChanged = ({ ports, held }: Request) =>
+    Number(commonPorts(ports, held.ports).length < ports.length);
   // Of two that can no longer share an address, the one that has changed loses it.
   for (const request of requests.toSorted((a, b) => hasChanged(a) - hasChanged(b))) pool.keep(request);
   const namingFirst = requests.toSorted((a, b) => Math.sign(b.wishes.length) - Math.sign(a.wishes.length));
@@ -115,7 +116,7 @@ class Pool {
     if (this.#doubted.has(address) && !held.addresses.includes(address)) return `belongs to ${stranger}`;
     for (const user of this.#users.get(address) ?? []) {
       if (sharing === undefined || user.sharing !== sharing) return `belongs to Service ${user.key}`;
-      const port = ports.find((each) => user.ports.includes(each));
+      const [port] = commonPorts(ports, user.ports);
       if (port !== undefined) return `is shared with Service ${user.key}, which has port ${port}`;
     }
     return undefined;

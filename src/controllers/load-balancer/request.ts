@@ -90,3 +90,9 @@ export function canonical(text: string): string {
 export function preferring(nodes: Bearer[], isWished: (node: Bearer) => boolean): Bearer[] {
   return nodes.some(isWished) ? nodes.filter(isWished) : nodes;
 }
+
+/** In the order of `ports`, and in linear time: a Service can have tens of thousands. */
+export function commonPorts(ports: readonly string[], others: readonly string[]): string[] {
+  const known = new Set(others);
+  return ports.filter((port) => known.has(port));
+}

@@ -9,6 +9,7 @@ import {
   hostnameFor,
   isHeadless,
   podAddress,
+  podBudget,
   selectedPods,
   servicesOfPod,
   servingPods,
@@ -85,6 +86,10 @@ function* planSlices(view: View, key: string, times: TriggerTimes): Plan {
   }
   for (const each of useless) yield* removeSlice(each);
   yield* tellHomeless(view, service, selected);
+  if (selected.length > podBudget(service)) {
+    const message = `A Service with this many ports is limited to ${podBudget(service)} endpoints`;
+    yield* record(service, "Warning", "TooManyEndpoints", message);
+  }
 }
 
 /** Pods on nodes that nobody knows are left out until their node comes. */
@@ -229,7 +234,7 @@ function groupsOf(
   family: "IPv4" | "IPv6",
 ): Map<string, Group> {
   const groups = new Map<string, Group>();
-  for (const pod of servingPods(selected)) {
+  for (const pod of servingPods(selected).slice(0, podBudget(service))) {
     const address = podAddress(pod, family);
     if (address === undefined || isHomeless(view, service, pod)) continue;
     const node = view.get(nodes, undefined, pod.spec.nodeName ?? "");

@@ -8,6 +8,7 @@ import {
   hostnameFor,
   isHeadless,
   podAddress,
+  podBudget,
   selectedPods,
   servicesOfPod,
   servingPods,
@@ -68,7 +69,9 @@ function* planEndpoints(view: View, key: string, times: TriggerTimes): Plan {
   if (service.metadata.deletionTimestamp !== undefined) return;
   const selected = selectedPods(view, service);
   const triggeredAt = times.next(service, selected);
-  const { subsets, overCapacity } = truncated(subsetsOf(service, servingPods(selected)));
+  const { subsets, overCapacity } = truncated(
+    subsetsOf(service, servingPods(selected).slice(0, podBudget(service))),
+  );
   const labels: Record<string, string> = { ...service.metadata.labels, [managedByLabel]: controllerName };
   if (isHeadless(service)) labels[headlessLabel] = "";
   else delete labels[headlessLabel];

@@ -6,8 +6,9 @@ import { goPrinted } from "../go/go-print.ts";
 /** Two ports of a new Service that ask for one node port. The protocols of one port may share it. */
 export function clashingPortErrors({ type, ports = [] }: ServiceSpec): FieldError[] {
   if (type !== "NodePort" && type !== "LoadBalancer") return [];
-  const index = ports.findIndex(({ port, nodePort }, at) =>
-    ports.slice(0, at).some((each) => nodePort && each.nodePort === nodePort && each.port !== port),
+  const owners = new Map<number, number>();
+  const index = ports.findIndex(
+    ({ port, nodePort }) => nodePort && owners.getOrInsert(nodePort, port) !== port,
   );
   return index === -1
     ? []
@@ -28,10 +29,9 @@ export function sharedPortErrors({ type, ports = [] }: ServiceSpec): FieldError[
       ? [forbidden(`${path(index)}.nodePort`, "may not be used when `type` is 'ClusterIP'")]
       : [],
   );
+  const firstIndexes = new Map<string, number>();
   const isRepeated = (index: number, field: "nodePort" | "port"): boolean =>
-    ports
-      .slice(0, index)
-      .some((each) => each.protocol === ports[index]?.protocol && each[field] === ports[index]?.[field]);
+    firstIndexes.getOrInsert(`${field} ${ports[index]?.[field]} ${ports[index]?.protocol}`, index) !== index;
   const nodePorts = ports.flatMap(({ nodePort }, index) =>
     nodePort && isRepeated(index, "nodePort") ? [duplicate(`${path(index)}.nodePort`, nodePort)] : [],
   );

@@ -181,9 +181,10 @@ function patchAllocated(spec: ServiceSpec, old: ServiceSpec): void {
     )
       spec[field] = spec[field].slice(0, 1);
   if (spec.type !== "ClusterIP" && old.type !== "ClusterIP") {
+    const allocated = new Map(old.ports?.map((port) => [port.name ?? "", port.nodePort]));
     const given = new Set(spec.ports?.map((port) => port.nodePort));
     for (const port of spec.ports ?? []) {
-      const before = old.ports?.findLast((each) => (each.name ?? "") === (port.name ?? ""))?.nodePort;
+      const before = allocated.get(port.name ?? "");
       if (!port.nodePort && before && !given.has(before)) port.nodePort = before;
     }
   }
