@@ -1,6 +1,6 @@
 /**
  * The Service by which tools find the cluster's DNS. Pods reach its address without a rule, because every
- * node bears it; the EndpointSlices, one per node, say so truthfully.
+ * node bears it; the EndpointSlices, one per node, say so truthfully. For another CNI, see shared-slice.ts.
  */
 import { StatusError } from "#base/errors.ts";
 import type { StatusReason } from "#base/errors.ts";
@@ -10,8 +10,9 @@ import type { KubeObject } from "#kinds/object.ts";
 
 const services: ResourceName = { group: "", version: "v1", plural: "services" };
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
-const slices: ResourceName = { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" };
-const namespace = "kube-system";
+export const slices: ResourceName = { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" };
+export const namespace = "kube-system";
+const manager = { label: "endpointslice.kubernetes.io/managed-by", value: "dns.trivet" };
 const ports = [
   { name: "dns", port: 53, protocol: "UDP" },
   { name: "dns-tcp", port: 53, protocol: "TCP" },
@@ -44,24 +45,10 @@ export async function ensureDnsService(client: Client, dnsServiceIP: string): Pr
 export async function publishEndpoint(client: Client, nodeName: string, address: string): Promise<void> {
   const node = await client.get(nodes, undefined, nodeName);
   const name = sliceName(nodeName);
-  const slice: KubeObject = {
-    apiVersion: "discovery.k8s.io/v1",
-    kind: "EndpointSlice",
-    metadata: {
-      name,
-      namespace,
-      labels: {
-        "kubernetes.io/service-name": "kube-dns",
-        "endpointslice.kubernetes.io/managed-by": "dns.trivet",
-      },
-      ownerReferences: [{ apiVersion: "v1", kind: "Node", name: nodeName, uid: node.metadata.uid! }],
-    },
-    addressType: familyOf(address),
-    endpoints: [
-      { addresses: [address], nodeName, conditions: { ready: true, serving: true, terminating: false } },
-    ],
-    ports,
-  };
+  const slice = dnsSlice(name, address, nodeName);
+  slice.metadata.ownerReferences = [
+    { apiVersion: "v1", kind: "Node", name: nodeName, uid: node.metadata.uid! },
+  ];
   if (await createUnlessPresent(client, slices, slice)) return;
   const { endpoints, ports: slicePorts, metadata } = slice;
   await client.patch(slices, namespace, name, "merge", {
@@ -69,6 +56,27 @@ export async function publishEndpoint(client: Client, nodeName: string, address:
     endpoints,
     ports: slicePorts,
   });
+}
+
+export function dnsSlice(name: string, address: string, nodeName?: string): KubeObject {
+  return {
+    apiVersion: "discovery.k8s.io/v1",
+    kind: "EndpointSlice",
+    metadata: {
+      name,
+      namespace,
+      labels: { "kubernetes.io/service-name": "kube-dns", [manager.label]: manager.value },
+    },
+    addressType: familyOf(address),
+    endpoints: [
+      { addresses: [address], nodeName, conditions: { ready: true, serving: true, terminating: false } },
+    ],
+    ports,
+  };
+}
+
+export function isDnsSlice({ metadata }: KubeObject): boolean {
+  return metadata.namespace === namespace && metadata.labels?.[manager.label] === manager.value;
 }
 
 /** Whether this EndpointSlice is that node's. */
@@ -84,7 +92,7 @@ function sliceName(nodeName: string): string {
  * True if it was created. Looks first: a Service whose address is taken, by itself, is refused as Invalid,
  * not as existing.
  */
-async function createUnlessPresent(
+export async function createUnlessPresent(
   client: Client,
   resource: ResourceName,
   object: KubeObject,

@@ -27,6 +27,7 @@ export interface DnsOptions {
   nodeName: string;
   /** Where it listens. The first that isn't the Service's own address is published as this node's endpoint. */
   bindAddresses: readonly string[];
+  isWorker?: boolean;
   port?: number;
   clusterDomain: string;
   dnsServiceIP: string;
@@ -128,13 +129,17 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     throw error;
   }
 
+  const ownAddress = options.bindAddresses.find((candidate) => candidate !== dnsServiceIP);
+  if (ownAddress === undefined) {
+    const publisher = (await import("./shared-slice.ts")).publishSharedSlice(options, slices);
+    return { close: () => publisher.close().finally(stop) };
+  }
   let timer: Timer | undefined;
   let closed = false;
   const publish = async (): Promise<void> => {
     try {
       await ensureDnsService(client, dnsServiceIP);
-      const address = options.bindAddresses.find((candidate) => candidate !== dnsServiceIP);
-      await publishEndpoint(client, options.nodeName, address ?? dnsServiceIP);
+      await publishEndpoint(client, options.nodeName, ownAddress);
     } catch (error) {
       if (closed) return;
       logger.warn("the kube-dns Service can't be published yet", { error: String(error) });

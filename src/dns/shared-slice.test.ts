@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { testServer } from "#api/server.test-suite.ts";
+import { trivetNodesGroup } from "#base/node-users.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import { namespace, publishEndpoint, slices } from "./kube-dns.ts";
+import { publishSharedSlice } from "./shared-slice.ts";
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const dnsServiceIP = "10.96.0.10";
+
+test("per-node slices are replaced by one when all nodes are upgraded, which is then refreshed", async () => {
+  await using cleanUp = new AsyncDisposableStack();
+  const api = cleanUp.adopt(testServer(), (each) => each.close());
+  const clientOf = (name: string, ...groups: string[]) =>
+    createClient({
+      transport: (request) => api.handler({ ...request, user: { name, groups } }),
+      userAgent: "test",
+    });
+  const admin = clientOf("admin", "system:masters");
+  for (const name of ["n1", "n2"]) {
+    await admin.create({ group: "", version: "v1", plural: "nodes" }, { metadata: { name } });
+    await publishEndpoint(admin, name, dnsServiceIP);
+  }
+  const informer = createInformer({ client: admin, clock, logger, resource: slices, namespace });
+  cleanUp.defer(() => informer.stop());
+  const upgrade = (nodeName: string, client = admin) => {
+    const options = { client, nodeName, dnsServiceIP, isWorker: client !== admin, clock, logger };
+    cleanUp.adopt(publishSharedSlice(options, informer), (each) => each.close());
+  };
+  const names = () =>
+    informer
+      .list()
+      .map(({ metadata }) => metadata.name!)
+      .sort()
+      .join();
+  const shared = () => informer.get("kube-system/kube-dns")?.metadata;
+
+  upgrade("n1");
+  await until(() => names() === "kube-dns,kube-dns-n1,kube-dns-n2", "the shared slice");
+  assert.equal(shared()!.ownerReferences, undefined);
+  upgrade("n2", clientOf("system:node:n2", "system:nodes", trivetNodesGroup));
+  await until(() => names() === "kube-dns", "the deletion of the per-node slices");
+  const { resourceVersion, uid } = shared()!;
+  await until(() => shared()!.resourceVersion !== resourceVersion, "the refresh");
+  await admin.delete(slices, namespace, "kube-dns");
+  await until(() => (shared()?.uid ?? uid) !== uid, "the recreated slice");
+});
