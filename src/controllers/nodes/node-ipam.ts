@@ -53,7 +53,7 @@ function* planBlocks(view: View, key: string, ranges: readonly Range[]): Plan {
   const node = view.get(nodes, undefined, key);
   if (node === undefined || (node.spec.podCIDR ?? "") !== "" || node.metadata.deletionTimestamp !== undefined)
     return;
-  const isFree = (block: string) => view.byIndex(nodes, "podBlock", block).length === 0;
+  const isFree = (block: string) => !overlapsNode(view, block, ranges);
   const blocks = ranges.flatMap(
     (range) => blocksInUse(view, key, range).find(isFree) ?? freeBlock(range, isFree) ?? [],
   );
@@ -65,6 +65,20 @@ function* planBlocks(view: View, key: string, ranges: readonly Range[]): Plan {
     metadata: { resourceVersion: node.metadata.resourceVersion },
     spec: { podCIDR: blocks[0], podCIDRs: blocks },
   });
+}
+
+/** An administrator can give a Node a block of any size, and of two overlapping blocks only one is routed. */
+function overlapsNode(view: View, text: string, ranges: readonly Range[]): boolean {
+  if (view.byIndex(nodes, "podBlock", text).length > 0) return true;
+  const cidr = parseCidr(text)!;
+  const { block } = ranges.find((each) => each.block.family === cidr.family)!;
+  const otherSizes = view
+    .list(nodes)
+    .flatMap(({ spec }) => spec.podCIDRs ?? spec.podCIDR ?? [])
+    .filter((each) => !ranges.some(({ nodeBits }) => each.endsWith(`/${nodeBits}`)));
+  return otherSizes
+    .flatMap((each) => parseCidr(each) ?? [])
+    .some((other) => other.bits >= block.bits && (cidrContains(other, cidr) || cidrContains(cidr, other)));
 }
 
 function blocksInUse(view: View, nodeName: string, { block, nodeBits }: Range): string[] {
