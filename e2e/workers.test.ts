@@ -47,6 +47,24 @@ describe("a worker", { skip }, () => {
     assert.ok(highAvailability.members.every((each) => each.name !== worker));
   });
 
+  test("serves a Service at its own address, except at the kubelet's port, which status reports", async () => {
+    const { address } = lab.node(worker);
+    const ports = [8099, 10_250].map((port) => ({ name: `p${port}`, port, targetPort: 8080 }));
+    const spec = { selector: { app: "web" }, externalIPs: [address], ports };
+    await lab.kubectl.apply({ apiVersion: "v1", kind: "Service", metadata: { name: "external" }, spec });
+    const get = () => lab.do("exec", "n1", "--", "curl", "-s", "-m", "2", `http://${address}:8099/`);
+    assert.match(await waitFor("the external address", get), /first/);
+    const report =
+      /and 3 more\) does not apply all Services: default\/external: \S+ port 10250\/tcp is ignored/;
+    await waitFor("all nodes to report it", async () => report.test((await lab.exec("n1", "status")).stdout));
+    assert.match(await lab.kubectl.ok(["exec", "first", "--", "echo", "reached"]), /reached/);
+    await lab.kubectl.ok(["delete", "service", "external"]);
+    await waitFor(
+      "the conditions to be removed",
+      async () => !/ServiceProblem/.test(await lab.kubectl.ok(["get", "nodes", "-o", "json"])),
+    );
+  });
+
   test("gets a new certificate when it is asked to", async () => {
     const renewed = await lab.exec(worker, "certs", "--renew");
     assert.equal(renewed.code, 0, renewed.stderr);
@@ -91,8 +109,7 @@ describe("a worker", { skip }, () => {
     assert.equal(removed.code, 0, removed.stderr);
     assert.deepEqual(await statuses(), ["401", "401"]);
     await waitFor("its pods to stop", async () => !(await isServing()));
-    const { stdout, stderr } = await lab.exec(worker, "status");
-    assert.match(stdout + stderr, /is revoked/);
+    assert.match(await shell("cat /var/lib/trivet/trivet.log"), /this node was removed from the cluster/);
     assert.equal(await lab.kubectl.ok(["get", "node", worker, "--ignore-not-found"]), "");
   });
 });

@@ -27,6 +27,7 @@ import { prepareImages, startContainerRuntime } from "./container-runtime.ts";
 import { sharingPlace } from "./paths.ts";
 import { leaseTimes } from "./lease-times.ts";
 import { clientOver, componentMetrics, meterCertificate, pageOf } from "./metrics.ts";
+import { ownPortsOf } from "./own-ports.ts";
 import type { NodePaths } from "./paths.ts";
 import { followIngress } from "./ingress.ts";
 import { followRegistry } from "./registry.ts";
@@ -153,6 +154,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     serviceCidr: settings.serviceCidr,
     ownServiceIPs: [dnsServiceIP],
     servedPorts: [identity.ports.agent, ...(identity.role === "worker" ? [] : [identity.ports.api])],
+    ownPorts: ownPortsOf(identity, paths.dataDir, agent),
     onPodCIDR: ({ gatewayIP }) => dns.moveTo(gatewayIP),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     machines: options.machines,
@@ -208,6 +210,7 @@ function movableDns(
       const server = await startDns({
         ...given,
         nodeName: identity.name,
+        isWorker: identity.role === "worker",
         bindAddresses: [...new Set([gatewayIP, dnsServiceIP])],
         clusterDomain: identity.settings.clusterDomain,
         dnsServiceIP,

@@ -1,7 +1,14 @@
 /** The ports that a node keeps for itself: neither a Service nor a Gateway may take one while its owner is down. */
-import { defaultEtcdApiPort } from "#cluster/identity.ts";
+import type { Agent } from "#agent/agent.ts";
+import { splitHostPort } from "#base/host-port.ts";
+import { readApiServers } from "#cluster/api-servers.ts";
+import { defaultEtcdApiPort, defaultPorts } from "#cluster/identity.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
+import { ownKey as ingressServiceKey } from "#ingress/names.ts";
+import { portName } from "#kinds/core/load-balancing.ts";
 import { overlay } from "#network/compile-overlay.ts";
+import type { OwnPorts } from "#network/host-usage.ts";
+import type { Service } from "#network/objects.ts";
 import { healthPort } from "#network/proxy.ts";
 import { tunnel } from "#wireguard/tunnel.ts";
 
@@ -20,4 +27,33 @@ export function needsPort(identity: NodeIdentity, port: number, isUdp = false): 
     : [sshPort, healthPort, ports.api, ports.peer, ports.agent, settings.etcdApiPort ?? defaultEtcdApiPort];
   if (settings.wireguard) own.push(tunnel.port);
   return own.includes(port) || (first <= port && port <= last);
+}
+
+export function ownPortsOf(
+  identity: NodeIdentity,
+  dataDir: string,
+  agent: Pick<Agent, "services" | "pods">,
+): OwnPorts {
+  const { settings, endpoints } = identity;
+  return {
+    isNodePort: ({ protocol, port }) =>
+      needsPort(identity, port, protocol === "udp") ||
+      (settings.cni === "none" && protocol === "udp" && port === overlay.notesPort),
+    // Only the default ports: a custom API port such as 443 must remain usable at other addresses.
+    isClusterPort: ({ protocol, port }) =>
+      (protocol === "tcp" && [defaultPorts.api, defaultPorts.peer].includes(port)) ||
+      (settings.wireguard === true && port === tunnel.port),
+    apiAddresses: () =>
+      endpoints.map((each) => splitHostPort(each).host).concat(readApiServers(dataDir).address ?? []),
+    hostPorts() {
+      const ingress = agent.services.get(ingressServiceKey) as Service | undefined;
+      const ofPods = agent
+        .pods()
+        .filter(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed")
+        .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
+        .flatMap(({ ports = [] }) => ports)
+        .flatMap(({ hostPort, protocol = "TCP" }) => (hostPort ? { port: hostPort, protocol } : []));
+      return [...(ingress?.spec?.ports ?? []), ...ofPods].map(portName);
+    },
+  };
 }

@@ -48,9 +48,9 @@ test("a pod that comes changes elements, not rules", () => {
   const allow = policy("allow", { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] });
   const before = compilePolicies([allow], pods, namespaces, node);
   const more = [...pods, pod("web-2", "shop", "10.42.3.2", "n3", { app: "web" })];
-  assert.equal(
+  assert.match(
     renderChange(before, compilePolicies([allow], more, namespaces, node)),
-    "add element ip trivet-policies peers/ingress/shop/allow/0/0 { 10.42.3.2 }\n",
+    /^add element ip trivet-policies peers\/shop\/\w+ \{ 10\.42\.3\.2 \}\n$/,
   );
 });
 
@@ -80,6 +80,36 @@ test("egress counts only where the policy has it", () => {
   assert.deepEqual(isolated({}), ["ingress-pod/10.42.1.2"]);
   assert.deepEqual(isolated({ egress: [] }).sort(), ["egress-pod/10.42.1.2", "ingress-pod/10.42.1.2"]);
   assert.deepEqual(isolated({ policyTypes: ["Egress"] }), ["egress-pod/10.42.1.2"]);
+});
+
+test("peers and ports do not multiply", () => {
+  const from = Array.from({ length: 2000 }, (_, index) => [
+    { ipBlock: { cidr: `172.16.${index >> 4}.${(index & 15) * 2}/32` } },
+    { podSelector: { matchLabels: { app: `a${index}` } } },
+  ]).flat();
+  const ports = Array.from({ length: 2000 }, (_, index) => ({ port: 2 * index + 1 }));
+  const { chains } = compilePolicies(
+    [policy("wide", { ingress: [{ from, ports }] })],
+    pods,
+    namespaces,
+    node,
+  );
+  assert.equal(chains.get("ingress/shop/wide")!.rules.length, 2);
+});
+
+test("a policy over budget isolates its pods, and a namespace over budget affects no other", () => {
+  const huge = (name: string) => policy(name, { ingress: Array.from({ length: 50_000 }, () => ({})) });
+  const small = policy("a", { ingress: [{}] });
+  const other = { ...small, metadata: { name: "a", namespace: "ops" } };
+  const local = [web, pod("probe", "ops", "10.42.1.3", "n1", {})];
+  const compile = (...policies: NetworkPolicy[]) => compilePolicies(policies, local, namespaces, node);
+  const alone = compile(huge("x"));
+  assert.deepEqual(alone.chains.get("ingress-pod/10.42.1.2")!.rules, ["drop"]);
+  assert.match(alone.rejected.get("shop/x")!, /per object/);
+  assert.deepEqual([...compile(huge("x"), small).rejected.keys()], ["shop/x"]);
+  const many = compile(huge("x"), huge("y"), huge("z"), other);
+  assert.match(many.rejected.get("shop/x")!, /per namespace/);
+  assert.deepEqual(many.chains.get("ingress/ops/a")!.rules, ["accept"]);
 });
 
 function policy(name: string, spec: object): NetworkPolicy {
@@ -118,6 +148,6 @@ test("leading zeros in a block are decimal", () => {
     { name: "n1", family: "IPv4", ownServiceIPs: [] },
   );
   assert.deepEqual(chains.get("ingress/shop/web")!.rules, [
-    "ip saddr 10.0.0.0/8 ip saddr != 10.11.0.0/16 accept",
+    "ip saddr { 10.0.0.0-10.10.255.255, 10.12.0.0-10.255.255.255 } accept",
   ]);
 });

@@ -4,16 +4,20 @@
  * pod that no policy selects passes freely. Which pods a selector means stands in sets, so that pods which
  * come and go change elements, not rules.
  *
+ * A policy that cannot be applied fails closed: it isolates the pods that it selects, and allows nothing.
+ *
  * Always free, as in other implementations: what belongs to a connection that was let through, a node's
  * own traffic to its pods (probes), a pod to itself, and DNS at this node's own Service addresses.
  */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { type IpFamily, familyOf, ofFamily } from "#kinds/ip-families.ts";
+import { type IpFamily, ofFamily } from "#kinds/ip-families.ts";
 import { matchesLabelSelector } from "#kinds/label-selector.ts";
 import { overlay } from "./compile-overlay.ts";
-import { type Dialect, dialects, neighbourDiscovery } from "./dialects.ts";
+import { dialects, neighbourDiscovery } from "./dialects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
-import { protocolOf } from "./objects.ts";
+import { oldestFirst } from "./objects.ts";
+import { PolicyCompiler } from "./policy-rules.ts";
+import type { AddressedPod, Direction, PolicyRules } from "./policy-rules.ts";
 import { emptyRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
 
@@ -28,49 +32,46 @@ export function policyTable(family: IpFamily): string {
   return `${dialects[family].ip} trivet-policies`;
 }
 
-type Direction = "ingress" | "egress";
-type PolicySpec = NonNullable<NetworkPolicy["spec"]>;
-type Peer = NonNullable<NonNullable<PolicySpec["ingress"]>[number]["from"]>[number];
-type PolicyPort = NonNullable<NonNullable<PolicySpec["ingress"]>[number]["ports"]>[number];
-
-interface Rule {
-  peers: Peer[];
-  ports: PolicyPort[];
+export interface PolicyRuleset extends Ruleset {
+  /** Why policies fail closed, by "namespace/name". */
+  rejected: Map<string, string>;
 }
 
-type AddressedPod = Pod & { ip: string };
-
-interface View {
-  family: IpFamily;
-  /** With an address of their own in that family, on any node, by address. */
-  pods: AddressedPod[];
-  namespaces: ReadonlyMap<string, Namespace>;
-}
-
+/** `refusalOf` tells why a policy, by "namespace/name", must fail closed. */
 export function compilePolicies(
   policies: readonly NetworkPolicy[],
   pods: readonly Pod[],
   namespaces: readonly Namespace[],
   node: PolicyNode,
-): Ruleset {
-  const view: View = {
+  refusalOf: (key: string) => string | undefined = () => undefined,
+): PolicyRuleset {
+  const addressed = pods.flatMap((pod) => withOwnAddress(pod, node.family));
+  const view = {
     family: node.family,
-    pods: pods.flatMap((pod) => withOwnAddress(pod, node.family)).sort((a, b) => (a.ip < b.ip ? -1 : 1)),
+    pods: Map.groupBy(addressed, ({ metadata }) => metadata.namespace!),
     namespaces: new Map(namespaces.map((namespace) => [namespace.metadata.name!, namespace])),
   };
-  const local = view.pods.filter((pod) => pod.spec?.nodeName === node.name);
-  const ruleset = skeleton(node);
-  const sorted = policies.toSorted((a, b) => (policyName(a) < policyName(b) ? -1 : 1));
-  for (const direction of ["egress", "ingress"] as const) {
-    for (const policy of sorted) {
-      if (!directionsOf(policy).includes(direction)) continue;
+  const ruleset = { ...skeleton(node), rejected: new Map<string, string>() };
+  for (const [namespace, group] of Map.groupBy(
+    policies.toSorted(oldestFirst),
+    ({ metadata }) => metadata.namespace!,
+  )) {
+    const local = (view.pods.get(namespace) ?? []).filter((pod) => pod.spec?.nodeName === node.name);
+    const compiler = new PolicyCompiler(namespace, view);
+    for (const policy of group) {
       const selected = local.filter((pod) => selects(policy, pod));
       if (selected.length === 0) continue;
-      const chain = policyChain(ruleset, policy, direction, selected, view);
-      for (const pod of selected) isolate(ruleset, pod.ip, direction, chain);
+      const key = `${namespace}/${policy.metadata.name}`;
+      const directions = directionsOf(policy);
+      for (const direction of directions) for (const { ip } of selected) isolate(ruleset, ip, direction);
+      try {
+        const refusal = refusalOf(key);
+        if (refusal !== undefined) ruleset.rejected.set(key, refusal);
+        else allow(ruleset, policy, selected, compiler.compile(policy, directions, selected.length));
+      } catch (error) {
+        ruleset.rejected.set(key, (error as Error).message);
+      }
     }
-    for (const [name, { rules }] of ruleset.chains)
-      if (name.startsWith(`${direction}-pod/`)) rules.push("drop");
   }
   return ruleset;
 }
@@ -122,138 +123,42 @@ function skeleton(node: PolicyNode): Ruleset {
   return ruleset;
 }
 
-/** The pod may only do what the chains of its policies accept. */
-function isolate(ruleset: Ruleset, podIP: string, direction: Direction, policyChainName: string): void {
-  // A name can have no colon.
-  const name = `${direction}-pod/${podIP.replaceAll(":", "-")}`;
-  const chain = ruleset.chains.get(name) ?? { rules: [] };
-  chain.rules.push(`jump ${policyChainName}`);
-  ruleset.chains.set(name, chain);
+function isolate(ruleset: Ruleset, podIP: string, direction: Direction): void {
+  const name = podChainName(podIP, direction);
+  if (ruleset.chains.has(name)) return;
+  ruleset.chains.set(name, { rules: ["drop"] });
   ruleset.collections.get(`${direction}-pods`)!.elements.set(podIP, `goto ${name}`);
   ruleset.collections.get("selves")!.elements.set(`${podIP} . ${podIP}`, "");
 }
 
-function policyChain(
+/** The selected pods are already isolated. */
+function allow(
   ruleset: Ruleset,
   policy: NetworkPolicy,
-  direction: Direction,
   selected: AddressedPod[],
-  view: View,
-): string {
-  const name = `${direction}/${policyName(policy)}`;
-  const rules: string[] = [];
-  rulesOf(policy, direction).forEach((rule, index) => {
-    const peers =
-      rule.peers.length === 0
-        ? [""]
-        : rule.peers.flatMap((peer, at) =>
-            matchPeer(ruleset, policy, direction, peer, `${name}/${index}/${at}`, view),
-          );
-    const targets = direction === "ingress" ? selected : view.pods;
-    const ports =
-      rule.ports.length === 0
-        ? [""]
-        : matchPorts(ruleset, rule.ports, targets, `${name}/${index}`, dialects[view.family]);
-    for (const peer of peers)
-      for (const port of ports) rules.push([peer, port, "accept"].filter((part) => part !== "").join(" "));
-  });
-  ruleset.chains.set(name, { rules });
-  return name;
+  compiled: PolicyRules,
+): void {
+  for (const [name, set] of compiled.sets) ruleset.collections.set(name, set);
+  for (const [direction, rules] of compiled.rules) {
+    const name = `${direction}/${policyName(policy)}`;
+    ruleset.chains.set(name, { rules });
+    for (const { ip } of selected)
+      ruleset.chains.get(podChainName(ip, direction))!.rules.splice(-1, 0, `jump ${name}`);
+  }
 }
 
-function matchPeer(
-  ruleset: Ruleset,
-  policy: NetworkPolicy,
-  direction: Direction,
-  peer: Peer,
-  id: string,
-  view: View,
-): string[] {
-  const { ip, addressType } = dialects[view.family];
-  const address = `${ip} ${direction === "ingress" ? "saddr" : "daddr"}`;
-  if (peer.ipBlock !== undefined) {
-    const cidr = canonicalAddress(peer.ipBlock.cidr);
-    const except = (peer.ipBlock.except ?? []).map(canonicalAddress);
-    // One match each: in a set they must not overlap.
-    const excluded = except.map((part) => ` ${address} != ${part}`).join("");
-    return familyOf(cidr) === view.family ? [`${address} ${cidr}${excluded}`] : [];
-  }
-  const elements = new Map<string, string>();
-  for (const pod of view.pods) {
-    const namespace = pod.metadata.namespace!;
-    const namespaceFits =
-      peer.namespaceSelector === undefined
-        ? namespace === policy.metadata.namespace
-        : matchesLabelSelector(peer.namespaceSelector, view.namespaces.get(namespace)?.metadata.labels ?? {});
-    const podFits =
-      peer.podSelector === undefined || matchesLabelSelector(peer.podSelector, pod.metadata.labels ?? {});
-    if (namespaceFits && podFits) elements.set(pod.ip, "");
-  }
-  ruleset.collections.set(`peers/${id}`, { type: "set", declaration: `type ${addressType};`, elements });
-  return [`${address} @peers/${id}`];
-}
-
-/** Any of these matches will do. Names are looked up in the pods that are reached. */
-function matchPorts(
-  ruleset: Ruleset,
-  ports: PolicyPort[],
-  targets: AddressedPod[],
-  id: string,
-  { ip, addressType }: Dialect,
-): string[] {
-  const matches: string[] = [];
-  const named = new Map<string, string>();
-  let hasNamed = false;
-  for (const { protocol: written, port, endPort } of ports) {
-    const protocol = protocolOf(written);
-    if (port === undefined) matches.push(`meta l4proto ${protocol}`);
-    else if (typeof port === "number") {
-      const range = endPort === undefined || endPort === port ? String(port) : `${port}-${endPort}`;
-      matches.push(`${protocol} dport ${range}`);
-    } else {
-      hasNamed = true;
-      for (const [address, number] of numbersOf(port, protocol, targets))
-        named.set(`${address} . ${protocol} . ${number}`, "");
-    }
-  }
-  if (hasNamed) {
-    ruleset.collections.set(`ports/${id}`, {
-      type: "set",
-      declaration: `type ${addressType} . inet_proto . inet_service;`,
-      elements: named,
-    });
-    matches.push(`${ip} daddr . meta l4proto . th dport @ports/${id}`);
-  }
-  return matches;
-}
-
-function numbersOf(portName: string, protocol: string, pods: AddressedPod[]): [ip: string, port: number][] {
-  const found: [string, number][] = [];
-  for (const pod of pods)
-    for (const { ports = [] } of pod.spec?.containers ?? [])
-      for (const port of ports)
-        if (port.name === portName && protocolOf(port.protocol) === protocol)
-          found.push([pod.ip, port.containerPort]);
-  return found;
-}
-
-function rulesOf(policy: NetworkPolicy, direction: Direction): Rule[] {
-  const { ingress = [], egress = [] } = policy.spec ?? {};
-  return direction === "ingress"
-    ? ingress.map(({ from = [], ports = [] }) => ({ peers: from, ports }))
-    : egress.map(({ to = [], ports = [] }) => ({ peers: to, ports }));
+/** A chain name cannot contain a colon. */
+function podChainName(podIP: string, direction: Direction): string {
+  return `${direction}-pod/${podIP.replaceAll(":", "-")}`;
 }
 
 function directionsOf({ spec }: NetworkPolicy): Direction[] {
   const types = spec?.policyTypes ?? (spec?.egress === undefined ? ["Ingress"] : ["Ingress", "Egress"]);
-  return types.map((type) => type.toLowerCase() as Direction);
+  return (["egress", "ingress"] as const).filter((each) => types.some((type) => type.toLowerCase() === each));
 }
 
 function selects(policy: NetworkPolicy, pod: Pod): boolean {
-  return (
-    pod.metadata.namespace === policy.metadata.namespace &&
-    matchesLabelSelector(policy.spec?.podSelector ?? {}, pod.metadata.labels ?? {})
-  );
+  return matchesLabelSelector(policy.spec?.podSelector ?? {}, pod.metadata.labels ?? {});
 }
 
 /** A finished pod's address may be another's by now; a host-network pod's is its node's. */

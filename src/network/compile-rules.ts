@@ -13,10 +13,8 @@ import type { Lookup, ProxyNode } from "./compile-hooks.ts";
 import { dialects } from "./dialects.ts";
 import { emptyRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
+import { sharedEndpointsMax } from "./service-port.ts";
 import type { ServiceEndpoint, ServicePort } from "./service-port.ts";
-
-/** Each number takes a map and a chain. Larger Services are few. */
-const sharedEndpointsMax = 32;
 
 /** What the ports add to the table of compile-hooks.ts. */
 export function compilePorts(ports: readonly ServicePort[], node: ProxyNode): Ruleset {

@@ -31,3 +31,13 @@ export const resources = {
 export function protocolOf(protocol: string | undefined): Protocol {
   return (protocol ?? "TCP").toLowerCase() as Protocol;
 }
+
+/** An order on which all nodes agree. Within one second, the name that sorts last comes first. */
+export function oldestFirst({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
+  const compare = (left = "", right = "") => Number(left > right) - Number(left < right);
+  return (
+    compare(a.creationTimestamp ?? "", b.creationTimestamp ?? "") ||
+    compare(b.namespace, a.namespace) ||
+    compare(b.name, a.name)
+  );
+}

@@ -2,23 +2,29 @@
  * The shell of network policies: follows the policies, and, from the first one on, the pods and namespaces
  * of the whole cluster, of which it keeps only what selectors look at. A cluster without policies pays nothing.
  */
+import { networkConditions } from "#base/network-conditions.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
+import { objectKey } from "#client/object-store.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client, Informer } from "#client/types.ts";
 import { type IpFamily, ipFamilies } from "#kinds/ip-families.ts";
+import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import { compileIPv6Ban, compilePolicies, policyTable } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
 import { listTables } from "./kernel/nftables.ts";
-import { resources } from "./objects.ts";
-import type { Namespace, NetworkPolicy, Pod } from "./objects.ts";
+import { oldestFirst, resources } from "./objects.ts";
+import type { Namespace, NetworkPolicy, Node, Pod } from "./objects.ts";
+import { ProblemReporter } from "./problem-reporter.ts";
+import { Quarantine } from "./quarantine.ts";
 import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
 import { kernelHasIPv6 } from "./sysctls.ts";
 
 export interface PoliciesOptions {
   client: Client;
   node: Omit<PolicyNode, "family"> & { families: readonly IpFamily[] };
+  nodes: Informer<Node>;
   clock: Clock;
   logger: Logger;
   run: RunCommand;
@@ -29,7 +35,11 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
   const { client, clock, logger, node, run } = options;
   const tables = ipFamilies
     .filter((family) => node.families.includes(family) || (family === "IPv6" && kernelHasIPv6()))
-    .map((family) => ({ family, applier: new RulesetApplier(run, logger) }));
+    .map((family) => ({
+      family,
+      applier: new RulesetApplier(run, logger),
+      quarantine: new Quarantine(run, clock),
+    }));
   const policies = createInformer<NetworkPolicy>({
     client,
     clock,
@@ -37,6 +47,12 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
     resource: resources.networkPolicies,
   });
   let subjects: { pods: Informer<Pod>; namespaces: Informer<Namespace> } | undefined;
+  const reporter = new ProblemReporter(
+    networkConditions.policies,
+    { apiVersion: "networking.k8s.io/v1", kind: "NetworkPolicy", informer: policies },
+    options,
+  );
+  const changed = new Set<string>();
 
   const reconciler = new Reconciler(
     { name: "network policies", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -46,16 +62,23 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
         // The last policy was deleted while this node did not run.
         const own = ipFamilies.map(policyTable);
         for (const { table } of listTables()) if (own.includes(table)) await removeTable(run, table);
-        return;
+        return reporter.applied(new Map());
       }
       const { pods, namespaces } = subjects;
       if (!pods.synced || !namespaces.synced) return;
-      for (const { family, applier } of tables)
-        await applier.apply(
-          node.families.includes(family)
-            ? compilePolicies(policies.list(), pods.list(), namespaces.list(), { ...node, family })
-            : compileIPv6Ban(policies.list()),
-        );
+      for (const key of changed) for (const { quarantine } of tables) quarantine.release(key);
+      changed.clear();
+      const objects = [policies.list(), pods.list(), namespaces.list()] as const;
+      const rejected = new Map<string, string>();
+      await attemptAll(
+        tables.map(({ family, ...table }) => async () => {
+          if (!node.families.includes(family)) await table.applier.apply(compileIPv6Ban(objects[0]));
+          else
+            for (const each of await applyPolicies(table, objects, { ...node, family }))
+              rejected.set(...each);
+        }),
+      ).catch((error: unknown) => reporter.failed(error));
+      reporter.applied(rejected);
     },
   );
   const trigger = () => reconciler.trigger();
@@ -74,7 +97,8 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
     Promise.all([pods.whenSynced(), namespaces.whenSynced()]).then(trigger, () => {});
   }
 
-  policies.onChange(() => {
+  policies.onChange((policy, old) => {
+    changed.add(objectKey((policy ?? old)!));
     followSubjects();
     trigger();
   });
@@ -89,8 +113,29 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
       subjects?.pods.stop();
       subjects?.namespaces.stop();
       await reconciler.close();
+      await reporter.close();
     },
   };
+}
+
+/** Resolves with the policies that fail closed. */
+export function applyPolicies(
+  { applier, quarantine }: { applier: RulesetApplier; quarantine: Quarantine },
+  objects: readonly [readonly NetworkPolicy[], readonly Pod[], readonly Namespace[]],
+  node: PolicyNode,
+): Promise<Map<string, string>> {
+  return quarantine.apply({
+    async apply(refused) {
+      const ruleset = compilePolicies(...objects, node, (key) => refused.get(key));
+      await applier.apply(ruleset);
+      return ruleset.rejected;
+    },
+    keys: () => objects[0].toSorted(oldestFirst).map(objectKey),
+    compile(keys) {
+      const included = new Set(keys);
+      return compilePolicies(...objects, node, (key) => (included.has(key) ? undefined : "not checked"));
+    },
+  });
 }
 
 function essence({ metadata, spec, status }: Pod): unknown[] {

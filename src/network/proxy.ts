@@ -3,6 +3,7 @@
  * flows that the rules no longer mean.
  */
 import { Metrics } from "#base/metrics.ts";
+import { networkConditions } from "#base/network-conditions.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import { objectKey } from "#client/object-store.ts";
@@ -14,13 +15,18 @@ import type { AddedRanges } from "./added-ranges.ts";
 import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
+import type { HostUsage } from "./external-addresses.ts";
 import { HealthChecks } from "./health-checks.ts";
 import { serveWhenFree } from "./health-server.ts";
+import { addressesOfNode, HostUsageReader } from "./host-usage.ts";
+import type { OwnPorts } from "./host-usage.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
 import { resources } from "./objects.ts";
 import type { EndpointSlice, Node, Service } from "./objects.ts";
+import { ProblemReporter } from "./problem-reporter.ts";
 import { ProxyHealth } from "./proxy-health.ts";
 import { ProxyMeter } from "./proxy-meter.ts";
+import { Quarantine } from "./quarantine.ts";
 import { RulesetApplier } from "./ruleset-applier.ts";
 import { serviceKeysOf, servicesBetween } from "./service-port.ts";
 import { ServiceTable } from "./service-table.ts";
@@ -32,6 +38,8 @@ export interface ProxyOptions {
   nodes: Informer<Node>;
   ranges: AddedRanges;
   machines: KnownMachines;
+  /** What Services must not capture. */
+  ownPorts?: OwnPorts | undefined;
   clock: Clock;
   logger: Logger;
   run: RunCommand;
@@ -57,12 +65,15 @@ export interface ServiceProxy {
 /** kube-proxy's, where load balancers and tools look. */
 export const healthPort = 10_256;
 const metricsAddress = { host: "127.0.0.1", port: 10_249 };
+/** Shorter than the resync interval, so that every resync notices new listeners. */
+const hostUsageMaxAgeMs = 10_000;
 
 export function startProxy({
   client,
   node,
   nodes,
   ranges,
+  ownPorts,
   machines,
   clock,
   logger,
@@ -91,7 +102,13 @@ export function startProxy({
     const flows = (["tcp", "udp", "sctp"] as const).map(
       (protocol) => new StaleFlows(family, protocol, table),
     );
-    return { family, table, flows, applier: new RulesetApplier(run, logger) };
+    return {
+      family,
+      table,
+      flows,
+      applier: new RulesetApplier(run, logger),
+      quarantine: new Quarantine(run, clock),
+    };
   });
   const source = {
     service: (key: string) => services.get(key),
@@ -109,6 +126,16 @@ export function startProxy({
   const changed = new Set<string>();
   /** As the rules have it. */
   let avoided = machines.avoidance.covers;
+  const reporter = new ProblemReporter(
+    networkConditions.services,
+    { apiVersion: "v1", kind: "Service", informer: services },
+    { client, clock, logger, node, nodes },
+  );
+  const hostReader = new HostUsageReader({ node, nodes, ownPorts, clock });
+  /** The Services that have external addresses. */
+  const exposed = new Map<string, Service>();
+  let hosts: HostUsage | undefined;
+  let hostsExpireAtMs = -Infinity;
 
   const reconciler = new Reconciler(
     { name: "service proxy", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -116,24 +143,35 @@ export function startProxy({
       if (!informers.every((informer) => informer.synced)) return;
       health.beginUpdate();
       const endSync = meter.beginSync();
+      if (exposed.size > 0 && (hosts === undefined || clock.monotonicMs() >= hostsExpireAtMs)) {
+        hostsExpireAtMs = clock.monotonicMs() + hostUsageMaxAgeMs;
+        // A read that fails is repeated by the next run.
+        hosts = undefined;
+        hosts = await hostReader
+          .read([...exposed.values()])
+          .catch((error: unknown) => reporter.failed(error));
+      }
       const zone = zoneOf(nodes.get(node.name));
       const { avoidance } = machines;
       if (avoidance.covers !== avoided)
         for (const key of servicesBetween(avoided, avoidance.covers, slices.list())) changed.add(key);
       avoided = avoidance.covers;
-      for (const { family, table, flows } of families) {
+      const writes = families.map(({ family, table, flows, applier, quarantine }) => {
         const view = { ...viewOf(node, family, ranges.current), zone, avoids: avoidance.covers };
-        const change = table.update(changed, source, view);
+        const change = table.update(changed, source, view, hosts);
         for (const each of flows) each.note(change);
-      }
+        for (const key of changed) quarantine.release(key);
+        return async () => {
+          const outcome = await quarantine.apply(
+            table.quarantined(view, (parts) => applier.applyParts(parts)),
+          );
+          if (outcome === "replaced") for (const each of flows) each.doubtAll();
+        };
+      });
       for (const key of changed) checks.follow(key, services.get(key));
       changed.clear();
-      await attemptAll(
-        families.map(({ applier, table, flows }) => async () => {
-          if ((await applier.applyParts(table.parts)) === "replaced")
-            for (const each of flows) each.doubtAll();
-        }),
-      );
+      await attemptAll(writes).catch((error: unknown) => reporter.failed(error));
+      reporter.applied(new Map(families.flatMap(({ table }) => [...table.rejected])));
       health.endUpdate();
       endSync();
       ready.resolve();
@@ -152,13 +190,25 @@ export function startProxy({
   };
   const touchAll = () => touch(services.list().map(objectKey));
   const unsubscribe = machines.onAvoidance(trigger);
-  services.onChange((service, old) => touch([objectKey((service ?? old)!)]));
+  const reviewHosts = (): void => {
+    hostsExpireAtMs = -Infinity;
+    trigger();
+  };
+  services.onChange((service, old) => {
+    const key = objectKey((service ?? old)!);
+    if (service?.spec?.externalIPs?.length || service?.status?.loadBalancer?.ingress?.length) {
+      exposed.set(key, service);
+      reviewHosts();
+    } else exposed.delete(key);
+    touch([key]);
+  });
   slices.onChange((slice, old) => {
     meter.sliceChanged(slice, old);
     touch([slice, old].flatMap((each) => (each ? serviceKeysOf(each) : [])));
   });
-  ranges.onChange(trigger);
+  ranges.onChange(reviewHosts);
   nodes.onChange((now, old) => {
+    if (exposed.size > 0 && addressesOfNode(now).join() !== addressesOfNode(old).join()) reviewHosts();
     if ((now ?? old)?.metadata.name === node.name && zoneOf(now) !== zoneOf(old)) touchAll();
   });
   Promise.all(informers.map((informer) => informer.whenSynced())).then(trigger, ready.reject);
@@ -173,7 +223,7 @@ export function startProxy({
       services.stop();
       slices.stop();
       await Promise.all([reconciler, ...servers].map((each) => each.close()));
-      await checks.close();
+      await Promise.all([checks.close(), reporter.close()]);
     },
   };
 }

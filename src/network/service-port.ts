@@ -3,8 +3,9 @@
  * Joins Services and EndpointSlices; the rules themselves are made in compile-rules.ts. Pure.
  */
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { isGranted, sourceRangesOf } from "#kinds/core/load-balancing.ts";
+import { grantedPorts, portName, sourceRangesOf } from "#kinds/core/load-balancing.ts";
 import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
+import { costs } from "./budget.ts";
 import { protocolOf } from "./objects.ts";
 import type { EndpointSlice, Protocol, Service } from "./objects.ts";
 
@@ -57,20 +58,83 @@ interface Candidate extends ServiceEndpoint {
   zones: string[];
 }
 
+/** Services with more endpoints get their own chains. Each number takes a map and a chain. */
+export const sharedEndpointsMax = 32;
+
 /** `slices`: the Service's own. Equal inputs in any order give equal ports. */
 export function servicePorts(
   service: Service,
   slices: readonly EndpointSlice[],
   node: NodeView,
 ): ServicePort[] {
-  const { spec } = service;
-  if (spec === undefined || spec.type === "ExternalName" || !isProxied(service)) return [];
-  const [clusterIP] = addressesOf(node, [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""]);
+  const clusterIP = clusterIpOf(service, node);
   if (clusterIP === undefined) return [];
-  const proxied = slices.filter(isProxied);
-  return (spec.ports ?? []).map((port) =>
-    servicePort(service, clusterIP, port, endpointsOf(proxied, port.name, port.protocol, node), node),
-  );
+  const spec = service.spec!;
+  const ingress = spec.type === "LoadBalancer" ? (service.status?.loadBalancer?.ingress ?? []) : [];
+  const addresses = {
+    clusterIP,
+    externalIPs: addressesOf(node, spec.externalIPs ?? []),
+    sourceRanges: addressesOf(node, sourceRangesOf(service)),
+  };
+  const balancers = ingress
+    .filter(({ ipMode }) => ipMode !== "Proxy")
+    .map((each) => ({ ips: addressesOf(node, [each.ip ?? ""]), granted: grantedPorts(service, each) }));
+  const backendsOf = indexBackends(slices, node);
+  return (spec.ports ?? []).map((port) => {
+    const loadBalancerIPs = balancers.flatMap(({ ips, granted }) =>
+      granted?.has(portName(port)) === false ? [] : ips,
+    );
+    return servicePort(
+      service,
+      { ...addresses, loadBalancerIPs },
+      port,
+      endpointsOf(backendsOf(port), node),
+      node,
+    );
+  });
+}
+
+/** The cost of the Service's rules, in the units of budget.ts. Takes linear time, unlike `servicePorts`. */
+export function serviceCost(service: Service, slices: readonly EndpointSlice[], node: NodeView): number {
+  if (clusterIpOf(service, node) === undefined) return 0;
+  const spec = service.spec!;
+  const addressCount = (spec.externalIPs?.length ?? 0) + (service.status?.loadBalancer?.ingress?.length ?? 0);
+  const portCost = (1 + sourceRangesOf(service).length) * costs.rule + addressCount * costs.element;
+  const endpointCost = spec.sessionAffinity === "ClientIP" ? costs.affinityEndpoint : costs.element;
+  const backendsOf = indexBackends(slices, node);
+  let cost = 0;
+  for (const port of spec.ports ?? []) {
+    const count = backendsOf(port).reduce((sum, { slice }) => sum + (slice.endpoints?.length ?? 0), 0);
+    const hasOwnMap = addressCount > 0 || Boolean(port.nodePort) || count > sharedEndpointsMax;
+    cost += portCost + count * endpointCost + (hasOwnMap ? costs.set : 0);
+  }
+  return cost;
+}
+
+/** Undefined for a Service that has no rules in this family. */
+function clusterIpOf(service: Service, node: NodeView): string | undefined {
+  const { spec } = service;
+  if (spec === undefined || spec.type === "ExternalName" || !isProxied(service)) return undefined;
+  return addressesOf(node, [...(spec.clusterIPs ?? []), spec.clusterIP ?? ""])[0];
+}
+
+/** A slice that serves a Service port, and the port of its endpoints. */
+interface Backend {
+  slice: EndpointSlice;
+  port: number;
+}
+
+function indexBackends(slices: readonly EndpointSlice[], { family }: NodeView): (port: Port) => Backend[] {
+  const keyOf = ({ name, protocol }: Pick<Port, "name" | "protocol">) =>
+    `${protocolOf(protocol)}/${name ?? ""}`;
+  const backends = new Map<string, Backend[]>();
+  for (const slice of slices.filter((each) => isProxied(each) && each.addressType === family))
+    for (const each of slice.ports ?? []) {
+      // The API accepts any number as the port of an EndpointSlice.
+      const port = each.port ?? 0;
+      if (port >= 1 && port <= 65_535) backends.getOrInsert(keyOf(each), []).push({ slice, port });
+    }
+  return (port) => backends.get(keyOf(port)) ?? [];
 }
 
 /** "namespace/name" of the slice's Service, if it names one: an informer's index. */
@@ -106,7 +170,7 @@ type Port = NonNullable<NonNullable<Service["spec"]>["ports"]>[number];
 
 function servicePort(
   service: Service,
-  clusterIP: string,
+  addresses: Pick<ServicePort, "clusterIP" | "externalIPs" | "sourceRanges" | "loadBalancerIPs">,
   port: Port,
   candidates: Candidate[],
   node: NodeView,
@@ -114,7 +178,6 @@ function servicePort(
   const spec = service.spec!;
   const protocol = protocolOf(port.protocol);
   const externallyReachable = spec.type === "NodePort" || spec.type === "LoadBalancer";
-  const ingress = spec.type === "LoadBalancer" ? (service.status?.loadBalancer?.ingress ?? []) : [];
   const answering = candidates.filter(({ ip }) => !node.avoids?.(ip));
   // Suspicion alone never takes the last endpoint away.
   const reachable = usable(answering).length > 0 ? answering : candidates;
@@ -122,16 +185,8 @@ function servicePort(
     id: `${service.metadata.namespace}/${service.metadata.name}/${protocol}/${port.name || port.port}`,
     protocol,
     port: port.port,
-    clusterIP,
-    externalIPs: addressesOf(node, spec.externalIPs ?? []),
+    ...addresses,
     nodePort: externallyReachable && port.nodePort ? port.nodePort : undefined,
-    sourceRanges: addressesOf(node, sourceRangesOf(service)),
-    loadBalancerIPs: addressesOf(
-      node,
-      ingress.flatMap((each) =>
-        each.ipMode === "Proxy" || !isGranted(service, each, port) ? [] : (each.ip ?? []),
-      ),
-    ),
     internalLocal: spec.internalTrafficPolicy === "Local",
     externalLocal: spec.externalTrafficPolicy === "Local",
     affinitySeconds:
@@ -163,20 +218,9 @@ function bare({ ip, port, local }: Candidate): ServiceEndpoint {
   return { ip, port, local };
 }
 
-function endpointsOf(
-  slices: EndpointSlice[],
-  portName: string | undefined,
-  protocol: string | undefined,
-  node: NodeView,
-): Candidate[] {
+function endpointsOf(backends: readonly Backend[], node: NodeView): Candidate[] {
   const found = new Map<string, Candidate>();
-  for (const slice of slices) {
-    const port = slice.ports?.find(
-      (candidate) =>
-        (candidate.name ?? "") === (portName ?? "") &&
-        protocolOf(candidate.protocol) === protocolOf(protocol),
-    )?.port;
-    if (port === undefined || slice.addressType !== node.family) continue;
+  for (const { slice, port } of backends) {
     for (const endpoint of slice.endpoints ?? []) {
       const [ip] = addressesOf(node, endpoint.addresses.slice(0, 1));
       if (ip === undefined) continue;

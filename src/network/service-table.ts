@@ -1,12 +1,17 @@
 /** The rules of all Services in one family, kept as one part for each Service: a change compiles only what it touches. Pure. */
 import { equalJson } from "#base/json.ts";
 import type { IpFamily } from "#kinds/ip-families.ts";
+import { budgetExcess } from "./budget.ts";
 import { compileHooks, serviceTable } from "./compile-hooks.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
 import { compilePorts } from "./compile-rules.ts";
+import { grantExternalAddresses, hasExternalAddress } from "./external-addresses.ts";
+import type { HostUsage } from "./external-addresses.ts";
+import { oldestFirst } from "./objects.ts";
 import type { EndpointSlice, Service } from "./objects.ts";
+import type { QuarantinedTable } from "./quarantine.ts";
 import { RulesetParts } from "./ruleset-parts.ts";
-import { servicePorts } from "./service-port.ts";
+import { serviceCost, servicePorts } from "./service-port.ts";
 import type { ServicePort } from "./service-port.ts";
 
 export interface ServiceSource {
@@ -21,35 +26,139 @@ export interface PortChange {
   after: ServicePort[];
 }
 
+/** Cheaper Services do not count against their namespace's budget, so large ones cannot displace them. */
+const ordinaryCostMax = 1000;
+
 export class ServiceTable {
   readonly parts: RulesetParts;
+  readonly #family: IpFamily;
   readonly #ports = new Map<string, ServicePort[]>();
+  /** The Services that request external addresses, with their ports as requested. */
+  readonly #external = new Map<string, { service: Service; ports: ServicePort[] }>();
+  /** The Services that count against their namespace's budget. */
+  readonly #large = new Map<string, { namespace: string | undefined; cost: number }>();
+  /** These three map keys to reasons. */
+  readonly #overBudget = new Map<string, string>();
+  readonly #ignoredAddresses = new Map<string, string>();
+  #refused: ReadonlyMap<string, string> = new Map();
+  #hosts: HostUsage | undefined;
 
   constructor(family: IpFamily) {
+    this.#family = family;
     this.parts = new RulesetParts(serviceTable(family));
   }
 
-  /** Of `node`, only zone, avoided addresses and added ranges may change; after the first two, give the keys of all Services that they concern. */
-  update(keys: Iterable<string>, source: ServiceSource, node: ProxyNode): PortChange {
+  /** Why Services lack some or all of their rules, by "namespace/name". */
+  get rejected(): Map<string, string> {
+    return new Map([...this.#ignoredAddresses, ...this.#overBudget, ...this.#refused]);
+  }
+
+  /**
+   * Of `node`, only the zone, the avoided addresses and the added ranges may change. After the first two, pass the keys
+   * of all Services that they concern. After the last, pass a new `hosts`.
+   */
+  update(keys: Iterable<string>, source: ServiceSource, node: ProxyNode, hosts?: HostUsage): PortChange {
     this.parts.set("hooks", compileHooks(node));
-    const change: PortChange = { before: [], after: [] };
-    for (const key of keys) {
-      const service = source.service(key);
-      const before = this.#ports.get(key) ?? [];
-      const after = (service === undefined ? [] : servicePorts(service, source.slicesOf(key), node)).filter(
-        ({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP),
-      );
-      if (equalJson(before, after)) continue;
-      this.parts.set(key, compilePorts(after, node));
-      if (after.length === 0) this.#ports.delete(key);
-      else this.#ports.set(key, after);
-      change.before.push(...before);
-      change.after.push(...after);
+    const next = new Map<string, ServicePort[]>();
+    let needsGrants = hosts !== this.#hosts;
+    this.#hosts = hosts;
+    const pending = [...keys];
+    // Budget may become free.
+    const waiting = pending.some((key) => this.#large.has(key)) ? [...this.#overBudget.keys()] : [];
+    for (const key of [...pending, ...waiting]) {
+      const ports = this.#requestedPorts(key, source, node);
+      if (this.#external.delete(key)) needsGrants = true;
+      if (ports.some(hasExternalAddress)) {
+        this.#external.set(key, { service: source.service(key)!, ports });
+        needsGrants = true;
+      }
+      next.set(key, ports);
     }
+    if (needsGrants) this.#grantAddresses(node, next);
+    const change: PortChange = { before: [], after: [] };
+    for (const [key, ports] of next) this.#setPorts(key, ports, node, change);
     return change;
+  }
+
+  /** This table as a Quarantine applies it. `write` sends the parts to the kernel. */
+  quarantined<T>(node: ProxyNode, write: (parts: RulesetParts) => Promise<T>): QuarantinedTable<T> {
+    return {
+      apply: (refused) => {
+        const changed = new Set(refused.keys()).symmetricDifference(this.#refused);
+        this.#refused = new Map(refused);
+        for (const key of changed) this.#compile(key, node);
+        return write(this.parts);
+      },
+      keys: () => {
+        const costOf = (key: string) => this.#large.get(key)?.cost ?? 0;
+        return [...this.#ports.keys()].sort((a, b) => costOf(a) - costOf(b));
+      },
+      compile: (keys) => {
+        const parts = new RulesetParts(serviceTable(this.#family));
+        parts.set("hooks", compileHooks(node));
+        parts.set(
+          "services",
+          compilePorts(
+            keys.flatMap((key) => this.#ports.get(key)!),
+            node,
+          ),
+        );
+        return parts.takeWhole();
+      },
+    };
   }
 
   allPorts(): ServicePort[] {
     return [...this.#ports.values()].flat();
+  }
+
+  /** None for a Service that exceeds the budget. */
+  #requestedPorts(key: string, source: ServiceSource, node: ProxyNode): ServicePort[] {
+    this.#large.delete(key);
+    this.#overBudget.delete(key);
+    const service = source.service(key);
+    if (service === undefined) return [];
+    const slices = source.slicesOf(key);
+    const cost = serviceCost(service, slices, node);
+    if (cost > ordinaryCostMax) {
+      const { namespace } = service.metadata;
+      const others = this.#large.values().filter((each) => each.namespace === namespace);
+      const excess = budgetExcess(
+        cost,
+        others.reduce((sum, each) => sum + each.cost, 0),
+      );
+      if (excess !== undefined) {
+        this.#overBudget.set(key, excess);
+        return [];
+      }
+      this.#large.set(key, { namespace, cost });
+    }
+    return servicePorts(service, slices, node).filter(
+      ({ clusterIP }) => !node.ownServiceIPs.includes(clusterIP),
+    );
+  }
+
+  #grantAddresses(node: ProxyNode, next: Map<string, ServicePort[]>): void {
+    const byAge = [...this.#external].sort(([, a], [, b]) => oldestFirst(a.service, b.service));
+    const requests = new Map(byAge.map(([key, { ports }]) => [key, ports]));
+    this.#ignoredAddresses.clear();
+    for (const [key, { ports, problem }] of grantExternalAddresses(requests, node, this.#hosts)) {
+      if (problem !== undefined) this.#ignoredAddresses.set(key, problem);
+      next.set(key, ports);
+    }
+  }
+
+  #setPorts(key: string, after: ServicePort[], node: ProxyNode, change: PortChange): void {
+    const before = this.#ports.get(key) ?? [];
+    if (equalJson(before, after)) return;
+    if (after.length === 0) this.#ports.delete(key);
+    else this.#ports.set(key, after);
+    this.#compile(key, node);
+    for (const port of before) change.before.push(port);
+    for (const port of after) change.after.push(port);
+  }
+
+  #compile(key: string, node: ProxyNode): void {
+    this.parts.set(key, this.#refused.has(key) ? undefined : compilePorts(this.#ports.get(key) ?? [], node));
   }
 }

@@ -7,6 +7,7 @@ import { rm } from "node:fs/promises";
 
 import { equalJson } from "#base/json.ts";
 import type { Metrics } from "#base/metrics.ts";
+import { networkConditions } from "#base/network-conditions.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createEventRecorder } from "#client/event-recorder.ts";
 import { createInformer } from "#client/informer.ts";
@@ -25,6 +26,7 @@ import { serviceTable } from "./compile-hooks.ts";
 import { policyTable } from "./compile-policies.ts";
 import { reconcileFirewalls } from "./firewall/firewalls.ts";
 import { reconcileHostPorts, removeHostPorts } from "./host-ports.ts";
+import type { OwnPorts } from "./host-usage.ts";
 import { LinkKeeper } from "./link-keeper.ts";
 import { removeLinks } from "./links.ts";
 import type { KnownMachines } from "./liveness/known-machines.ts";
@@ -34,7 +36,9 @@ import { startMasquerade } from "./masquerade.ts";
 import { watchNetfilter } from "./netfilter-watch.ts";
 import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
+import { unroutableNodes } from "./pod-cidrs.ts";
 import { startPolicies } from "./policies.ts";
+import { ProblemReporter } from "./problem-reporter.ts";
 import { startProxy } from "./proxy.ts";
 import { removeTable } from "./ruleset-applier.ts";
 import { loadBridgeFilter, restoreSysctls, routeLocalnet, setSysctls } from "./sysctls.ts";
@@ -55,6 +59,8 @@ export interface NetworkOptions {
   ownServiceIPs?: readonly string[];
   /** TCP ports of this node that the host's firewall must let pods and other nodes reach. */
   servedPorts?: readonly number[];
+  /** What Services must not capture. */
+  ownPorts?: OwnPorts | undefined;
   /** The network stands: for the first time, or with another pod CIDR, which a Node that registers again can get. */
   onPodCIDR?(network: NodeNetwork): void;
   /** These have addresses of an earlier pod CIDR, which nobody reaches any more. */
@@ -128,8 +134,14 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     ranges,
     machines: options.machines,
     metrics: options.metrics,
+    ownPorts: options.ownPorts,
   });
-  const policies = startPolicies({ client, clock, logger, run, node });
+  const policies = startPolicies({ client, clock, logger, run, node, nodes });
+  const podCidrReporter = new ProblemReporter(
+    networkConditions.podCidr,
+    { apiVersion: "v1", kind: "Node", informer: nodes },
+    { client, clock, logger, node, nodes },
+  );
   const reconciler = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
     new Reconciler({ name, clock, logger, gatherMs: 20, resyncMs }, reconcile);
 
@@ -150,7 +162,13 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     onFirstBridge: () => rm(options.cniDataDir, { recursive: true, force: true }),
   });
   const links = reconciler("overlay", 60_000, async () => {
-    const overlay = nodes.synced ? compileOverlay(nodes.list(), node) : undefined;
+    if (!nodes.synced) return;
+    const unroutable = unroutableNodes(nodes.list(), clusterCidr);
+    podCidrReporter.applied(new Map([...unroutable].filter(([name]) => name === nodeName)));
+    const overlay = compileOverlay(
+      nodes.list().filter(({ metadata }) => !unroutable.has(metadata.name!)),
+      node,
+    );
     if (overlay === undefined) return;
     setSysctls(families);
     const mtu = await linkKeeper.reconcile(overlay, ranges.current);
@@ -250,7 +268,9 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
       watch.close();
       nodes.stop();
       ranges.close();
-      await Promise.all([proxy, policies, links, firewall, sandboxes].map((each) => each.close()));
+      await Promise.all(
+        [proxy, policies, links, firewall, sandboxes, podCidrReporter].map((each) => each.close()),
+      );
       machineWatch?.close();
     },
   };

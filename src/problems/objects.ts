@@ -2,6 +2,7 @@
 import type { Deployment } from "kubernetes-types/apps/v1.d.ts";
 import type { Node, PersistentVolumeClaim, Pod } from "kubernetes-types/core/v1.d.ts";
 import type { StorageClass } from "kubernetes-types/storage/v1.d.ts";
+import { networkProblems } from "./network.ts";
 import { podProblems } from "./pods.ts";
 import type { Problem } from "./problem.ts";
 import { failuresFirst, subjectOf } from "./problem.ts";
@@ -27,6 +28,7 @@ const pressures: Readonly<Record<string, { title: string; nextStep: string }>> =
 export function objectProblems(objects: ClusterObjects, nowMs: number): Problem[] {
   return failuresFirst([
     ...objects.nodes.flatMap(nodeProblems),
+    ...networkProblems(objects.nodes),
     ...objects.claims.flatMap((claim) => claimProblem(claim, objects.storageClasses) ?? []),
     ...podProblems(objects.pods, nowMs),
     ...objects.deployments.flatMap((each) => deploymentProblem(each) ?? []),

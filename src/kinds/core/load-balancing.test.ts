@@ -9,10 +9,10 @@ test("a port that is added to a Service is not served before the controller has 
   const address = { ports: [{ port: 80, protocol: "TCP" }] };
   const ports = [{ port: 80 }, { port: 80, protocol: "UDP" }, { port: 22 }];
   assert.deepEqual(
-    ports.map((port) => balancing.isGranted(own, address, port)),
+    ports.map((port) => balancing.grantedPorts(own, address)?.has(balancing.portName(port))),
     [true, false, false],
   );
-  assert.ok(balancing.isGranted({}, address, { port: 22 }), "another load balancer's");
+  assert.equal(balancing.grantedPorts({}, address), undefined, "another load balancer's");
 });
 
 test("source ranges close the family that they don't name, and may stand in the annotation", () => {

@@ -55,16 +55,14 @@ export function portName({ port, protocol = "TCP" }: { port: number; protocol?: 
 }
 
 /**
- * False for a port that was added to the Service and that the controller has not granted at this address: it may be the
- * node's own, or another Service's.
+ * The ports that the controller has granted at this address, as "80/TCP". A port that was added later may be the node's
+ * own, or another Service's. Undefined for another load balancer's Service, which has all its ports.
  */
-export function isGranted(
+export function grantedPorts(
   service: Pick<Service, "status">,
   address: { ports?: { port: number; protocol: string }[] },
-  port: { port: number; protocol?: string },
-): boolean {
-  if (balancerReasonOf(service) === undefined) return true;
-  return (address.ports ?? []).some((each) => portName(each) === portName(port));
+): Set<string> | undefined {
+  return balancerReasonOf(service) === undefined ? undefined : new Set(address.ports?.map(portName));
 }
 
 /**

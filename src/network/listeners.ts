@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { portName } from "#kinds/core/load-balancing.ts";
-import { addressText } from "#network/kernel/addresses.ts";
+import { addressText } from "./kernel/addresses.ts";
 
 /** TCP_LISTEN, and TCP_CLOSE, which a UDP socket without a peer has. */
 const waitingStates = { TCP: "0A", UDP: "07" };
@@ -23,9 +23,9 @@ export class Listeners {
 
   /** Those of these ports, written "22/TCP", that a program has, or had a moment ago. */
   async among(ports: readonly string[], addresses: readonly string[], nowMs: number): Promise<string[]> {
-    const present = ports.length === 0 ? [] : await readListeners(addresses);
+    const present = new Set(ports.length === 0 ? [] : await readListeners(addresses));
     return ports.filter((port) => {
-      if (present.includes(port)) this.#goneAtMs.set(port, Infinity);
+      if (present.has(port)) this.#goneAtMs.set(port, Infinity);
       else if (this.#goneAtMs.get(port) === Infinity) this.#goneAtMs.set(port, nowMs);
       return nowMs - (this.#goneAtMs.get(port) ?? -Infinity) < reservedMs;
     });

@@ -1,0 +1,23 @@
+/**
+ * Limits the work that one object, and one namespace, can cause on a node. The lists in Services and NetworkPolicies
+ * multiply, and all namespaces share one table. docs/networking.md states the numbers. Pure.
+ */
+export const costs = {
+  element: 1,
+  rule: 5,
+  /** The kernel searches a table's sets linearly whenever one is added. */
+  set: 50,
+  /** A set that several rules refer to, and a chain. */
+  affinityEndpoint: 150,
+  labelComparison: 0.05,
+};
+
+export const budgets = { object: 200_000, namespace: 500_000 };
+
+/** Why an object of this cost is not applied; undefined if it fits. `spent` is the cost of the namespace's other objects. */
+export function budgetExcess(cost: number, spent: number): string | undefined {
+  if (cost > budgets.object) return `its rules exceed the budget of ${budgets.object} entries per object`;
+  if (cost + spent > budgets.namespace)
+    return `its rules exceed the budget of ${budgets.namespace} entries per namespace`;
+  return undefined;
+}

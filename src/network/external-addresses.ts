@@ -1,0 +1,82 @@
+/**
+ * Decides which external addresses of Services get rules. Any user who can create a Service can name any address in
+ * `externalIPs`, and a rule would capture all traffic to that address and port. Pure.
+ */
+import { cidrContains, parseCidr, parseIp } from "#kinds/ip.ts";
+import type { ProxyNode } from "./compile-hooks.ts";
+import { dialects } from "./dialects.ts";
+import type { ServicePort } from "./service-port.ts";
+
+export type ProtocolPort = Pick<ServicePort, "protocol" | "port">;
+
+/** What the cluster's machines use themselves. */
+export interface HostUsage {
+  /** For an address that a load balancer controller has assigned. */
+  isReserved(ip: string, port: ProtocolPort): boolean;
+  /** For an address that a user has chosen. True at least where `isReserved` is. */
+  isUsed(ip: string, port: ProtocolPort): boolean;
+  /** Whether this is the InternalIP of another node. */
+  isPeer(ip: string): boolean;
+}
+
+export interface AddressGrant {
+  ports: ServicePort[];
+  /** About the first address that was left out. */
+  problem?: string;
+}
+
+export function hasExternalAddress({ externalIPs, loadBalancerIPs }: ServicePort): boolean {
+  return externalIPs.length > 0 || loadBalancerIPs.length > 0;
+}
+
+/**
+ * `services` maps keys to ports, oldest first. An address and port belongs to one Service: a load balancer address
+ * takes precedence over `externalIPs`, and an older Service over a newer one.
+ */
+export function grantExternalAddresses(
+  services: ReadonlyMap<string, readonly ServicePort[]>,
+  node: ProxyNode,
+  hosts: HostUsage | undefined,
+): Map<string, AddressGrant> {
+  const grants = new Map<string, AddressGrant>();
+  for (const [key, ports] of services) grants.set(key, { ports: ports.map((port) => ({ ...port })) });
+  const isInternal = internalAddressTest(node);
+  const owners = new Map<string, string>();
+  for (const field of ["loadBalancerIPs", "externalIPs"] as const) {
+    const isChosen = field === "externalIPs";
+    const obstacle = (key: string, ip: string, port: ServicePort): string | undefined => {
+      if (isInternal(ip)) return "the address is in a pod, Service or loopback range";
+      if (isChosen ? hosts?.isUsed(ip, port) : hosts?.isReserved(ip, port)) return "a node uses that port";
+      const owner = owners.getOrInsert(`${ip} ${port.protocol} ${port.port}`, key);
+      return owner === key ? undefined : "another Service uses that address and port";
+    };
+    for (const [key, grant] of grants)
+      for (const port of grant.ports)
+        port[field] = port[field].filter((ip) => {
+          if (ip === port.clusterIP) return false;
+          const reason = obstacle(key, ip, port);
+          if (reason !== undefined)
+            grant.problem ??= `${ip} port ${port.port}/${port.protocol} is ignored, because ${reason}`;
+          // Only the peer knows which of its ports are free, so the packet travels there unchanged.
+          return reason === undefined && !(isChosen && hosts?.isPeer(ip));
+        });
+  }
+  return grants;
+}
+
+function internalAddressTest({
+  clusterCidr,
+  serviceCidr,
+  addedRanges = [],
+  family,
+}: ProxyNode): (ip: string) => boolean {
+  const ranges = [clusterCidr, serviceCidr, ...addedRanges, dialects[family].loopback].map((each) =>
+    parseCidr(each)!,
+  );
+  const known = new Map<string, boolean>();
+  return (text) =>
+    known.getOrInsertComputed(text, () => {
+      const ip = parseIp(text);
+      return ip === undefined || ranges.some((range) => cidrContains(range, ip));
+    });
+}

@@ -1,0 +1,87 @@
+/** Finds the addresses and ports that the cluster's machines use themselves, for external-addresses.ts. */
+import { networkInterfaces } from "node:os";
+
+import type { Clock } from "#base/ports.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { portName } from "#kinds/core/load-balancing.ts";
+import { peerAddresses } from "./compile-overlay.ts";
+import type { HostUsage, ProtocolPort } from "./external-addresses.ts";
+import { Listeners } from "./listeners.ts";
+import type { Node, Service } from "./objects.ts";
+
+export interface OwnPorts {
+  /** Whether nodes need this port, even while nothing listens on it. */
+  isNodePort(port: ProtocolPort): boolean;
+  /** Whether nodes connect to this port on machines that no Node lists: witnesses, joining nodes, NAT gateways. */
+  isClusterPort(port: ProtocolPort): boolean;
+  /** The addresses at which this node knows the API, including the virtual IP. */
+  apiAddresses(): string[];
+  /** The ports that pods on this node have as `hostPort`, or that the ingress needs, as "80/TCP". */
+  hostPorts(): string[];
+}
+
+interface HostUsageOptions {
+  node: { name: string; nodeIPs: readonly string[] };
+  nodes: { list(): readonly Node[] };
+  ownPorts?: OwnPorts | undefined;
+  clock: Pick<Clock, "monotonicMs">;
+}
+
+export class HostUsageReader {
+  readonly #options: HostUsageOptions;
+  readonly #listeners = new Map<string, Listeners>();
+
+  constructor(options: HostUsageOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the kernel's sockets only if one of these Services names an address of this machine. */
+  async read(services: readonly Service[]): Promise<HostUsage> {
+    const { node, nodes, ownPorts } = this.#options;
+    const api = (ownPorts?.apiAddresses() ?? []).map(canonicalAddress);
+    const peers = new Set(peerAddresses(nodes.list(), node));
+    const ofNodes = new Set([...node.nodeIPs, ...api, ...nodes.list().flatMap(addressesOfNode)]);
+    const local = new Set([
+      ...node.nodeIPs,
+      ...Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address)),
+    ]);
+    // A virtual or NAT address can lead to any node, so this node's ports stand in for that node's.
+    const isOwn = (ip: string) => local.has(ip) || (ofNodes.has(ip) && !peers.has(ip));
+    const busy = await this.#busyPorts(services, isOwn);
+    const isNodePort = (port: ProtocolPort) => ownPorts?.isNodePort(port) === true;
+    return {
+      isReserved: (ip, port) => ofNodes.has(ip) && isNodePort(port),
+      isUsed: (ip, port) =>
+        ownPorts?.isClusterPort(port) === true ||
+        ((ofNodes.has(ip) || local.has(ip)) && isNodePort(port)) ||
+        // A port that was added during the read counts as busy until the next read.
+        (isOwn(ip) && busy.get(ip)?.get(`${port.port}/${port.protocol.toUpperCase()}`) !== false),
+      isPeer: (ip) => peers.has(ip) && !local.has(ip),
+    };
+  }
+
+  /** For each requested address of this machine, and each requested port: whether it is busy. */
+  async #busyPorts(
+    services: readonly Service[],
+    isOwn: (ip: string) => boolean,
+  ): Promise<Map<string, Map<string, boolean>>> {
+    const { ownPorts, clock } = this.#options;
+    const busy = new Map<string, Map<string, boolean>>();
+    for (const { spec } of services)
+      for (const ip of new Set(spec?.externalIPs?.map(canonicalAddress).filter(isOwn)))
+        for (const port of spec?.ports ?? [])
+          busy.getOrInsertComputed(ip, () => new Map()).set(portName(port), false);
+    for (const ip of this.#listeners.keys()) if (!busy.has(ip)) this.#listeners.delete(ip);
+    const hostPorts = busy.size > 0 && ownPorts ? ownPorts.hostPorts() : [];
+    for (const [ip, ports] of busy) {
+      const listeners = this.#listeners.getOrInsertComputed(ip, () => new Listeners([]));
+      const listened = await listeners.among([...ports.keys()], [ip], clock.monotonicMs());
+      for (const port of [...listened, ...hostPorts]) ports.set(port, true);
+    }
+    return busy;
+  }
+}
+
+export function addressesOfNode(node: Node | undefined): string[] {
+  return (node?.status?.addresses ?? []).map(({ address }) => canonicalAddress(address));
+}

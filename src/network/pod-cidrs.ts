@@ -1,0 +1,41 @@
+/** Decides which Nodes' pod CIDRs must not be routed. The API accepts any CIDR from an administrator. Pure. */
+import { blocksIn } from "#kinds/ip-families.ts";
+import { cidrContains, formatCidr, parseCidr } from "#kinds/ip.ts";
+import { oldestFirst } from "./objects.ts";
+import type { Node } from "./objects.ts";
+
+/** Maps node names to reasons. Of two Nodes with overlapping CIDRs, the older one is routed. */
+export function unroutableNodes(nodes: readonly Node[], clusterCidr: string): Map<string, string> {
+  const ranges = blocksIn(clusterCidr).map((each) => parseCidr(each)!);
+  const unroutable = new Map<string, string>();
+  /** Both map CIDRs to a node: those that are routed, and those that contain a routed one. */
+  const [routed, enclosing] = [new Map<string, string>(), new Map<string, string>()];
+  for (const {
+    metadata: { name = "" },
+    spec,
+  } of nodes.toSorted(oldestFirst)) {
+    const lineages: string[][] = [];
+    for (const text of new Set([spec?.podCIDR ?? "", ...(spec?.podCIDRs ?? [])])) {
+      const cidr = parseCidr(text);
+      const range = ranges.find(({ family }) => family === cidr?.family);
+      if (cidr === undefined || range === undefined) continue;
+      if (cidr.bits < range.bits || !cidrContains(range, cidr)) {
+        unroutable.set(name, `pod CIDR ${text} is outside of the cluster CIDR ${formatCidr(range)}`);
+        continue;
+      }
+      // The CIDR itself, followed by all that contain it.
+      const lineage = Array.from({ length: cidr.bits - range.bits + 1 }, (_, up) =>
+        formatCidr({ ...cidr, bits: cidr.bits - up }),
+      );
+      const owner = enclosing.get(lineage[0]!) ?? lineage.map((each) => routed.get(each)).find(Boolean);
+      if (owner !== undefined) unroutable.set(name, `pod CIDR ${text} overlaps that of node ${owner}`);
+      lineages.push(lineage);
+    }
+    if (unroutable.has(name)) continue;
+    for (const lineage of lineages) {
+      routed.set(lineage[0]!, name);
+      for (const each of lineage) enclosing.set(each, name);
+    }
+  }
+  return unroutable;
+}

@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { testServer } from "#api/server.test-suite.ts";
+import { networkConditions } from "#base/network-conditions.ts";
+import { controlPlaneNodeUser } from "#base/node-users.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { createInformer } from "#client/informer.ts";
+import { systemClock as clock } from "#client/system-clock.ts";
+import { networkProblems } from "#problems/network.ts";
+import { resources } from "./objects.ts";
+import type { Node } from "./objects.ts";
+import { ProblemReporter } from "./problem-reporter.ts";
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+test("rules that are not in effect are a Node condition and a problem, until they are applied", async () => {
+  await using cleanUp = new AsyncDisposableStack();
+  const api = cleanUp.adopt(testServer(), (each) => each.close());
+  const user = controlPlaneNodeUser("n1");
+  const client = createClient({
+    transport: (request) => api.handler({ ...request, user }),
+    userAgent: "test",
+  });
+  await client.create(resources.nodes, {
+    metadata: { name: "n1" },
+    status: { conditions: [{ type: "Ready", status: "True" }] },
+  });
+  const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  cleanUp.defer(() => nodes.stop());
+  const subjects = { apiVersion: "v1", kind: "Service", informer: new Map() };
+  const reporter = new ProblemReporter(networkConditions.services, subjects, {
+    client,
+    clock,
+    logger,
+    node: { name: "n1" },
+    nodes,
+  });
+  cleanUp.defer(() => reporter.close());
+  const shows = (text: string) =>
+    until(
+      () =>
+        networkProblems(nodes.list())
+          .map(({ severity, cause }) => `${severity} ${cause}`)
+          .join() === text,
+      `"${text}"`,
+    );
+
+  reporter.applied(new Map([["shop/web", "too large"]]));
+  await shows("warning shop/web: too large");
+  assert.throws(() => reporter.failed(new Error("nft -f -: /dev/stdin:7:1-9: Error: No space\nadd rule")));
+  await shows("failure failed to apply nftables rules: No space");
+  reporter.applied(new Map());
+  await shows("");
+  assert.deepEqual(
+    nodes.get("n1")!.status!.conditions!.map(({ type }) => type),
+    ["Ready"],
+  );
+});

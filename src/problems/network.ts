@@ -1,0 +1,55 @@
+/** Network rules that a node reports as not in effect. */
+import type { Node } from "kubernetes-types/core/v1.d.ts";
+import { networkConditions, rulesetRefused } from "#base/network-conditions.ts";
+import type { Problem } from "./problem.ts";
+import { subjectOf } from "./problem.ts";
+
+const descriptions = new Map<string, Pick<Problem, "severity" | "title" | "nextStep">>([
+  [
+    networkConditions.policies,
+    {
+      severity: "failure",
+      title: "does not apply all NetworkPolicies",
+      nextStep:
+        "Simplify or delete these policies. Until then, they isolate their pods and allow no traffic.",
+    },
+  ],
+  [
+    networkConditions.services,
+    {
+      severity: "warning",
+      title: "does not apply all Services",
+      nextStep: "Change or delete these Services.",
+    },
+  ],
+  [
+    networkConditions.podCidr,
+    {
+      severity: "failure",
+      title: "has a pod CIDR that is not routed",
+      nextStep: "Delete the Node with kubectl. It registers again and gets a free pod CIDR.",
+    },
+  ],
+]);
+
+const refusal = {
+  severity: "failure",
+  nextStep:
+    "The node's rules are outdated or missing. Drain the node, and check its log and its nft command.",
+} as const;
+
+/** Nodes that report the same problem are counted as one. */
+export function networkProblems(nodes: readonly Node[]): Problem[] {
+  const all = nodes.flatMap((node) =>
+    (node.status?.conditions ?? []).flatMap(({ type, status, reason, message = "" }): Problem[] => {
+      const description = descriptions.get(type);
+      if (description === undefined || status !== "True") return [];
+      const subject = subjectOf("v1", "Node", node);
+      return [{ ...description, ...(reason === rulesetRefused && refusal), subject, cause: message }];
+    }),
+  );
+  return Array.from(Map.groupBy(all, ({ title, cause }) => title + cause).values(), ([first, ...others]) => ({
+    ...first!,
+    ...(others.length > 0 && { alike: others.length }),
+  }));
+}
