@@ -1,4 +1,5 @@
 /** A worker: no datastore and no API of its own, so it must find another control-plane node when its own dies. */
+import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import assert from "node:assert/strict";
 import { needs } from "#base/needs.test-suite.ts";
@@ -109,7 +110,10 @@ describe("a worker", { skip }, () => {
     assert.equal(removed.code, 0, removed.stderr);
     assert.deepEqual(await statuses(), ["401", "401"]);
     await waitFor("its pods to stop", async () => !(await isServing()));
-    assert.match(await shell("cat /var/lib/trivet/trivet.log"), /this node was removed from the cluster/);
+    assert.match(
+      readFileSync(`/var/lib/trivet-lab/logs/${worker}-trivet.log`, "utf8"),
+      /this node was removed from the cluster/,
+    );
     assert.equal(await lab.kubectl.ok(["get", "node", worker, "--ignore-not-found"]), "");
   });
 });
