@@ -8,7 +8,7 @@ import { findProgram } from "#client/host-paths.ts";
 import { openLab } from "#lab/lab.ts";
 import { survive } from "./crashes/crashes.ts";
 import { must, skipUnlessCurrentKubectl, skipUnlessLong, skipUnlessRoot, waitFor } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { TestLab, ownDisks } from "./lab.ts";
 
 const hasTools = ["mkfs.ext4", "mkfs.xfs"].every(findProgram);
 const skip = skipUnlessRoot || skipUnlessCurrentKubectl || (!hasTools && needs.debianPackages);
@@ -64,7 +64,7 @@ describe("local volumes", { skip }, () => {
     return all.filter((file) => volumeNames.some((name) => file.includes(name)));
   }
 
-  before(async () => void (lab = await TestLab.up(1, 1)));
+  before(async () => void (lab = await TestLab.up(1, 1, 0, [], ownDisks)));
   after(() => TestLab.down());
 
   test("a claim without a class gets an empty volume that anyone may fill, up to its size", async () => {
@@ -89,7 +89,7 @@ describe("local volumes", { skip }, () => {
     await ready("plain", "xfs", "raw");
     volumeNames.push(...(await field("pv", ".items[*].metadata.name")).split(" "));
     assert.equal(
-      await sh("plain", "ls -A /data; echo one > /data/file; head -c 15000000 /dev/zero > /data/big"),
+      await sh("plain", "ls -A /data; echo one > /data/file; head -c 20971520 /dev/zero > /data/big"),
       "",
     );
     await assert.rejects(
@@ -146,14 +146,36 @@ describe("local volumes", { skip }, () => {
       await Promise.all([ready("plain"), grown("plain", "100Mi")]);
     }
     assert.equal(
-      await sh("plain", "head -c 70000000 /dev/zero > /data/big; rm /data/big; cat /data/file"),
+      await sh("plain", "head -c 104857600 /dev/zero > /data/big; rm /data/big; cat /data/file"),
       "three\n",
+    );
+  });
+
+  test("a read-only file system is reported by event and in status, until its pod is replaced", async () => {
+    const name = await field("pvc/plain", ".spec.volumeName");
+    await lab.do("exec", worker, "--", "mount", "-o", "remount,ro", `/var/lib/trivet/storage/${name}/mount`);
+    await until("condition=VolumeReadOnly", "pvc/plain");
+    await waitFor("the event", async () =>
+      /Warning +VolumeReadOnly/.test(await kubectl("describe", "pod", "plain")),
+    );
+    assert.match(
+      (await lab.exec("n1", "status")).stdout,
+      /default\/plain has become read-only: on node "n2"/,
+    );
+    await kubectl("delete", "pod", "plain");
+    await lab.kubectl.apply(pod("plain", nobody));
+    await ready("plain");
+    await sh("plain", "touch /data/file");
+    await waitFor(
+      "the condition is cleared",
+      async () => !/ReadOnly/.test(await field("pvc/plain", ".status")),
     );
   });
 
   test("after a power cut they are there again", { skip: skipUnlessLong }, async () => {
     await sh("plain", "echo four > /data/file; sync /data/file");
-    await lab.do("kill", worker);
+    await sh("raw", "sync /dev/data");
+    await lab.do("kill", worker, "--power");
     await lab.do("start", worker);
     assert.equal(await waitFor("the pod", () => sh("plain", "cat /data/file")), "four\n");
     assert.equal(await waitFor("the pod", () => sh("raw", "head -c 4 /dev/data")), "raw\n");

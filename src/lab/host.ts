@@ -18,6 +18,7 @@ import {
   processesOf,
   removeCgroups,
 } from "./cgroups.ts";
+import { restoreDiscardsOfFreeDevices } from "#client/loop-discards.ts";
 import { settingKeys, variableOf } from "#config/settings.ts";
 import { mountDisk } from "./disk.ts";
 import { childrenOf, execute, identify, isAlive, signal, waitUntil } from "./processes.ts";
@@ -162,6 +163,7 @@ export async function powerOff(lab: LabState, host: HostState): Promise<void> {
   if (!ended) throw new Error(`some processes of host ${host.name} can't be killed`);
   await removeCgroups(lab.id, host.name);
   await detachImages(diskOf(lab, host));
+  await restoreDiscardsOfFreeDevices();
   delete host.init;
   for (const service of Object.values(host.services)) delete service.process;
 }

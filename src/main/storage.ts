@@ -1,6 +1,8 @@
-/** Local volumes on this node. Nothing of them is loaded until somebody asks. */
+/** Local volumes on this node. Their code is loaded only if the node has volumes, or on the first request. */
+import { readdir } from "node:fs/promises";
 import type { Logger } from "#base/ports.ts";
 import { systemClock } from "#client/system-clock.ts";
+import { ignoring } from "#files/pinned.ts";
 import type { NodeStorage } from "#storage/node/node-storage.ts";
 import { callsPath } from "#storage/plan/calls.ts";
 import type { VolumeContext } from "#volumes/context.ts";
@@ -15,6 +17,10 @@ export function nodeStorage(directory: string, logger: Logger) {
     });
     return started;
   }
+  // Volumes that no pod uses need their space reserved too.
+  readdir(directory)
+    .then((names) => (names.length > 0 ? load() : undefined), ignoring("ENOENT"))
+    .catch((error: unknown) => logger.warn("failed to load local volumes", { error: String(error) }));
   return {
     /** For the agent, once a pod has a claim. */
     plugins: async (context: VolumeContext) => [(await load()).plugin(context)],

@@ -6,6 +6,7 @@ import { networkProblems } from "./network.ts";
 import { podProblems } from "./pods.ts";
 import type { Problem } from "./problem.ts";
 import { failuresFirst, subjectOf } from "./problem.ts";
+import { volumeHealthProblems } from "./volume-health.ts";
 
 export interface ClusterObjects {
   nodes: readonly Node[];
@@ -30,6 +31,7 @@ export function objectProblems(objects: ClusterObjects, nowMs: number): Problem[
     ...objects.nodes.flatMap(nodeProblems),
     ...networkProblems(objects.nodes),
     ...objects.claims.flatMap((claim) => claimProblem(claim, objects.storageClasses) ?? []),
+    ...objects.claims.flatMap(volumeHealthProblems),
     ...podProblems(objects.pods, nowMs),
     ...objects.deployments.flatMap((each) => deploymentProblem(each) ?? []),
   ]);

@@ -7,6 +7,7 @@ import { readSecret } from "./context.ts";
 import type { VolumeContext } from "./context.ts";
 import { expandVolume } from "./expansion.ts";
 import type { Growth } from "./expansion.ts";
+import { HealthReporter } from "./health-reporter.ts";
 import { isMounted } from "./mounts.ts";
 import { FinalError } from "./plugin.ts";
 import type { Place, Use, VolumePlugin } from "./plugin.ts";
@@ -27,6 +28,7 @@ export interface Surroundings extends VolumeContext {
 
 /** A node may not watch claims, so it asks whether they have grown. */
 const claimLookMs = 30_000;
+const healthCheckMs = 10_000;
 const republishMs = 60_000;
 const attachmentLookMs = 5_000;
 /** A record that names too much does no harm, and taking volumes down is how room is made. */
@@ -40,6 +42,7 @@ export class MountedVolume {
   /** Uids that are done with it. One that an earlier agent has recorded is in neither until its fate is known. */
   readonly leaving = new Set<string>();
   readonly #context: Surroundings;
+  readonly #health: HealthReporter;
   #growth: Growth = {};
   /** The options with which this agent has staged it. */
   #stagedWith: string | undefined;
@@ -48,6 +51,7 @@ export class MountedVolume {
 
   constructor(context: Surroundings, plugin: VolumePlugin, record: VolumeRecord) {
     this.#context = context;
+    this.#health = new HealthReporter(context);
     this.plugin = plugin;
     this.record = record;
   }
@@ -80,6 +84,7 @@ export class MountedVolume {
     const grower = ready.find(({ spec }) => !spec.readOnly) ?? ready[0];
     if (grower && this.#isWanted(grower))
       await attempt(this.#step(grower, "expandInUse", () => this.#expand(grower)));
+    await attempt(this.#checkHealth());
     if (!this.#hasUsers) await attempt(this.#takeDown());
     if (failures.length > 0) throw failures[0];
     return Math.min(...[...this.wishes.values()].map((wish) => this.#dueInMs(wish)));
@@ -88,7 +93,8 @@ export class MountedVolume {
   #dueInMs({ isReady, spec, republishAtMs = Infinity }: Wish): number {
     if (!isReady) return attachmentLookMs;
     const lookMs = this.plugin.expand && spec.persistent ? claimLookMs : Infinity;
-    return Math.min(lookMs, republishAtMs - this.#context.clock.monotonicMs());
+    const checkMs = this.plugin.checkHealth ? healthCheckMs : Infinity;
+    return Math.min(lookMs, checkMs, republishAtMs - this.#context.clock.monotonicMs());
   }
 
   async #mount(wish: Wish): Promise<void> {
@@ -179,6 +185,15 @@ export class MountedVolume {
     if (nowMs < (wish.republishAtMs ?? Infinity)) return;
     await this.#step(wish, "publish", () => this.plugin.publish(this.#use(wish)));
     wish.republishAtMs = nowMs + republishMs;
+  }
+
+  async #checkHealth(): Promise<void> {
+    const ready = [...this.wishes.values()].filter((wish) => wish.isReady && this.#isWanted(wish));
+    const [first] = ready;
+    if (!this.plugin.checkHealth || !first?.spec.persistent) return;
+    const condition = await this.plugin.checkHealth(this.#use(first));
+    const pods = ready.map(({ pod }) => pod);
+    await this.#health.report(first.spec.persistent.claim, pods, condition);
   }
 
   #expand(wish: Wish): Promise<void> {

@@ -4,6 +4,7 @@
  * and after one that was cut short. No method may touch a mounted volume from this process: see `hanging.ts`.
  */
 import type { SecretReference, Volume } from "kubernetes-types/core/v1.js";
+import type { VolumeCondition } from "#base/volume-conditions.ts";
 import type { Claim, PersistentVolume, Pod } from "./objects.ts";
 
 /** A volume of a pod, with its claim followed. */
@@ -34,6 +35,8 @@ export interface VolumePlugin<Handle = unknown> {
   unstage?(handle: Handle): Promise<void>;
   /** The node's part of an expansion. Rejects with ExpansionRefusal where that says more than another error. */
   expand?(use: Use<Handle>, sizeBytes: number): Promise<void>;
+  /** Called periodically while a pod has the volume. Undefined if the volume is healthy. */
+  checkHealth?(use: Use<Handle>): Promise<VolumeCondition | undefined>;
   /** Undefined: it can't be told. */
   measure(place: Place<Handle>): Promise<VolumeUsage | undefined>;
 }

@@ -30,12 +30,14 @@ export function directories(tools: Tools, loadQuotas: () => Promise<Quotas>): Ba
     if (projectId !== undefined) (await loadQuotas()).limit(directory, projectId, sizeBytes);
   }
 
+  async function usedBytes({ directory, projectId }: Volume): Promise<number> {
+    return projectId === undefined ? 0 : (await loadQuotas()).read(directory, projectId).usedBytes;
+  }
+
   return {
     location: dataOf,
-
-    async usedBytes({ directory, projectId }) {
-      return projectId === undefined ? 0 : (await loadQuotas()).read(directory, projectId).usedBytes;
-    },
+    usedBytes,
+    snapshotBytes: usedBytes,
 
     async make(volume, source) {
       const data = dataOf(volume);

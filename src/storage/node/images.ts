@@ -1,36 +1,76 @@
-/** Disks that are sparse files, behind loop devices. */
+/** Disks that are files behind loop devices. They are preallocated unless their class overcommits. */
 import { rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import type { Medium } from "./disks.ts";
+import {
+  holeBytes,
+  imageOf,
+  loopDeviceOf,
+  needsReservation,
+  preallocate,
+  reflinkFileSystemOf,
+} from "./image-files.ts";
 import type { Volume } from "./shelf.ts";
 import { lackOf } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 
+const imageProcess = [
+  process.execPath,
+  ...process.execArgv,
+  "--disable-warning=ExperimentalWarning",
+  join(import.meta.dirname, "image-process.ts"),
+];
+
 export function images(tools: Tools): Medium {
-  async function deviceInUse(volume: Volume): Promise<string | undefined> {
-    const argv = ["losetup", "--noheadings", "--output", "NAME", "--associated", imageOf(volume)];
-    return (await tools.run(argv)).split("\n")[0] || undefined;
+  const deviceInUse = (volume: Volume): Promise<string | undefined> => loopDeviceOf(tools, volume);
+  const diskBytes = async (volume: Volume): Promise<number> => (await stat(imageOf(volume))).size;
+
+  async function reserve(volume: Volume, lengthBytes?: number): Promise<void> {
+    if (needsReservation(volume)) await preallocate(tools, volume, lengthBytes);
   }
 
   return {
-    // mount(8) takes the image's loop device if it has one, and a new one goes with the last mount.
-    mountOptions: ["loop", "discard"],
+    async mountOptions(volume) {
+      const isReserved = needsReservation(volume) && (await holeBytes(volume)) === 0;
+      // mount(8) takes the image's loop device if it has one, and a new one goes with the last mount.
+      return ["loop", isReserved ? "nodiscard" : "discard"];
+    },
+
+    diskBytes,
+    reserve,
     location: imageOf,
     deviceInUse,
     activate: () => Promise.resolve(),
 
     usedBytes: async (volume) => ((await stat(imageOf(volume)).catch(ignoring("ENOENT")))?.blocks ?? 0) * 512,
 
-    async allocate(volume) {
+    snapshotBytes: async (volume) => Number(await tools.run([...imageProcess, imageOf(volume)])),
+
+    async allocate(volume, sizeBytes) {
       await writeFile(imageOf(volume), "", { mode: 0o600 });
-      await truncate(imageOf(volume), volume.sizeBytes);
+      // With copy-on-write, each overwrite would need free space. It can only be turned off for an empty file.
+      if (needsReservation(volume) && (await reflinkFileSystemOf(volume)) === "btrfs")
+        await tools.run(["chattr", "+C", imageOf(volume)]);
+      await truncate(imageOf(volume), sizeBytes);
     },
 
-    copy: (source, volume, frozen) => frozen(["cp", "--reflink=auto", imageOf(source), imageOf(volume)]),
+    copy(source, volume, frozen) {
+      // Overwriting a block that a reflink shares needs free space, so a reserved image shares none.
+      const program = [source, volume].some(needsReservation) ? imageProcess : ["cp", "--reflink=auto"];
+      return frozen([...program, imageOf(source), imageOf(volume)]);
+    },
 
-    async extend(volume) {
-      await truncate(imageOf(volume), volume.sizeBytes);
+    async extend(volume, sizeBytes) {
+      const oldBytes = await diskBytes(volume);
+      if (sizeBytes > oldBytes) {
+        await reserve(volume, sizeBytes).catch(async (error: unknown) => {
+          // Frees what was allocated beyond the end.
+          await truncate(imageOf(volume), oldBytes);
+          throw error;
+        });
+        await truncate(imageOf(volume), sizeBytes);
+      }
       await tools.run(["sync", imageOf(volume)], { isLong: true });
       const device = await deviceInUse(volume);
       if (device !== undefined) await tools.run(["losetup", "--set-capacity", device]);
@@ -59,8 +99,4 @@ export async function whyNoLoopDevices(tools: Tools): Promise<string | undefined
       (error: Error) => `there are no loop devices (${error.message})`,
     )
   );
-}
-
-function imageOf({ directory }: Volume): string {
-  return join(directory, "image");
 }

@@ -25,14 +25,19 @@ export function logicalVolumes(tools: Tools): Medium {
       await lvm(volume, "lvremove", "--yes", `${volume.volumeGroup}/${name}`);
   }
 
+  const diskBytes = async (volume: Volume): Promise<number> => Number(await ask(volume, "lv_size"));
+
   return {
-    mountOptions: [],
+    mountOptions: () => Promise.resolve([]),
+    diskBytes,
+    snapshotBytes: diskBytes,
+    reserve: () => Promise.resolve(),
     location: deviceOf,
     usedBytes: () => Promise.resolve(0),
     activate,
 
-    async allocate(volume) {
-      const { id, sizeBytes, volumeGroup = "" } = volume;
+    async allocate(volume, sizeBytes) {
+      const { id, volumeGroup = "" } = volume;
       await lvm(volume, "lvcreate", "--yes", "--name", id, "--size", `${sizeBytes}b`, volumeGroup);
     },
 
@@ -68,9 +73,9 @@ export function logicalVolumes(tools: Tools): Medium {
       }
     },
 
-    async extend(volume) {
-      if (Number(await ask(volume, "lv_size")) < volume.sizeBytes)
-        await lvm(volume, "lvextend", "--size", `${volume.sizeBytes}b`, nameOf(volume));
+    async extend(volume, sizeBytes) {
+      if ((await diskBytes(volume)) < sizeBytes)
+        await lvm(volume, "lvextend", "--size", `${sizeBytes}b`, nameOf(volume));
     },
 
     async attach(volume) {

@@ -3,14 +3,17 @@ import { stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import type { NewVolume, Placement } from "../plan/calls.ts";
-import { roomIn } from "../plan/placement.ts";
+import { keptBytes, roomIn } from "../plan/placement.ts";
+import type { DirectorySpace } from "../plan/placement.ts";
 import type { Backend } from "./backend.ts";
 import type { Quotas } from "./directories.ts";
+import { imageOf, needsReservation } from "./image-files.ts";
 import { whyNoLoopDevices } from "./images.ts";
 import { hasLogicalVolume, roomInGroup } from "./logical-volumes.ts";
-import type { Shelf, Volume, VolumeRecord } from "./shelf.ts";
+import type { Shelf, UnreadableVolume, Volume } from "./shelf.ts";
 import { lackOf } from "./tools.ts";
 import type { Tools } from "./tools.ts";
+import type { VolumeRecord } from "./volume-record.ts";
 
 export interface Site {
   shelf: Shelf;
@@ -26,6 +29,7 @@ export type Way = Pick<
 
 /** Far from the ids that administrators and the kubelet give. */
 const firstProject = 0x7400_0000;
+const readingsMax = 5;
 
 /** Rejects where the node lacks the place. */
 export async function roomAt(
@@ -35,24 +39,66 @@ export async function roomAt(
   if (volumeGroup !== undefined) return roomInGroup(site.tools, volumeGroup);
   const found = await stat(directory).catch(ignoring("ENOENT", "ENOTDIR"));
   if (!found?.isDirectory()) throw new Error(`there is no directory ${directory}`);
+  let before = await commitmentsOn(site, found.dev);
+  for (let reading = 1; ; reading++) {
+    const space = await spaceOf(site, directory);
+    const after = await commitmentsOn(site, found.dev);
+    // An image that is reserved between two readings would count as both promised and taken.
+    if (after.promisedBytes === before.promisedBytes || reading === readingsMax)
+      return roomIn({ ...space, ...before }, overcommit);
+    before = after;
+  }
+}
+
+/** What an existing volume may take. It leaves the node more than a new volume does, so that an upgrade causes no disk pressure. */
+export async function reservableBytes(site: Site, directory: string): Promise<number> {
+  const space = await spaceOf(site, directory);
+  return Math.max(space.availableBytes - 1.5 * keptBytes(space), 0);
+}
+
+type Commitments = Pick<DirectorySpace, "promisedBytes" | "usedBytes">;
+
+async function spaceOf({ shelf }: Site, directory: string): Promise<Omit<DirectorySpace, keyof Commitments>> {
+  const { bsize, blocks, bavail } = await statfs(directory);
+  const isNodeDisk = (await stat(shelf.path)).dev === (await stat(directory)).dev;
+  return { totalBytes: blocks * bsize, availableBytes: bavail * bsize, isNodeDisk };
+}
+
+/** Reserved space is left out: it is not free any more, and no class can overcommit it. */
+async function commitmentsOn(site: Site, device: number): Promise<Commitments> {
+  // A disk that fails with EIO is not this one, which the caller has just read.
+  const isHere = async ({ directory }: { directory: string }): Promise<boolean> =>
+    (await stat(directory).catch(ignoring("ENOENT", "EIO")))?.dev === device;
+  const { volumes, unreadable } = await site.shelf.scan();
   let [promisedBytes, usedBytes] = [0, 0];
-  for (const volume of await site.shelf.all()) {
-    const isHere = (await stat(volume.directory).catch(ignoring("ENOENT")))?.dev === found.dev;
+  for (const volume of unreadable) if (await isHere(volume)) promisedBytes += await stillPromisedTo(volume);
+  for (const volume of volumes) {
     // A snapshot never takes more than it has.
-    if (!isHere || volume.isSnapshot || volume.enforcement === "lvm") continue;
-    promisedBytes += volume.sizeBytes;
-    usedBytes += Math.min(
+    if (volume.isSnapshot || volume.enforcement === "lvm" || !(await isHere(volume))) continue;
+    const { sizeBytes, diskBytes = sizeBytes } = volume;
+    // Usage is unknown after quotas were turned off. Zero is the safe side: it understates the capacity.
+    const takenBytes = Math.min(
       await site
         .backendOf(volume)
         .usedBytes(volume)
         .catch(() => 0),
-      volume.sizeBytes,
+      diskBytes,
     );
+    promisedBytes += diskBytes;
+    if (needsReservation(volume)) promisedBytes -= takenBytes;
+    else usedBytes += takenBytes;
   }
-  const { bsize, blocks, bavail } = await statfs(directory);
-  const isNodeDisk = (await stat(site.shelf.path)).dev === found.dev;
-  const space = { totalBytes: blocks * bsize, availableBytes: bavail * bsize, isNodeDisk };
-  return roomIn({ ...space, promisedBytes, usedBytes }, overcommit);
+  return { promisedBytes, usedBytes };
+}
+
+/** Without a record, only an image reveals its size. */
+async function stillPromisedTo(volume: UnreadableVolume): Promise<number> {
+  const image = await stat(imageOf(volume)).catch(ignoring("ENOENT"));
+  if (image !== undefined) return Math.max(image.size - image.blocks * 512, 0);
+  throw new Error(
+    `failed to compute the free capacity: ${volume.error.message}. Repair the record, or move ${volume.directory} away`,
+    { cause: volume.error },
+  );
 }
 
 /** The best that the class allows. A copy is of the same make as its source. Rejects with why there is none. */
@@ -110,7 +156,8 @@ export async function requireUnused(
 }
 
 async function freeProject({ shelf }: Site, quotas: Quotas, directory: string): Promise<number> {
-  const taken = new Set((await shelf.all()).map(({ projectId }) => projectId));
+  // The kernel knows the projects of unreadable volumes by their limits.
+  const taken = new Set((await shelf.scan()).volumes.map(({ projectId }) => projectId));
   let project = firstProject;
   while (taken.has(project) || !quotas.read(directory, project).isFree) project++;
   return project;

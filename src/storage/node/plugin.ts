@@ -38,6 +38,12 @@ export function localPlugin(store: VolumeStore, { layout, nodeName }: VolumeCont
 
     unpublish: (place) => takeFromPod(layout, place),
     unstage: (id) => store.close(id),
+
+    async checkHealth({ handle, mountOptions }) {
+      const condition = await store.checkHealth(handle, mountOptions);
+      return condition && { ...condition, message: `on node "${nodeName}", ${condition.message}` };
+    },
+
     measure: measureAtPod,
   };
 }

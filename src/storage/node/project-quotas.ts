@@ -3,6 +3,7 @@ import { dlopen, getInt32 } from "node:ffi";
 import { closeSync, openSync } from "node:fs";
 import { getSystemErrorName } from "node:util";
 import type { Quotas } from "./directories.ts";
+import { withMetadata } from "./disk-sizes.ts";
 
 const { functions: libc } = dlopen(null, {
   syscall: { arguments: ["int64", "int64", "uint64", "uint64", "buffer"], return: "int64" },
@@ -52,7 +53,10 @@ export const kernelQuotas: Quotas = {
 
   limit(directory, project, sizeBytes) {
     const limits = Buffer.alloc(quota.bytes);
-    limits.writeBigUInt64LE(BigInt(sizeBytes / 1024), quota.blockLimitAt);
+    limits.writeBigUInt64LE(
+      BigInt(Math.ceil((sizeBytes === 0 ? 0 : withMetadata(sizeBytes)) / 1024)),
+      quota.blockLimitAt,
+    );
     limits.writeBigUInt64LE(BigInt(sizeBytes / bytesPerInode), quota.inodeLimitAt);
     limits.writeUInt32LE(quota.limits, quota.validAt);
     check(control(directory, commands.set, project, limits), `limiting project ${project} in ${directory}`);

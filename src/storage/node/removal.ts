@@ -19,7 +19,10 @@ export async function volumeFates(
     return `${what} ${goesWith(dataDir, volume) ? fate : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
   });
   const absent = (await store.absent()).map((path) => `${path} stays on its disk, which is not mounted`);
-  return [...present, ...absent];
+  const unreadable = (await store.unreadable()).map(
+    ({ directory, error }) => `${directory} holds a volume or snapshot of unknown owner: ${error.message}`,
+  );
+  return [...present, ...absent, ...unreadable];
 }
 
 /** Unmounts and detaches them all. The node has stopped, and so have its pods. */

@@ -21,32 +21,20 @@ import {
 import { join } from "node:path";
 import { ignoring } from "#files/pinned.ts";
 import { isVolumeId } from "../plan/calls.ts";
-import type { Enforcement, Placement } from "../plan/calls.ts";
-
-export interface VolumeRecord {
-  /** Written before the work and after it: what a crash leaves half done is known, and removed. */
-  state: "making" | "ready" | "removing";
-  owner: string;
-  enforcement: Enforcement;
-  sizeBytes: number;
-  /** The size for which it has been made or grown to the last step. */
-  grownBytes: number;
-  createdMs: number;
-  /** Of its class, for when it grows. */
-  overcommit: number;
-  /** Of an image or a logical volume; none in block mode. */
-  fsType?: Placement["fsType"];
-  isBlock: boolean;
-  isSnapshot: boolean;
-  projectId?: number;
-  volumeGroup?: string;
-  whyUnenforced?: string;
-}
+import { formatRecord, parseRecord } from "./volume-record.ts";
+import type { VolumeRecord } from "./volume-record.ts";
 
 export interface Volume extends VolumeRecord {
   id: string;
   /** Without links. */
   directory: string;
+}
+
+/** A volume that exists, but whose record is missing, corrupt or unreadable. */
+export interface UnreadableVolume {
+  id: string;
+  directory: string;
+  error: Error;
 }
 
 const recordName = "volume.json";
@@ -68,20 +56,32 @@ export class Shelf {
     const text = await readFile(path, "utf8").catch(ignoring("ENOENT"));
     if (text === undefined) return this.#requireNotAbsent(id).then(() => undefined);
     try {
-      return { ...(JSON.parse(text) as VolumeRecord), id, directory: await realpath(join(this.path, id)) };
+      return { ...parseRecord(text), id, directory: await realpath(join(this.path, id)) };
     } catch (cause) {
-      throw new Error(`${path} is damaged`, { cause });
+      throw new Error(`${path} is corrupt: ${(cause as Error).message}`, { cause });
     }
   }
 
-  /** One that is damaged or out of reach says so when it is asked for, and is in nobody else's way. */
-  async all(): Promise<Volume[]> {
+  /** Every volume whose disk is mounted. Unreadable volumes still hold data and space, so callers must handle them. */
+  async scan(): Promise<{ volumes: Volume[]; unreadable: UnreadableVolume[] }> {
     const volumes: Volume[] = [];
+    const unreadable: UnreadableVolume[] = [];
     for (const id of await this.ids()) {
-      const volume = await this.read(id).catch(() => undefined);
-      if (volume !== undefined) volumes.push(volume);
+      const directory = join(this.path, id);
+      if ((await this.#absentDirectory(id)) !== undefined) continue;
+      try {
+        // The record is created before the data and removed after it, so neither step is mistaken for a lost record.
+        const hadData = hasData(directory);
+        const volume = await this.read(id);
+        if (volume !== undefined) volumes.push(volume);
+        else if (hadData && hasData(directory)) throw new Error(`${join(directory, recordName)} is missing`);
+      } catch (error) {
+        // A stray file is not a volume.
+        if ((error as NodeJS.ErrnoException).code !== "ENOTDIR")
+          unreadable.push({ id, directory, error: error as Error });
+      }
     }
-    return volumes;
+    return { volumes, unreadable };
   }
 
   /** The directories of those whose disks are missing. */
@@ -115,7 +115,7 @@ export class Shelf {
     const { id: _, directory, ...record } = volume;
     const path = join(directory, recordName);
     await using file = await open(`${path}.new`, "w", 0o600);
-    await file.writeFile(`${JSON.stringify(record, undefined, 2)}\n`);
+    await file.writeFile(formatRecord(record));
     await file.sync();
     await rename(`${path}.new`, path);
     await flush(directory);
@@ -129,6 +129,7 @@ export class Shelf {
     const left = await readdir(entry).catch(ignoring("ENOENT"));
     if (left?.length) throw new Error(`${entry} still has ${left.join(", ")}`);
     await this.forgetClosing(id);
+    await this.forgetFailure(id);
     const found = await lstat(entry).catch(ignoring("ENOENT"));
     if (found?.isSymbolicLink()) {
       await rename(entry, passing(entry));
@@ -156,6 +157,25 @@ export class Shelf {
     await rm(this.#closingNote(id), { force: true });
   }
 
+  /** The volume's file system needs a full check. A failing file system may be unable to record that in its superblock. */
+  async noteFailure(id: string): Promise<void> {
+    if (this.hasFailed(id)) return;
+    await writeFile(this.#failureNote(id), "");
+    await flush(this.path);
+  }
+
+  hasFailed(id: string): boolean {
+    return existsSync(this.#failureNote(id));
+  }
+
+  async forgetFailure(id: string): Promise<void> {
+    await rm(this.#failureNote(id), { force: true });
+  }
+
+  #failureNote(id: string): string {
+    return join(this.path, `${id}.failed`);
+  }
+
   #closingNote(id: string): string {
     return join(this.path, `${id}.closing`);
   }
@@ -172,6 +192,10 @@ export class Shelf {
         `${directory} is not there: mount its disk, or remove the link ${join(this.path, id)} if that is gone for good`,
       );
   }
+}
+
+function hasData(directory: string): boolean {
+  return ["image", "data"].some((name) => existsSync(join(directory, name)));
 }
 
 /** No id has a dot. */

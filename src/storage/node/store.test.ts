@@ -1,4 +1,4 @@
-/** The store over real directories, and over an LVM that keeps book. Images need root: e2e/storage.test.ts has them. */
+/** The store over real directories, and over an LVM that keeps book. Images need root: e2e/volume-images.test.ts has them. */
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
@@ -180,6 +180,21 @@ test("a volume whose disk is not mounted can be given up, and is not taken for r
   fs.renameSync(`${disk}.away`, disk);
   await store.remove("one");
   assert.deepEqual([fs.readdirSync(directory), fs.readdirSync(disk)], [[], []]);
+});
+
+test("a volume with an unreadable record is listed and kept, and its space is not offered again", async (t) => {
+  const { store, start, top, directory } = await setUp(t, { quotas: new BookQuotas() });
+  const { location } = await store.create(order("one", 1));
+  const record = join(directory, "one", "volume.json");
+  const valid = fs.readFileSync(record, "utf8");
+  for (const text of ["", "null", "{}", valid.replace("ready", "reaby"), undefined]) {
+    if (text === undefined) fs.rmSync(record);
+    else fs.writeFileSync(record, text);
+    await assert.rejects((await start()).remove("one"));
+    await assert.rejects(store.room(plain), /failed to compute the free capacity: .*one\/volume.json is/);
+    assert.match((await volumeFates(top)).join(), /one holds a volume or snapshot of unknown owner/);
+    assert.ok(fs.existsSync(location));
+  }
 });
 
 test("a crash between a link and its directory leaves neither", async (t) => {

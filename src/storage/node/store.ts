@@ -2,25 +2,31 @@
  * The volumes and snapshots of this node: makes, grows, copies and removes them, and gives them to pods. It knows nothing
  * of the API, and removes nothing that was ever whole unless it is told to.
  */
-import { mkdir, rmdir, stat } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { mkdir, readdir, rmdir } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { StatusError } from "#base/errors.ts";
 import type { Clock, Logger } from "#base/ports.ts";
+import type { VolumeCondition } from "#base/volume-conditions.ts";
 import { ignoring } from "#files/pinned.ts";
 import type { Inventory, NewVolume, Placement, RequestOf, VolumeFacts } from "../plan/calls.ts";
 import { sizeText, volumeSize } from "../plan/placement.ts";
 import type { Backend } from "./backend.ts";
 import { directories } from "./directories.ts";
 import type { Quotas } from "./directories.ts";
-import { disks } from "./disks.ts";
+import { estimatedDiskBytes, largestVolumeBytes } from "./disk-sizes.ts";
+import { disks, hasMount } from "./disks.ts";
+import { fileSystemState } from "./file-system-health.ts";
+import type { FileSystemState } from "./file-system-health.ts";
 import { images } from "./images.ts";
 import { logicalVolumes } from "./logical-volumes.ts";
 import { chooseWay, requireUnused, roomAt } from "./places.ts";
 import type { Site } from "./places.ts";
+import { Reservations } from "./reservations.ts";
 import { Shelf } from "./shelf.ts";
-import type { Volume, VolumeRecord } from "./shelf.ts";
+import type { UnreadableVolume, Volume } from "./shelf.ts";
 import { hostTools } from "./tools.ts";
 import type { Tools } from "./tools.ts";
+import type { VolumeRecord } from "./volume-record.ts";
 import { Turns } from "#client/turns.ts";
 
 export interface StoreOptions {
@@ -38,6 +44,7 @@ export class VolumeStore {
   readonly #options: StoreOptions;
   readonly #site: Site;
   readonly #shelf: Shelf;
+  readonly #reservations: Reservations;
   readonly #turns = new Turns();
 
   constructor(options: StoreOptions) {
@@ -58,6 +65,7 @@ export class VolumeStore {
       loadQuotas,
       backendOf: ({ enforcement }) => backends[enforcement],
     };
+    this.#reservations = new Reservations(this.#site);
   }
 
   /** Before all else. What a crash has left half done is undone in the background, each volume in its turn. */
@@ -67,16 +75,15 @@ export class VolumeStore {
       this.#turns
         .take(id, () => this.#recover(id))
         .catch((error: unknown) =>
-          this.#options.logger.warn("a volume can't be put in order", { id, error: String(error) }),
+          this.#options.logger.warn("failed to recover local volume", { id, error: String(error) }),
         );
   }
 
-  /** Rejects with the reason where the node can make no such volume at all. */
+  /** The size of the largest new volume. Rejects with the reason where the node can make no such volume at all. */
   async room(placement: Placement): Promise<number> {
     const roomBytes = await roomAt(this.#site, placement);
-    if (placement.enforcement ?? placement.volumeGroup)
-      await chooseWay(this.#site, { placement, isBlock: false });
-    return roomBytes;
+    const { fsType } = await chooseWay(this.#site, { placement, isBlock: false });
+    return largestVolumeBytes(roomBytes, fsType);
   }
 
   async inspect(id: string): Promise<VolumeFacts | null> {
@@ -114,9 +121,12 @@ export class VolumeStore {
         throw new Error(
           `requested volume size ${sizeBytes} is less than the size ${source.sizeBytes} of the source`,
         );
-      await this.#needRoom(placement, sizeBytes);
+      const diskBytes = Math.max(estimatedDiskBytes(sizeBytes, way.fsType), source?.diskBytes ?? 0);
+      await this.#needRoom(placement, diskBytes);
       await requireUnused(this.#site, placement, id);
-      const grownBytes = source?.grownBytes ?? sizeBytes;
+      // A source from release 0.2.0 has no allowance for its file system, so even a copy of the same size has to grow.
+      const isSourceShort = source?.fsType !== undefined && source.diskBytes === undefined;
+      const grownBytes = isSourceShort ? 0 : (source?.grownBytes ?? sizeBytes);
       const record = {
         ...way,
         owner,
@@ -124,6 +134,7 @@ export class VolumeStore {
         isSnapshot: false,
         sizeBytes,
         grownBytes,
+        ...(way.fsType && { diskBytes }),
         overcommit: placement.overcommit,
       };
       return this.#add(id, placement.directory ?? this.#shelf.path, record);
@@ -134,11 +145,7 @@ export class VolumeStore {
     return this.#make(id, sourceId, async (found) => {
       const source = found!;
       const { id: _, directory, projectId: __, enforcement, ...record } = source;
-      const isLogical = enforcement === "lvm";
-      await this.#needRoom(
-        placeOf(source),
-        isLogical ? source.sizeBytes : await this.#backend(source).usedBytes(source),
-      );
+      await this.#needRoom(placeOf(source), await this.#backend(source).snapshotBytes(source));
       const own = {
         owner,
         isSnapshot: true,
@@ -154,8 +161,13 @@ export class VolumeStore {
       const sizeBytes = volumeSize(wantedBytes, old.fsType);
       if (sizeBytes <= old.sizeBytes) return this.#facts(await this.#finishGrowing(old));
       const volume = await this.#turns.take(promising, async () => {
-        await this.#needRoom(placeOf(old), sizeBytes - old.sizeBytes);
-        return this.#shelf.write({ ...old, sizeBytes });
+        const oldBytes = old.diskBytes ?? old.sizeBytes;
+        const diskBytes = Math.max(
+          estimatedDiskBytes(sizeBytes, old.fsType),
+          oldBytes + sizeBytes - old.sizeBytes,
+        );
+        await this.#needRoom(placeOf(old), diskBytes - oldBytes);
+        return this.#shelf.write({ ...old, sizeBytes, ...(old.fsType && { diskBytes }) });
       });
       return this.#facts(await this.#finishGrowing(volume));
     });
@@ -177,13 +189,35 @@ export class VolumeStore {
       const volume = await this.#ready(id);
       if (volume.isSnapshot || volume.isBlock !== isBlock)
         throw new Error(`${id} is no volume of mode ${isBlock ? "Block" : "Filesystem"}`);
+      if (!(await this.#reservations.isSatisfied(volume))) await this.#reserve(volume);
+      if (!(await hasMount(pointOf(volume)))) await this.#checkFileSystem(volume);
       // The claim tells of a failure to grow. Its pods can work with the size that there is.
       await this.#finishGrowing(volume).catch((error: unknown) =>
         this.#options.logger.warn("a volume can't grow", { id, error: String(error) }),
       );
       await this.#shelf.forgetClosing(id);
       await mkdir(pointOf(volume), { recursive: true });
-      return this.#backend(volume).open(volume, pointOf(volume), mountOptions);
+      const source = await this.#backend(volume).open(volume, pointOf(volume), mountOptions);
+      await this.#reservations.protect(volume);
+      return source;
+    });
+  }
+
+  /** Of a volume that was opened with these options. Undefined if it is healthy. Also retries a missing reservation. */
+  async checkHealth(id: string, mountOptions: readonly string[]): Promise<VolumeCondition | undefined> {
+    const volume = await this.#ready(id);
+    const isReadOnlyWanted = mountOptions.some((options) => options.split(",").includes("ro"));
+    const state = isReadOnlyWanted ? "healthy" : await this.#observeFileSystem(volume);
+    if (state !== "healthy") {
+      const message = `the file system of ${this.#backend(volume).location(volume)} is ${state}`;
+      return { type: state === "corrupt" ? "VolumeCorrupt" : "VolumeReadOnly", message };
+    }
+    if (await this.#reservations.isSatisfied(volume)) return undefined;
+    return this.#turns.take(id, async () => {
+      const message = await this.#reservations.reserve(volume);
+      if (message !== undefined) return { type: "VolumeNotReserved", message };
+      await this.#reservations.protect(volume);
+      return undefined;
     });
   }
 
@@ -194,7 +228,7 @@ export class VolumeStore {
 
   /** Of a node that no longer runs, and has no pods. */
   async closeAll(isToGo: (volume: Volume) => boolean): Promise<void> {
-    for (const volume of await this.#shelf.all()) {
+    for (const volume of (await this.#shelf.scan()).volumes) {
       await this.#backend(volume).recover(volume);
       await this.#close(volume.id);
       if (isToGo(volume)) await this.#remove(volume.id);
@@ -202,8 +236,13 @@ export class VolumeStore {
   }
 
   async list(): Promise<(Volume & VolumeFacts)[]> {
-    const whole = (await this.#shelf.all()).filter(({ state }) => state === "ready");
+    const whole = (await this.#shelf.scan()).volumes.filter(({ state }) => state === "ready");
     return whole.map((volume) => ({ ...volume, ...this.#facts(volume) }));
+  }
+
+  /** The volumes that `list` and `closeAll` leave out because their records can't be read. */
+  async unreadable(): Promise<UnreadableVolume[]> {
+    return (await this.#shelf.scan()).unreadable;
   }
 
   /** The directories of those that `list` lacks because their disks are missing. */
@@ -224,8 +263,9 @@ export class VolumeStore {
       try {
         const reserved = await this.#turns.take(promising, () => reserve(source));
         await this.#backend(reserved).make(reserved, source);
+        if (source !== undefined && this.#shelf.hasFailed(source.id)) await this.#shelf.noteFailure(id);
         const volume = reserved.isSnapshot ? reserved : await this.#finishGrowing(reserved);
-        return this.#facts(await this.#shelf.write({ ...volume, state: "ready" }));
+        return this.#facts(await this.#shelf.write({ ...(await this.#measured(volume)), state: "ready" }));
       } catch (error) {
         await this.#remove(id).catch(leftAfter(error));
         throw error;
@@ -258,7 +298,34 @@ export class VolumeStore {
 
   async #finishGrowing(volume: Volume): Promise<Volume> {
     if (volume.grownBytes >= volume.sizeBytes || !(await this.#backend(volume).grow(volume))) return volume;
-    return this.#shelf.write({ ...volume, grownBytes: volume.sizeBytes });
+    return this.#shelf.write(await this.#measured({ ...volume, grownBytes: volume.sizeBytes }));
+  }
+
+  /** Replaces the estimate in `diskBytes` once the disk has its final size. */
+  async #measured(volume: Volume): Promise<Volume> {
+    if (volume.diskBytes === undefined || volume.grownBytes < volume.sizeBytes) return volume;
+    return { ...volume, diskBytes: (await this.#backend(volume).diskBytes?.(volume)) ?? volume.diskBytes };
+  }
+
+  /** A volume that does not fit stays usable, and `checkHealth` reports it. */
+  async #reserve(volume: Volume): Promise<void> {
+    const error = await this.#reservations.reserve(volume);
+    if (error !== undefined) this.#options.logger.warn("local volume stays sparse", { id: volume.id, error });
+  }
+
+  async #checkFileSystem(volume: Volume): Promise<void> {
+    if (await this.#backend(volume).check?.(volume, this.#shelf.hasFailed(volume.id)))
+      await this.#shelf.forgetFailure(volume.id);
+  }
+
+  /** A failure is noted, so that the next mount is preceded by a full check. */
+  async #observeFileSystem(volume: Volume): Promise<FileSystemState> {
+    if (volume.isBlock) return "healthy";
+    const state = await fileSystemState(pointOf(volume));
+    // The error count of the host's own file system says nothing about one directory in it.
+    if (volume.fsType === undefined) return state === "corrupt" ? "healthy" : state;
+    if (state !== "healthy") await this.#shelf.noteFailure(volume.id).catch(ignoring("ENOSPC", "EROFS"));
+    return state;
   }
 
   async #recover(id: string): Promise<void> {
@@ -266,15 +333,19 @@ export class VolumeStore {
     if (volume === undefined) return;
     if (volume.state !== "ready") return this.#remove(id);
     await this.#backend(volume).recover(volume);
+    await this.#reserve(volume);
+    if (await isOpen(volume)) await this.#reservations.protect(volume);
   }
 
   async #close(id: string): Promise<void> {
     if (await this.#shelf.postponeClosing(id)) return;
     const volume = await this.#shelf.read(id);
     if (volume === undefined) return;
+    if (await hasMount(pointOf(volume))) await this.#observeFileSystem(volume);
     await this.#backend(volume).close(volume, pointOf(volume));
     await rmdir(pointOf(volume)).catch(ignoring("ENOENT"));
     await this.#shelf.forgetClosing(id);
+    await this.#reservations.releaseDevice(volume);
   }
 
   async #remove(id: string): Promise<void> {
@@ -323,7 +394,8 @@ function pointOf({ directory }: Volume): string {
 }
 
 async function isOpen(volume: Volume): Promise<boolean> {
-  return (await stat(pointOf(volume)).catch(ignoring("ENOENT"))) !== undefined;
+  // Not stat(2), which fails on a mounted file system that has shut down.
+  return (await readdir(volume.directory)).includes(basename(pointOf(volume)));
 }
 
 function placeOf({ directory, volumeGroup, overcommit }: Volume): Omit<Placement, "fsType"> {

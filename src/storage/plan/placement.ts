@@ -51,10 +51,17 @@ export interface DirectorySpace {
   isNodeDisk: boolean;
 }
 
-/** What can be promised on top, if every volume is to have room to fill up. The node keeps a tenth of its own disk, up to 10 GiB. */
+/** The node keeps a tenth of its own disk, up to 10 GiB. */
+export function keptBytes({
+  isNodeDisk,
+  totalBytes,
+}: Pick<DirectorySpace, "isNodeDisk" | "totalBytes">): number {
+  return isNodeDisk ? Math.min(totalBytes / 10, 10_240 * mebibyte) : 0;
+}
+
+/** What can be promised on top, if every volume is to have room to fill up. */
 export function roomIn(space: DirectorySpace, overcommit: number): number {
-  const keptBytes = space.isNodeDisk ? Math.min(space.totalBytes / 10, 10_240 * mebibyte) : 0;
-  const freeBytes = space.availableBytes - keptBytes;
+  const freeBytes = space.availableBytes - keptBytes(space);
   if (freeBytes <= 0) return 0;
   const roomBytes = (freeBytes + space.usedBytes) * overcommit - space.promisedBytes;
   return Math.max(Math.floor(roomBytes / mebibyte), 0) * mebibyte;

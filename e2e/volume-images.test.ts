@@ -1,0 +1,215 @@
+/** Loop images on small real file systems, without a cluster: reservation, usable size, checks and health. */
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { dirname, join } from "node:path";
+import { describe, test } from "node:test";
+import type { TestContext } from "node:test";
+import { needs } from "#base/needs.test-suite.ts";
+import { findProgram } from "#client/host-paths.ts";
+import { systemClock } from "#client/system-clock.ts";
+import { shutDownImage } from "#lab/disk-shutdown.ts";
+import { quiet } from "#storage/node/fakes.test-suite.ts";
+import { VolumeStore } from "#storage/node/store.ts";
+import type { NewVolume, Placement } from "#storage/plan/calls.ts";
+import { mebibyte } from "#storage/plan/placement.ts";
+import { must, run, skipUnlessRoot } from "./harness.ts";
+
+const skip = skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs"].every(findProgram) && needs.debianPackages);
+
+/** The host's disk is a sparse image itself, so reservations take nothing from the machine. */
+async function setUp(t: TestContext, hostType: Placement["fsType"], hostSize: string) {
+  const top = fs.mkdtempSync("/var/lib/volume-images-");
+  const disk = join(top, "disk");
+  const start = async () => {
+    const started = new VolumeStore({ directory: join(top, "storage"), clock: systemClock, logger: quiet });
+    await started.start();
+    return started;
+  };
+  const store = await start();
+  t.after(async () => {
+    await store.closeAll(() => true);
+    await run("umount", [disk]);
+    fs.rmSync(top, { recursive: true });
+  });
+  fs.mkdirSync(disk);
+  await must("truncate", ["-s", hostSize, `${disk}.img`]);
+  await must(`mkfs.${hostType}`, ["-q", ...(hostType === "ext4" ? ["-m0"] : []), `${disk}.img`]);
+  await must("mount", ["-o", "loop", `${disk}.img`, disk]);
+  const placement: Placement = { directory: disk, fsType: "ext4", overcommit: 1 };
+  const imageOf = (id: string) => join(disk, id, "image");
+  return {
+    store,
+    start,
+    disk,
+    placement,
+    imageOf,
+    create: (
+      id: string,
+      mebibytes: number,
+      parameters: Partial<Placement> = {},
+      more: Partial<NewVolume> = {},
+    ) =>
+      store.create({
+        id,
+        owner: id,
+        sizeBytes: mebibytes * mebibyte,
+        isBlock: false,
+        placement: { ...placement, ...parameters },
+        ...more,
+      }),
+    isReserved: (id: string) => fs.statSync(imageOf(id)).blocks * 512 >= fs.statSync(imageOf(id)).size,
+    fillDisk: async () => {
+      await run("fallocate", ["-l", String(freeBytes(disk) - mebibyte), join(disk, "filler")]);
+      await run("sh", ["-c", `dd if=/dev/zero bs=1k >> ${disk}/filler; sync -f ${disk}`]);
+    },
+    freeDisk: () => fs.truncateSync(join(disk, "filler")),
+  };
+}
+
+function freeBytes(path: string): number {
+  const { bavail, bsize } = fs.statfsSync(path);
+  return bavail * bsize;
+}
+
+function overwrite(directory: string, mebibytes: number): Promise<string> {
+  return must("dd", [
+    "if=/dev/urandom",
+    `of=${directory}/file`,
+    "bs=1M",
+    `count=${mebibytes}`,
+    "conv=fsync,notrunc",
+  ]);
+}
+
+describe("volume images", { skip }, () => {
+  for (const [fsType, ...sizes] of [
+    ["ext4", 4, 5, 100],
+    ["ext4", 30, 2048],
+    ["ext4", 500, 501],
+    ["ext4", 8192, 20_480],
+    ["xfs", 300, 301, 8192],
+  ] as const)
+    test(`${fsType} holds what was requested, and little more, at ${sizes.join(", then ")} MiB`, async (t) => {
+      const { store, create, isReserved } = await setUp(t, "ext4", "24G");
+      await create("one", sizes[0], { fsType });
+      for (const size of sizes) {
+        assert.equal((await store.grow("one", size * mebibyte)).sizeBytes, size * mebibyte);
+        assert.ok(isReserved("one"));
+        const data = await store.open("one", false, []);
+        const free = freeBytes(data) / mebibyte;
+        assert.ok(free >= size && free < size * 1.05 + 1, `${free} MiB for ${size}`);
+        await must("fallocate", ["-l", `${size}M`, join(data, "file")]);
+        fs.rmSync(join(data, "file"));
+        await store.close("one");
+      }
+    });
+
+  for (const hostType of ["ext4", "xfs"] as const)
+    test(`a volume, its clone and its restored snapshot stay writable on a full ${hostType} disk`, async (t) => {
+      const { store, create, isReserved, fillDisk } = await setUp(t, hostType, "300M");
+      await create("one", 16);
+      const source = await store.open("one", false, ["discard"]);
+      await overwrite(source, 6);
+      await store.snapshot({ id: "snap", owner: "snap", source: "one" });
+      await create("clone", 16, {}, { source: "one" });
+      await create("restored", 24, {}, { source: "snap" });
+      const ids = ["one", "clone", "restored"];
+      const paths = await Promise.all(ids.map((id) => store.open(id, false, [])));
+      for (const path of paths) {
+        await must("cmp", [join(source, "file"), join(path, "file")]);
+        await run("fstrim", [dirname(path)]);
+      }
+      assert.deepEqual([...ids, "snap"].map(isReserved), [true, true, true, false]);
+      await fillDisk();
+      for (const path of paths) await overwrite(path, 16);
+      for (const id of ids) assert.equal(await store.checkHealth(id, []), undefined);
+    });
+
+  test("neither mkfs nor a zeroing request frees the space of an expanded block volume", async (t) => {
+    const { store, create, isReserved } = await setUp(t, "ext4", "64M");
+    await create("raw", 4, {}, { isBlock: true });
+    const device = await store.open("raw", true, []);
+    await store.grow("raw", 8 * mebibyte);
+    await must("mkfs.ext4", ["-q", device]);
+    await run("fallocate", ["--punch-hole", "-l", "4M", device]);
+    assert.ok(isReserved("raw"));
+  });
+
+  test("reserved space is counted once, and the published capacity can be claimed", async (t) => {
+    const { store, create, placement, disk, imageOf } = await setUp(t, "ext4", "1G");
+    await create("one", 600);
+    const unenforced = { ...placement, enforcement: "none" } as const;
+    for (const overcommit of [1, 2])
+      assert.ok(
+        Math.abs((await store.room({ ...unenforced, overcommit })) - overcommit * freeBytes(disk)) <=
+          mebibyte,
+      );
+    await store.snapshot({ id: "snap", owner: "snap", source: "one" });
+    await create("rest", (await store.room(placement)) / mebibyte);
+    await store.remove("rest");
+    await create("sparse", 100, { overcommit: 2 });
+    const roomBytes = await store.room(placement);
+    fs.writeFileSync(join(dirname(imageOf("sparse")), "volume.json"), "{");
+    assert.equal(await store.room(placement), roomBytes, "an unreadable record frees nothing");
+  });
+
+  test("existing sparse and reflinked images are reserved at start, or as soon as they fit", async (t) => {
+    const { store, start, create, disk, imageOf, isReserved, fillDisk, freeDisk } = await setUp(
+      t,
+      "xfs",
+      "300M",
+    );
+    for (const id of ["idle", "busy"]) {
+      await create(id, 16, { overcommit: 2 });
+      await overwrite(await store.open(id, false, []), 8);
+      await store.snapshot({ id: `snap-${id}`, owner: id, source: id });
+      await must("sed", ["-i", 's/"overcommit": 2/"overcommit": 1/', join(disk, id, "volume.json")]);
+    }
+    await store.close("idle");
+    await fillDisk();
+    const upgraded = await start();
+    assert.equal((await upgraded.checkHealth("busy", []))?.type, "VolumeNotReserved");
+    await upgraded.close("idle");
+    freeDisk();
+    assert.equal(await upgraded.checkHealth("busy", []), undefined);
+    assert.deepEqual(["idle", "busy"].map(isReserved), [false, true]);
+    const restarted = await start();
+    for (const id of ["idle", "busy"]) {
+      // Waits for the work that the start has begun.
+      await restarted.close(id);
+      assert.ok(isReserved(id));
+      assert.doesNotMatch(await must("filefrag", ["-v", imageOf(id)]), /shared/);
+    }
+  });
+
+  test("a file system is repaired before it is mounted, or refused if that is not safe", async (t) => {
+    const { store, create, imageOf } = await setUp(t, "ext4", "64M");
+    const corrupt = async (command: string) => {
+      for (const each of [command, "ssv state 2"]) await must("debugfs", ["-w", "-R", each, imageOf("one")]);
+    };
+    await create("one", 8);
+    await corrupt("sif data links_count 7");
+    assert.equal(fs.statSync(await store.open("one", false, ["ro"])).nlink, 2);
+    assert.equal(await store.checkHealth("one", ["ro"]), undefined);
+    await store.close("one");
+    await corrupt("clri <2>");
+    await assert.rejects(store.open("one", false, []), /check failed: .* run "e2fsck -fy .*one\/image"/);
+  });
+
+  for (const fsType of ["ext4", "xfs"] as const)
+    test(`a failed ${fsType} is reported, and works again after the next mount`, async (t) => {
+      const { store, create, imageOf } = await setUp(t, "ext4", "1G");
+      await create("one", 8, { fsType });
+      const data = await store.open("one", false, []);
+      await overwrite(data, 1);
+      if (fsType === "xfs") await shutDownImage(imageOf("one"), dirname(data));
+      else await run("mount", ["-o", "remount,abort", dirname(data)]);
+      await assert.rejects(overwrite(data, 1));
+      assert.equal((await store.checkHealth("one", []))?.type, "VolumeReadOnly");
+      await store.close("one");
+      await store.open("one", false, []);
+      assert.equal(fs.statSync(join(data, "file")).size, mebibyte);
+      await overwrite(data, 2);
+      assert.equal(await store.checkHealth("one", []), undefined);
+    });
+});

@@ -1,0 +1,62 @@
+/** How much larger than a PVC its image or logical volume must be, since the file system takes a share. Pure. */
+import type { Placement } from "../plan/calls.ts";
+import { mebibyte } from "../plan/placement.ts";
+
+type FsType = Placement["fsType"];
+
+const stepBytes = 128 * 1024;
+
+/** Adds space for the directories and extent trees that come with this much data. */
+export function withMetadata(dataBytes: number): number {
+  return dataBytes * 1.001 + stepBytes;
+}
+
+/** A generous estimate for capacity accounting. The real size is found by measuring the file system. */
+export function estimatedDiskBytes(sizeBytes: number, fsType: FsType | undefined): number {
+  if (fsType === undefined) return sizeBytes;
+  const fixedBytes = Math.min(fsType === "xfs" ? Infinity : sizeBytes / 4 + 2 * mebibyte, 128 * mebibyte);
+  return Math.ceil((sizeBytes * 1.04 + fixedBytes) / mebibyte) * mebibyte;
+}
+
+/** The largest volume, in whole mebibytes, whose estimate fits. */
+export function largestVolumeBytes(freeBytes: number, fsType: FsType | undefined): number {
+  let [low, high] = [0, Math.floor(freeBytes / mebibyte)];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
+    if (estimatedDiskBytes(middle * mebibyte, fsType) <= freeBytes) low = middle;
+    else high = middle - 1;
+  }
+  return low * mebibyte;
+}
+
+/**
+ * A lower bound of what a file system could hold if it were empty. It does not depend on the files, which pods may change.
+ * statfs(2) counts the kernel's emergency pool and some metadata in `blocks`, though no file can use them.
+ */
+export function usableBytes(
+  fsType: FsType,
+  diskBytes: number,
+  { blocks, bsize }: { blocks: number; bsize: number },
+): number {
+  const hiddenBytes =
+    fsType === "xfs"
+      ? Math.min(diskBytes * 0.05, 8192 * bsize) + diskBytes * 0.025
+      : Math.min(diskBytes * 0.02, 4096 * bsize) + Math.min(diskBytes * 0.01, 64 * mebibyte);
+  return blocks * bsize - hiddenBytes;
+}
+
+/** The disk size to try next, or undefined if `capacityBytes` is enough for `sizeBytes` of data. */
+export function nextDiskBytes(
+  sizeBytes: number,
+  diskBytes: number,
+  capacityBytes: number,
+  round: number,
+): number | undefined {
+  const missingBytes = withMetadata(sizeBytes) - capacityBytes;
+  if (missingBytes <= 0) return undefined;
+  // A short last block group is left unused, so small steps may gain nothing.
+  const leastBytes = stepBytes * 2 ** round;
+  // The added space has overhead too.
+  const addedBytes = Math.max(missingBytes * 1.15, leastBytes);
+  return Math.ceil((diskBytes + addedBytes) / stepBytes) * stepBytes;
+}

@@ -1,0 +1,50 @@
+/** A volume's image file on the host's file system: its blocks and its loop device. */
+import { stat, statfs } from "node:fs/promises";
+import { join } from "node:path";
+import type { Volume } from "./shelf.ts";
+import type { Tools } from "./tools.ts";
+
+/** By f_type of statfs(2). */
+const reflinkFileSystems: Readonly<Record<number, "xfs" | "btrfs">> = {
+  0x58465342: "xfs",
+  0x9123683e: "btrfs",
+};
+
+export function imageOf({ directory }: Pick<Volume, "directory">): string {
+  return join(directory, "image");
+}
+
+/** Snapshots are never written to, so they stay sparse. */
+export function needsReservation({ enforcement, overcommit, isSnapshot }: Volume): boolean {
+  return enforcement === "image" && overcommit === 1 && !isSnapshot;
+}
+
+export async function holeBytes(volume: Volume): Promise<number> {
+  const { size, blocks } = await stat(imageOf(volume));
+  return Math.max(size - blocks * 512, 0);
+}
+
+/** Fills the holes up to `lengthBytes` and changes no data. Does nothing where the host's file system can't preallocate. */
+export async function preallocate(tools: Tools, volume: Volume, lengthBytes?: number): Promise<void> {
+  const image = imageOf(volume);
+  const length = lengthBytes ?? (await stat(image)).size;
+  const options = { lock: volume.directory, isLong: true };
+  try {
+    await tools.run(["fallocate", "--keep-size", "--length", String(length), image], options);
+  } catch (error) {
+    // fallocate(1) has one exit code for all errors.
+    const isUnsupported = /unsupported|not supported/.test(String(error));
+    // A full xfs refuses even a range that is allocated already.
+    if (!isUnsupported && (await stat(image)).blocks * 512 < length) throw error;
+  }
+}
+
+/** Undefined where the host's file system shares no blocks between files. */
+export async function reflinkFileSystemOf(volume: Volume): Promise<"xfs" | "btrfs" | undefined> {
+  return reflinkFileSystems[(await statfs(volume.directory)).type];
+}
+
+export async function loopDeviceOf(tools: Tools, volume: Volume): Promise<string | undefined> {
+  const argv = ["losetup", "--noheadings", "--output", "NAME", "--associated", imageOf(volume)];
+  return (await tools.run(argv)).split("\n")[0] || undefined;
+}

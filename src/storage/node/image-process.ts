@@ -1,0 +1,63 @@
+/**
+ * `image-process.ts SOURCE [TARGET]` prints how many bytes of an image have been written, and copies those to TARGET.
+ * cp(1) can't replace this: it reads all of a preallocated file, and the volume is frozen meanwhile.
+ */
+import { dlopen, getInt32 } from "node:ffi";
+import { fstatSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
+import { getSystemErrorName } from "node:util";
+
+const { functions: libc } = dlopen(null, {
+  lseek: { arguments: ["int32", "int64", "int32"], return: "int64" },
+  posix_fadvise: { arguments: ["int32", "int64", "int64", "int32"], return: "int32" },
+  __errno_location: { arguments: [], return: "pointer" },
+});
+const errnoAddress = libc.__errno_location();
+
+/** SEEK_DATA and SEEK_HOLE */
+const next = { data: 3, hole: 4 };
+/** POSIX_FADV_RANDOM. Preallocated space counts as data once readahead has cached it. */
+const noReadahead = 1;
+const buffer = Buffer.alloc(4 << 20);
+const zeros = Buffer.alloc(buffer.length);
+
+function main(sourcePath = "", targetPath?: string): void {
+  const source = openSync(sourcePath, "r");
+  const target = targetPath === undefined ? undefined : openSync(targetPath, "r+");
+  libc.posix_fadvise(source, 0n, 0n, noReadahead);
+  if (target !== undefined) ftruncateSync(target, fstatSync(source).size);
+  let dataBytes = 0;
+  for (let start = seek(source, 0, next.data); start !== undefined;) {
+    const end = seek(source, start, next.hole) ?? start;
+    if (target !== undefined) copyRange(source, target, start, end);
+    dataBytes += end - start;
+    start = seek(source, end, next.data);
+  }
+  console.log(String(dataBytes));
+}
+
+/** Undefined at the end of the file. */
+function seek(descriptor: number, offset: number, whence: number): number | undefined {
+  const found = libc.lseek(descriptor, BigInt(offset), whence);
+  if (found >= 0) return Number(found);
+  const code = getSystemErrorName(-getInt32(errnoAddress));
+  if (code === "ENXIO") return undefined;
+  throw new Error(`lseek: ${code}`);
+}
+
+function copyRange(source: number, target: number, start: number, end: number): void {
+  for (let offset = start; offset < end;) {
+    const length = readSync(source, buffer, 0, Math.min(buffer.length, end - offset), offset);
+    if (length === 0) throw new Error("unexpected end of file");
+    const isZero = buffer.compare(zeros, 0, length, 0, length) === 0;
+    offset += isZero ? length : writeSync(target, buffer, 0, length, offset);
+  }
+}
+
+if (import.meta.main) {
+  try {
+    main(process.argv[2], process.argv[3]);
+  } catch (error) {
+    console.error(`failed to read or copy image: ${(error as Error).message}`);
+    process.exitCode = 1;
+  }
+}

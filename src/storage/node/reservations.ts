@@ -1,0 +1,87 @@
+/**
+ * Keeps the images of classes without overcommit fully allocated. A write to a hole fails when the host's disk is full,
+ * after the file system in the image has acknowledged it, and corrupts that file system.
+ */
+import { stat } from "node:fs/promises";
+import { disableDiscards, restoreDiscardsOfFreeDevices } from "#client/loop-discards.ts";
+import { Turns } from "#client/turns.ts";
+import {
+  holeBytes,
+  imageOf,
+  loopDeviceOf,
+  needsReservation,
+  preallocate,
+  reflinkFileSystemOf,
+} from "./image-files.ts";
+import { reservableBytes } from "./places.ts";
+import type { Site } from "./places.ts";
+import type { Volume } from "./shelf.ts";
+
+/** Prints the KiB that a file shares with its reflink copies. */
+const countShared = `set -o pipefail; filefrag -v -k "$1" | awk -F: '/^ *[0-9]+:.*shared/ { sum += $4 } END { printf "%.0f", sum }'`;
+
+/** The caller serializes the calls for one volume. */
+export class Reservations {
+  readonly #site: Site;
+  readonly #turns = new Turns();
+  /** The ids of the volumes whose last reservation succeeded. */
+  readonly #reserved = new Set<string>();
+
+  constructor(site: Site) {
+    this.#site = site;
+  }
+
+  /** Starts no process, so it may be called often. */
+  async isSatisfied(volume: Volume): Promise<boolean> {
+    return !needsReservation(volume) || (this.#reserved.has(volume.id) && (await holeBytes(volume)) === 0);
+  }
+
+  /** Reserves all of an existing image, or nothing if it does not fit. Resolves with the reason for a failure. */
+  async reserve(volume: Volume): Promise<string | undefined> {
+    if (!needsReservation(volume)) return undefined;
+    this.#reserved.delete(volume.id);
+    try {
+      // One at a time: two images must not count on the same free space.
+      await this.#turns.take("free space", () => this.#allocate(volume));
+    } catch (error) {
+      return `failed to reserve the space of ${imageOf(volume)}: ${(error as Error).message}`;
+    }
+    this.#reserved.add(volume.id);
+    return undefined;
+  }
+
+  /**
+   * For an open volume. A loop device turns discards and zeroing requests into holes, whether they come from fstrim, from
+   * ext4's lazy initialization, or from mkfs in a pod. Only a sparse image may give its space back that way.
+   */
+  async protect(volume: Volume): Promise<void> {
+    const device = this.#reserved.has(volume.id) ? await loopDeviceOf(this.#site.tools, volume) : undefined;
+    if (device !== undefined) await disableDiscards(device);
+  }
+
+  /** Call this after a volume was closed. Its space stays reserved. */
+  async releaseDevice(volume: Volume): Promise<void> {
+    this.#reserved.delete(volume.id);
+    if (volume.enforcement === "image") await restoreDiscardsOfFreeDevices();
+  }
+
+  async #allocate(volume: Volume): Promise<void> {
+    const { tools } = this.#site;
+    const image = imageOf(volume);
+    const host = await reflinkFileSystemOf(volume);
+    // Releases up to 0.2.0 made reflink copies. Overwriting a shared block takes a new block.
+    const sharedBytes =
+      host === "xfs" ? 1024 * Number(await tools.run(["bash", "-c", countShared, "count", image])) : 0;
+    if ((await holeBytes(volume)) + sharedBytes > (await reservableBytes(this.#site, volume.directory)))
+      throw new Error("the disk has too little free space");
+    if (host === "btrfs" && !/^\S*C/.test(await tools.run(["lsattr", image])))
+      throw new Error("the image is a copy-on-write file on btrfs; a clone of the PVC will not be");
+    if (sharedBytes > 0) {
+      const argv = ["xfs_io", "-c", `funshare 0 ${(await stat(image)).size}`, image];
+      await tools.run(argv, { lock: volume.directory, isLong: true });
+    }
+    await preallocate(tools, volume);
+    if ((await holeBytes(volume)) > 0)
+      throw new Error("the host's file system does not support preallocation");
+  }
+}

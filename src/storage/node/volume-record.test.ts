@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { formatRecord, parseRecord } from "./volume-record.ts";
+import type { VolumeRecord } from "./volume-record.ts";
+
+const record: VolumeRecord = {
+  state: "ready",
+  owner: "shop/db",
+  enforcement: "image",
+  fsType: "ext4",
+  sizeBytes: 100,
+  grownBytes: 100,
+  diskBytes: 116,
+  createdMs: 0,
+  overcommit: 1,
+  isBlock: false,
+  isSnapshot: false,
+};
+
+test("a record is read back unchanged, also during an expansion", () => {
+  for (const each of [record, { ...record, grownBytes: 50 }])
+    assert.deepEqual(parseRecord(formatRecord(each)), each);
+});
+
+test("release 0.2.0 finds the length of the image in sizeBytes, and its expansions are respected", () => {
+  const stored = JSON.parse(formatRecord(record)) as VolumeRecord;
+  assert.deepEqual([stored.sizeBytes, stored.grownBytes], [116, 116]);
+  const expanded = parseRecord(JSON.stringify({ ...stored, sizeBytes: 200, grownBytes: 200 }));
+  assert.deepEqual([expanded.sizeBytes, expanded.diskBytes], [200, undefined]);
+});

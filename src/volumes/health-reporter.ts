@@ -1,0 +1,52 @@
+/** Publishes the health of one mounted volume as events and as a condition of its PVC. Calls the API only after a change. */
+import { isVolumeConditionType } from "#base/volume-conditions.ts";
+import type { VolumeCondition } from "#base/volume-conditions.ts";
+import type { VolumeContext } from "./context.ts";
+import { claims, eventTarget } from "./objects.ts";
+import type { Claim, Pod } from "./objects.ts";
+
+type Context = Pick<VolumeContext, "client" | "clock" | "recorder">;
+type Condition = { type: string; message?: string };
+
+export class HealthReporter {
+  readonly #context: Context;
+  /** The key of the condition that the PVC is known to have. */
+  #published: string | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** `claim` is the PVC as of the mount. `condition` is undefined for a healthy volume. Call again after a rejection. */
+  async report(claim: Claim, pods: readonly Pod[], condition: VolumeCondition | undefined): Promise<void> {
+    this.#published ??= keyOf(claim.status?.conditions?.find(({ type }) => isVolumeConditionType(type)));
+    if (this.#published === keyOf(condition)) return;
+    // A write whose response is lost may have been applied.
+    this.#published = "unknown";
+    await this.#write(claim, condition);
+    this.#published = keyOf(condition);
+    if (condition === undefined) return;
+    for (const target of [
+      eventTarget("PersistentVolumeClaim", claim),
+      ...pods.map((pod) => eventTarget("Pod", pod)),
+    ])
+      this.#context.recorder.event(target, "Warning", condition.type, condition.message);
+  }
+
+  async #write(
+    { metadata: { namespace, name = "" } }: Claim,
+    condition: VolumeCondition | undefined,
+  ): Promise<void> {
+    const { client, clock } = this.#context;
+    const { metadata, status } = await client.get<Claim>(claims, namespace, name);
+    const conditions = (status?.conditions ?? []).filter(({ type }) => !isVolumeConditionType(type));
+    const lastTransitionTime = new Date(clock.nowMs()).toISOString().replace(/\.\d+/, "");
+    if (condition) conditions.push({ ...condition, status: "True", lastTransitionTime });
+    const patch = { metadata: { resourceVersion: metadata.resourceVersion }, status: { conditions } };
+    await client.patch(claims, namespace, name, "merge", patch, { subresource: "status" });
+  }
+}
+
+function keyOf(condition: Condition | undefined): string {
+  return JSON.stringify([condition?.type, condition?.message]);
+}
