@@ -10,6 +10,7 @@ import { qualifyShortNames } from "#agent/images/short-names.ts";
 import type { Logger } from "#base/ports.ts";
 import { inContainerdScope } from "#cli/systemd-units.ts";
 import { readNodeSettings } from "#cluster/node-settings.ts";
+import { removeTornFiles } from "#network/cni-state.ts";
 import { standardPlaces } from "#network/foreign/plugins.ts";
 import type { NodePaths } from "./paths.ts";
 
@@ -18,6 +19,10 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     logger.warn("/ can't be made a shared mount: pods with mountPropagation won't start", {
       error: String(error),
     }),
+  );
+  await removeTornFiles(paths.cniData).then(
+    (files) => files.length > 0 && logger.info("removed CNI state that a power cut left empty", { files }),
+    (error: unknown) => logger.warn("failed to check the CNI state", { error: String(error) }),
   );
   const unit = process.env["TRIVET_UNIT"];
   return startContainerd({

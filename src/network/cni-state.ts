@@ -2,6 +2,7 @@
 import { readFile, readdir, rm } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 
 import { networkName } from "./cni-config.ts";
 
@@ -19,6 +20,7 @@ export interface Attachment {
 }
 
 const resultsDirectory = "/var/lib/cni/results";
+const writeGraceMs = 200;
 
 /** host-local has a file for each address, which begins with the sandbox's id. Only the wanted ones are opened. */
 export async function readLeases(dataDir: string, isWanted = (_ip: string) => true): Promise<AddressLease[]> {
@@ -48,6 +50,34 @@ export async function removeAttachments(): Promise<void> {
     for (const each of [`cni-loopback-${name.split("-").at(-2)}-lo`, name])
       await rm(join(resultsDirectory, each), { force: true });
   }
+}
+
+/**
+ * Neither the CNI library nor host-local flushes its files, so a power cut can leave them without content. An empty result
+ * makes every teardown of its sandbox fail, and an empty lease is never released. Resolves with the removed paths.
+ */
+export async function removeTornFiles(dataDir: string, results = resultsDirectory): Promise<string[]> {
+  const torn = await tornAmong([
+    ...(await pathsIn(results, (name) => /-[0-9a-f]{64}-/.test(name))),
+    ...(await pathsIn(join(dataDir, networkName), (name) => isIP(name) !== 0)),
+  ]);
+  // A containerd that has outlived the agent may be between creating a file and writing it.
+  if (torn.length > 0) await delay(writeGraceMs);
+  const stillTorn = await tornAmong(torn);
+  for (const path of stillTorn) await rm(path, { force: true });
+  return stillTorn;
+}
+
+async function pathsIn(directory: string, isWanted: (name: string) => boolean): Promise<string[]> {
+  return ((await readdir(directory).catch(unlessMissing)) ?? [])
+    .filter(isWanted)
+    .map((name) => join(directory, name));
+}
+
+/** Depending on the file system, lost content reads as nothing or as zeros. */
+async function tornAmong(paths: readonly string[]): Promise<string[]> {
+  const contents = await Promise.all(paths.map((path) => readFile(path).catch(unlessMissing)));
+  return paths.filter((_, index) => contents[index]?.length === 0 || contents[index]?.includes(0));
 }
 
 function unlessMissing(error: NodeJS.ErrnoException): undefined {
