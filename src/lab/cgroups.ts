@@ -109,8 +109,8 @@ async function delegate(path: string): Promise<void> {
 function controllersOf(path: string): string[] {
   try {
     return readFileSync(join(path, "cgroup.controllers"), "utf8").split(/\s+/).filter(Boolean);
-  } catch {
-    return [];
+  } catch (error) {
+    return noneIfRemoved(error);
   }
 }
 
@@ -121,8 +121,8 @@ function pidsBelow(path: string): number[] {
 function readPids(path: string): number[] {
   try {
     return readFileSync(join(path, "cgroup.procs"), "utf8").split("\n").filter(Boolean).map(Number);
-  } catch {
-    return []; // removed meanwhile
+  } catch (error) {
+    return noneIfRemoved(error);
   }
 }
 
@@ -131,7 +131,13 @@ function subgroups(path: string): string[] {
     return readdirSync(path, { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
       .map((entry) => entry.name);
-  } catch {
-    return [];
+  } catch (error) {
+    return noneIfRemoved(error);
   }
+}
+
+/** ENODEV: removed while it was open. ENOTSUP: a threaded cgroup, whose processes are listed by its parent. */
+function noneIfRemoved(error: unknown): never[] {
+  if (["ENOENT", "ENODEV", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) return [];
+  throw error;
 }

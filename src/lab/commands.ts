@@ -9,6 +9,7 @@ import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
 import type { HostStatus, KillOptions, Lab, PartitionOptions, PauseOptions } from "./lab.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
 import { waitUntil } from "./processes.ts";
+import { loadState } from "./state.ts";
 import type { HostState } from "./state.ts";
 
 /** How a node's programs are called. Paths are the host's own. */
@@ -207,10 +208,7 @@ export async function labExec(node: string, argv: readonly string[], options: Wh
 
 /** Also after a crash of the lab. Without a lab there is nothing to do, and it says so (false). */
 export async function labDown({ dir = defaultLabDir }: Where = {}): Promise<boolean> {
-  const exists = await access(`${dir}/lab.json`).then(
-    () => true,
-    () => false,
-  );
+  const exists = (await loadState(dir)) !== undefined;
   if (exists) await (await openLab(dir)).down();
   return exists;
 }

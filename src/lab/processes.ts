@@ -117,8 +117,11 @@ function readStat(
   let text: string;
   try {
     text = readFileSync(`/proc/${pid}/stat`, "utf8");
-  } catch {
-    return undefined; // it ended meanwhile
+  } catch (error) {
+    // The process has exited, or /proc hides it from this user.
+    if (["ENOENT", "ESRCH", "EPERM", "EACCES"].includes((error as NodeJS.ErrnoException).code ?? ""))
+      return undefined;
+    throw error;
   }
   // The name stands in parentheses and may itself contain any character.
   const close = text.lastIndexOf(")");
