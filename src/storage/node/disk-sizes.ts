@@ -36,13 +36,12 @@ export function largestVolumeBytes(freeBytes: number, fsType: FsType | undefined
 export function usableBytes(
   fsType: FsType,
   diskBytes: number,
-  { blocks, bsize }: { blocks: number; bsize: number },
+  { blocks, bsize, bfree, bavail }: Record<"blocks" | "bsize" | "bfree" | "bavail", number>,
 ): number {
-  const hiddenBytes =
-    fsType === "xfs"
-      ? Math.min(diskBytes * 0.05, 8192 * bsize) + diskBytes * 0.025
-      : Math.min(diskBytes * 0.02, 4096 * bsize) + Math.min(diskBytes * 0.01, 64 * mebibyte);
-  return blocks * bsize - hiddenBytes;
+  if (fsType === "xfs") return blocks * bsize - Math.min(diskBytes * 0.05, 8192 * bsize) - diskBytes * 0.025;
+  // The size of ext4's pool varies with the kernel. It can't be read from a full file system, but is at most 2%.
+  const poolBytes = bavail > 0 ? (bfree - bavail) * bsize : diskBytes * 0.02;
+  return blocks * bsize - poolBytes - Math.min(diskBytes * 0.01, 64 * mebibyte);
 }
 
 /** The disk size to try next, or undefined if `capacityBytes` is enough for `sizeBytes` of data. */
