@@ -47,7 +47,7 @@ export async function unpackPackages(
     });
     for (const archive of (await readdir(cwd)).filter((each) => each.endsWith(".deb")))
       await run("dpkg-deb", "--extract", archive, "package");
-    await flush(join(cwd, "package"));
+    await flushPackage(join(cwd, "package"));
     await rm(join(dir, "package"), { recursive: true, force: true });
     await rename(join(cwd, "package"), join(dir, "package"));
   } catch (cause) {
@@ -58,7 +58,8 @@ export async function unpackPackages(
   }
 }
 
-async function flush(tree: string): Promise<void> {
+/** Call this before the tree gets its final name: a power cut would leave empty programs that count as installed. */
+export async function flushPackage(tree: string): Promise<void> {
   for (const entry of await readdir(tree, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     const file = await open(join(entry.parentPath, entry.name));

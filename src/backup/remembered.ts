@@ -1,7 +1,6 @@
 /** A node's note of where backups go. They are needed most when the cluster can't be asked. */
-import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { readIfThere, writePrivateFile } from "#cluster/files.ts";
+import { readIfThere, removeDurably, writePrivateFile } from "#cluster/files.ts";
 import type { Destination } from "./policy.ts";
 
 export interface Remembered {
@@ -12,7 +11,7 @@ export interface Remembered {
 /** Writes only what has changed. */
 export function remember(dataDir: string, note: Remembered | undefined): void {
   const path = notePath(dataDir);
-  if (note === undefined) rmSync(path, { force: true });
+  if (note === undefined) removeDurably(path);
   else if (readIfThere(path) !== JSON.stringify(note)) writePrivateFile(path, JSON.stringify(note));
 }
 

@@ -5,6 +5,7 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { awaitEnd, sendSignal } from "#client/host-processes.ts";
+import { removeDurably } from "#cluster/files.ts";
 import type { NodeProcess } from "./pid-file.ts";
 import { findProcess, writeProcess } from "./pid-file.ts";
 import type { ServiceManager } from "./service-manager.ts";
@@ -75,7 +76,7 @@ export function readRestarts(dataDir: string): Restarts | undefined {
 /** Called by the node itself when it starts. */
 export function writePidFile(dataDir: string): void {
   writeProcess(nodePidPath(dataDir), process.pid);
-  rmSync(retiredMarkPath(dataDir), { force: true });
+  removeDurably(retiredMarkPath(dataDir));
 }
 
 /** Is there from the removal of the node's package until its next start, and lets a purge delete the directory. */

@@ -4,7 +4,7 @@ import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { logindDropInPath } from "#client/host-paths.ts";
 import { sharesNamespace } from "#client/host-processes.ts";
-import { readIfThere } from "#cluster/files.ts";
+import { flushDirectory, readIfThere } from "#cluster/files.ts";
 import type { ServiceManager } from "./service-manager.ts";
 import { nodeSearchPath } from "./system.ts";
 import { packagedUnitDirectory, unitName, unitsOf } from "./systemd-units.ts";
@@ -38,9 +38,11 @@ export function systemd(dataDir: string): ServiceManager {
       writeUnits(unitsOf({ name, launcher, dataDir, environment }));
       // It reads the units anew, too. By force: it may be enabled from the other of its two places.
       systemctl("enable", "--now", "--force", name);
+      flushEnablement();
     },
     stop() {
       systemctl("disable", "--now", name);
+      flushEnablement();
       return Promise.resolve();
     },
     readLog(count) {
@@ -88,6 +90,12 @@ function writeUnits(units: Record<string, string>): void {
     // An empty one is an administrator's mask.
     else if (readIfThere(unitPath(name))) rmSync(unitPath(name));
   }
+}
+
+/** systemctl does not flush the link that decides whether the node starts at the next boot. */
+function flushEnablement(): void {
+  const links = "/etc/systemd/system/multi-user.target.wants";
+  if (existsSync(links)) flushDirectory(links);
 }
 
 function packagedPath(name: string): string {

@@ -2,11 +2,13 @@
 import {
   chmodSync,
   closeSync,
+  existsSync,
   fsyncSync,
   mkdirSync,
   openSync,
   readFileSync,
   renameSync,
+  rmSync,
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
@@ -25,11 +27,23 @@ export function writePrivateFile(path: string, content: string): void {
   }
   chmodSync(temporary, 0o600);
   renameSync(temporary, path);
-  const directoryDescriptor = openSync(directory, "r");
+  flushDirectory(directory);
+}
+
+/** Removes the file, if it exists, so that a power cut does not bring it back. */
+export function removeDurably(path: string): void {
+  if (!existsSync(path)) return;
+  rmSync(path, { force: true });
+  flushDirectory(dirname(path));
+}
+
+/** Makes the creation, renaming and removal of the directory's entries durable. */
+export function flushDirectory(directory: string): void {
+  const descriptor = openSync(directory, "r");
   try {
-    fsyncSync(directoryDescriptor);
+    fsyncSync(descriptor);
   } finally {
-    closeSync(directoryDescriptor);
+    closeSync(descriptor);
   }
 }
 

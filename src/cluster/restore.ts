@@ -10,6 +10,7 @@ import { readBackup } from "#replica/backup/backup-file.ts";
 import type { Restored } from "#replica/backup/restore.ts";
 import { restoreReplica } from "#replica/backup/restore.ts";
 import type { BackupSecrets } from "./backup.ts";
+import { flushDirectory } from "./files.ts";
 import type { ClusterSettings, NodeIdentity } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
 import type { NewNode } from "./join.ts";
@@ -81,6 +82,7 @@ export function putInPlace(dataDir: string, nowMs: number): string | undefined {
   for (const name of parts.toReversed())
     if (existsSync(join(directory, name))) renameSync(join(directory, name), join(dataDir, name));
   rmSync(directory, { recursive: true, force: true });
+  flushDirectory(dataDir);
   return present.length > 0 ? aside : undefined;
 }
 
@@ -112,6 +114,7 @@ export async function restoreKeys(
   }
   renameSync(join(directory, "pki"), join(dataDir, "pki"));
   rmSync(directory, { recursive: true, force: true });
+  flushDirectory(dataDir);
   return aside;
 }
 

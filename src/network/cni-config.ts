@@ -57,6 +57,6 @@ export async function writeCniConfig(confDir: string, settings: CniSettings): Pr
   if ((await readFile(path, "utf8").catch(() => "")) === text) return;
   await mkdir(confDir, { recursive: true });
   await mkdir(settings.dataDir, { recursive: true });
-  await writeFile(`${path}.new`, text, { mode: 0o600 });
+  await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
   await rename(`${path}.new`, path);
 }

@@ -6,7 +6,7 @@ import { labWatchdogPath } from "#client/host-paths.ts";
 import { readManifest } from "./manifest.ts";
 import type { PackageKind } from "./manifest.ts";
 import { runToEnd } from "./run-program.ts";
-import { copyTree, flushTree } from "./tree.ts";
+import { copyTree, flush, flushTree } from "./tree.ts";
 
 /** Undefined for a clone. */
 export function installationKind(installed: string): PackageKind | undefined {
@@ -42,6 +42,7 @@ async function replaceTree(installed: string, tree: string): Promise<void> {
     await flushTree(fresh);
     renameSync(installed, stale);
     renameSync(fresh, installed);
+    await flush(dirname(installed));
   } finally {
     if (existsSync(installed)) await tidy();
   }

@@ -47,6 +47,7 @@ export class KeptReleases {
       await fill(part);
       await flushTree(part);
       await rename(part, tree);
+      await flush(dirname(tree));
       return tree;
     } finally {
       await remove(part);
@@ -73,7 +74,11 @@ export class KeptReleases {
   /** Atomic and durable. To remove a link needs no room on the disk. */
   async point(link: Link, tree: string | undefined): Promise<void> {
     const path = this.#pathOf(link);
-    if (tree === undefined) return rm(path, { force: true });
+    if (tree === undefined) {
+      await rm(path, { force: true });
+      if (existsSync(dirname(path))) await flush(dirname(path));
+      return;
+    }
     const part = this.place(`part-link-${process.pid}`);
     await rm(part, { force: true });
     // Relative, since a data directory may be moved.

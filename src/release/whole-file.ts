@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chmod, mkdir, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { flushDirectory } from "#cluster/files.ts";
 
 /** When `content` throws, even after its last byte, the file stays as it was. */
 export async function writeWholeFile(
@@ -18,6 +19,7 @@ export async function writeWholeFile(
     await writeFile(part, content, { flag: "wx", mode: 0o600, flush: true });
     await chmod(part, mode);
     await rename(part, file);
+    flushDirectory(directory);
   } finally {
     await rm(part, { force: true });
   }

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { flushDirectory } from "#cluster/files.ts";
 import { unlessMissing } from "./journal/segments.ts";
 import type { Point } from "./plan/timeline.ts";
 
@@ -32,6 +33,7 @@ export async function writeRunNote(path: string, { revision, timeMs }: Point): P
   try {
     await writeFile(partial, `${revision} ${timeMs}\n`, { mode: 0o600, flush: true });
     await rename(partial, path);
+    flushDirectory(dirname(path));
   } finally {
     await rm(partial, { force: true });
   }

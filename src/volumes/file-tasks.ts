@@ -1,6 +1,7 @@
 /** The work that the node does inside of volumes, as data. As a program it does the task that is its argument. */
+import { flushPath } from "#files/flush.ts";
 import { Pinned } from "#files/pinned.ts";
-import { giveToGroup } from "./ownership.ts";
+import { giveToGroup, unlessRefused } from "./ownership.ts";
 import { bindSubPath, ensureInside } from "./sub-path.ts";
 
 export type FileTask = { volume: string } & (
@@ -12,6 +13,8 @@ export async function doFileTask(task: FileTask): Promise<void> {
   if (task.kind === "fsGroup") {
     await using root = await Pinned.trusted(task.volume);
     await giveToGroup(root, task.group, task.changePolicy);
+    // The mark that says "done" is on another disk, and must not survive a power cut that the new ownership does not.
+    if (root.stats.isDirectory()) await flushPath(root.path).catch(unlessRefused);
   } else {
     await using source = await ensureInside(task.volume, task.subPath, "directory");
     await bindSubPath(source, task.target, task.isBidirectional);

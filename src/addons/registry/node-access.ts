@@ -67,6 +67,6 @@ async function writeHosts(
   const file = join(hostsDir, "hosts.toml");
   if (existsSync(file) && (await readFile(file, "utf8")) === text) return;
   await mkdir(hostsDir, { recursive: true });
-  await writeFile(`${file}.new`, text);
+  await writeFile(`${file}.new`, text, { flush: true });
   await rename(`${file}.new`, file);
 }

@@ -2,10 +2,10 @@
  * Where a node has its key, and its boxed copy of the data keys. The copy serves commands while the node is down,
  * and is how a restored node gets a backup's keys.
  */
-import { closeSync, existsSync, fsyncSync, openSync, rmSync, statSync, writeSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { ConfigFileError, readConfigFile } from "#apiconfig/input-file.ts";
-import { readIfThere, writePrivateFile } from "#cluster/files.ts";
+import { readIfThere, removeDurably, writePrivateFile } from "#cluster/files.ts";
 import type { DataKeys } from "../transformer.ts";
 import type { NodeKey } from "./node-key.ts";
 import { box, nodeKeyOf, randomSecret, unbox } from "./node-key.ts";
@@ -45,7 +45,7 @@ export class KeyFiles {
 
   /** The leave of `allowGivingUp` holds for one start. */
   endGivingUp(): void {
-    rmSync(this.#giveUpPath, { force: true });
+    removeDurably(this.#giveUpPath);
   }
 
   /** Made at the first need, unless it is kept elsewhere. */
@@ -79,7 +79,7 @@ export class KeyFiles {
     // Opened before it loses its name: a crash must not leave a file of zeros.
     const descriptor = openSync(this.#defaultPath, "r+");
     try {
-      rmSync(this.#defaultPath);
+      removeDurably(this.#defaultPath);
       writeSync(descriptor, Buffer.alloc(stats.size));
       fsyncSync(descriptor);
     } finally {

@@ -6,7 +6,7 @@ import { hash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { cp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { unpackPackages } from "#addons/unpacked-packages.ts";
+import { flushPackage, unpackPackages } from "#addons/unpacked-packages.ts";
 import { carriedRuntime } from "#client/host-paths.ts";
 
 export const nginxPackages = [
@@ -76,6 +76,7 @@ async function provide(dir: string, stop: AbortSignal | undefined): Promise<stri
   // A copy, since the proxy outlives the release that has started it.
   if (isWhole(carried) && !(isWhole(own) && buildOf(own) === buildOf(carried))) {
     await cp(carried, `${own}.new`, { recursive: true });
+    await flushPackage(`${own}.new`);
     await rm(own, { recursive: true, force: true });
     await rename(`${own}.new`, own);
   }

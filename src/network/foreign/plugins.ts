@@ -2,15 +2,7 @@
  * The directories in which the manifests of network plugins install themselves, and the standard plugins that they expect to
  * find there. These are copied, not linked: installers write over them from inside of a container.
  */
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { cniPlugins, findCniPlugins } from "#client/host-paths.ts";
@@ -26,9 +18,13 @@ export function lendPlugins(record: string): void {
     (name) => existsSync(join(source, name)) && !existsSync(join(cniBinDir, name)),
   );
   if (missing.length > 0 || !existsSync(record))
-    writeFileSync(record, [...new Set([...lentIn(record), ...missing])].join("\n"));
+    writeFileSync(record, [...new Set([...lentIn(record), ...missing])].join("\n"), { flush: true });
   for (const name of missing) {
-    copyFileSync(join(source, name), join(cniBinDir, `.${name}`));
+    // An existing plugin is never replaced, so a power cut must not leave an empty one.
+    writeFileSync(join(cniBinDir, `.${name}`), readFileSync(join(source, name)), {
+      mode: 0o755,
+      flush: true,
+    });
     renameSync(join(cniBinDir, `.${name}`), join(cniBinDir, name));
   }
 }
