@@ -8,7 +8,7 @@ import { after, before, describe, test } from "node:test";
 import { needs } from "#base/needs.test-suite.ts";
 import { createAuthority, issue } from "#cluster/certificates.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { TestLab, ownDisks } from "./lab.ts";
 
 const skip =
   skipUnlessRoot ||
@@ -38,13 +38,19 @@ describe("nodes over an etcd of their owner's", { skip }, () => {
     writeFileSync(file("tls.crt"), leaf.certificate);
     writeFileSync(file("tls.key"), leaf.key, { mode: 0o600 });
     for (const name of members) startEtcd(name);
-    lab = await TestLab.up(2, 0, 0, [
-      "--datastore",
-      members.map((name) => `https://${machine}:${clientPort(name)}`).join(","),
-      `--datastore-ca=${file("ca.crt")}`,
-      `--datastore-cert=${file("tls.crt")}`,
-      `--datastore-key=${file("tls.key")}`,
-    ]);
+    lab = await TestLab.up(
+      2,
+      0,
+      0,
+      [
+        "--datastore",
+        members.map((name) => `https://${machine}:${clientPort(name)}`).join(","),
+        `--datastore-ca=${file("ca.crt")}`,
+        `--datastore-cert=${file("tls.crt")}`,
+        `--datastore-key=${file("tls.key")}`,
+      ],
+      ownDisks,
+    );
   });
 
   after(async () => {

@@ -7,14 +7,14 @@ import { after, before, describe, test } from "node:test";
 import { labStatus } from "#lab/commands.ts";
 import type { DrillReport } from "#lab/drill/report.ts";
 import { launcher, patienceMs, run, skipUnlessLong, waitFor } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { TestLab, ownDisks } from "./lab.ts";
 import { untilWhole } from "./survival/scene.ts";
 import { UniquenessWatch } from "./survival/uniqueness.ts";
 
 describe("a drill for applications", { skip: skipUnlessLong }, () => {
   let lab: TestLab;
   before(async () => {
-    lab = await TestLab.up(3);
+    lab = await TestLab.up(3, 0, 0, [], ownDisks);
   });
   after(() => TestLab.down());
 

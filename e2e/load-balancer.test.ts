@@ -18,7 +18,7 @@ import {
   skipUnlessRoot,
   waitFor,
 } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { TestLab, ownDisks } from "./lab.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const client = "10.66.0.1";
@@ -30,7 +30,7 @@ const exec = async (node: string, ...args: string[]) =>
 describe("addresses in a cluster of three", { skip }, () => {
   let lab: TestLab;
   before(async () => {
-    lab = await TestLab.up(3);
+    lab = await TestLab.up(3, 0, 0, [], ownDisks);
     await lab.kubectl.apply(...["n1", "n2", "n3"].map((node) => webPod(`on-${node}`, node, { node })));
     await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
   });
@@ -235,7 +235,7 @@ describe("addresses in a cluster of three", { skip }, () => {
 describe("addresses with dual stack, over encrypted links", { skip: skip || skipUnlessLong }, () => {
   let lab: TestLab;
   before(async () => {
-    lab = await TestLab.up(2, 0, 0, ["--wireguard"], ["--ip-families", "ipv6,ipv4"]);
+    lab = await TestLab.up(2, 0, 0, ["--wireguard"], ["--ip-families", "ipv6,ipv4", ...ownDisks]);
     await lab.kubectl.apply(webPod("on-n1", "n1"), webPod("on-n2", "n2"));
     await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
   });

@@ -6,7 +6,7 @@ import { isAlive, runtimeProcesses } from "#agent/containerd-processes.ts";
 import type { Pod } from "#agent/types.ts";
 import { openLab } from "#lab/lab.ts";
 import { launcher, skipUnlessLong, waitFor } from "./harness.ts";
-import { TestLab } from "./lab.ts";
+import { TestLab, ownDisks } from "./lab.ts";
 import { container, idle, isReady, main, runs } from "./pods/story.ts";
 
 test(
@@ -61,11 +61,11 @@ test(
   "a node that boots without a majority runs its static pods",
   { skip: skipUnlessLong },
   async (context) => {
-    const lab = await TestLab.up(3);
+    const lab = await TestLab.up(3, 0, 0, [], ownDisks);
     context.after(() => TestLab.down());
     const hosts = await openLab();
     const put = (path: string, content: object) =>
-      writeFileSync(hosts.pathOf("n1", path), JSON.stringify(content));
+      writeFileSync(hosts.pathOf("n1", path), JSON.stringify(content), { flush: true });
     const [settings, staticPodPath] = ["/var/lib/kubelet.json", "/var/lib/own.json"];
     const ports = [{ containerPort: 8080, hostPort: 8088 }];
     const spec = { containers: [container("main", "exec demo", { ports })] };

@@ -172,7 +172,7 @@ describe("local volumes", { skip }, () => {
     );
   });
 
-  test("after a power cut they are there again", { skip: skipUnlessLong }, async () => {
+  test("after a power cut they are there again", async () => {
     await sh("plain", "echo four > /data/file; sync /data/file");
     await sh("raw", "sync /dev/data");
     await lab.do("kill", worker, "--power");

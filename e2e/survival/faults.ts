@@ -12,7 +12,7 @@ import { labUp, trivetProgram } from "#lab/commands.ts";
 import { isReady } from "#lab/drill/cluster.ts";
 import { nodeService, openLab } from "#lab/lab.ts";
 import { launcher, must, skipUnlessRoot, waitFor } from "../harness.ts";
-import { TestLab } from "../lab.ts";
+import { TestLab, ownDisks } from "../lab.ts";
 import { checkOut, lastRelease, skipUnlessHistory } from "../upgrade/releases.ts";
 import { isFenceable, leader, play, snapshot, untilWhole } from "./scene.ts";
 
@@ -26,7 +26,7 @@ describe("three nodes and a worker", { skip: skipUnlessRoot }, () => {
   let bystander: string;
 
   before(async () => {
-    await TestLab.up(3, 1, 0, [], ["--movable-clocks"]);
+    await TestLab.up(3, 1, 0, [], ["--movable-clocks", ...ownDisks]);
     await lab("exec", "n1", launcher, "enable", "fencing");
   });
   beforeEach(async () => {

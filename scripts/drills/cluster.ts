@@ -131,7 +131,7 @@ export class DrillCluster {
     };
     const file = "/var/lib/drill-settings.json";
     mkdirSync(this.lab.pathOf(name, "/var/lib"), { recursive: true });
-    writeFileSync(this.lab.pathOf(name, file), JSON.stringify(settings));
+    writeFileSync(this.lab.pathOf(name, file), JSON.stringify(settings), { flush: true });
     await this.lab.spawn(name, "trivet", [
       process.execPath,
       "--disable-warning=ExperimentalWarning",
