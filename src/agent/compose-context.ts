@@ -122,6 +122,7 @@ export function composeContext(
       cutStarts,
     }),
     cutStarts,
+    containerdDir: dirname(options.containerdSocket),
     hardware,
     hugePages: machine.hugePages,
     admission: new Admission({

@@ -4,6 +4,7 @@
  */
 import type { AgentContext } from "./context.ts";
 import { containerConfig } from "./cri/container-config.ts";
+import { flushContainerStatus } from "./cri/flush-status.ts";
 import type { ContainerConfig, IdMapping, SandboxConfig } from "./cri/messages.ts";
 import { errorDetails, isUnavailable } from "./cri/runtime-client.ts";
 import { hugePagesFor } from "./hardware/huge-pages.ts";
@@ -97,6 +98,9 @@ export async function startContainer(context: AgentContext, input: StartInput): 
     }
     return created;
   });
+  await flushContainerStatus(context.containerdDir, id).catch((error: unknown) =>
+    context.logger.warn("failed to flush a container's status", { id, error: errorDetails(error) }),
+  );
   event("Normal", "Started", "Container started");
   return id;
 }

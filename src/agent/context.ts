@@ -35,6 +35,8 @@ export interface AgentContext {
   lookForRuntimes?: (() => Promise<void>) | undefined;
   cache: RuntimeCache;
   cutStarts: CutStarts;
+  /** Contains containerd's `root` and `state`. */
+  containerdDir: string;
   admission: Admission;
   fencing?: NodeFencing | undefined;
   hardware: NodeHardware;
