@@ -87,7 +87,8 @@ describe("three nodes", { skip }, () => {
   test("high availability is enabled and the kubeconfig works from here", async () => {
     const status = await waitFor("three voters", async () => {
       const seen = await lab.status("n1");
-      return seen.highAvailability.members.filter((each) => each.role === "voter").length === 3 && seen;
+      const { members } = seen.highAvailability;
+      return members.filter((each) => each.role === "voter" && each.mayFail).length === 3 && seen;
     });
     assert.equal(status.highAvailability.enabled, true);
     assert.equal(status.highAvailability.failuresToQuorumLoss, 1);

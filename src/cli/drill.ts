@@ -122,7 +122,11 @@ async function whenWhole(
     if (status !== undefined) {
       const { leader, members } = status.highAvailability;
       const back = members.find((each) => each.name === old);
-      const whole = back?.online === true && back.lagEntries >= 0 && back.lagEntries < 100;
+      const whole =
+        status.highAvailability.enabled &&
+        back?.online === true &&
+        back.lagEntries >= 0 &&
+        back.lagEntries < 100;
       if (leader !== "" && leader !== old && whole && afterMs >= outageMs) return { status, afterMs };
       last = leader === "" || leader === old ? "no other node leads" : `${old} has not come back`;
     }

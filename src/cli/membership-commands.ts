@@ -1,5 +1,6 @@
 /** Inviting, leaving and removing nodes. */
 import { readIdentity } from "#cluster/identity.ts";
+import { noQuorumError } from "#cluster/no-quorum.ts";
 import type { NodeRole } from "#cluster/token.ts";
 import type { CommandContext } from "./context.ts";
 import { callManagement } from "./management-client.ts";
@@ -60,6 +61,8 @@ export async function leaveCommand(
     throw new Error(
       `node "${status.node}" is the only one of its cluster and can't leave: "trivet reset --yes --keep-volumes" removes the cluster and keeps the local volumes`,
     );
+  const { failuresToQuorumLoss, external } = status.highAvailability;
+  if (failuresToQuorumLoss < 0 && external === undefined) throw noQuorumError(status.node);
   const volumes = flags.yes === true || flags.keepVolumes === true ? "" : await volumeLines(flags.dataDir);
   if (volumes !== "")
     throw new Error(

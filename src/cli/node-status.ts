@@ -29,6 +29,9 @@ export interface NodeStatus extends ReleaseStatus {
       apiAddress: string;
       role: string;
       online: boolean;
+      /** Both are absent without a leader, and under a leader of 0.2.0 or earlier. */
+      replicating?: boolean;
+      mayFail?: boolean;
       lagEntries: number;
       failureDomain: string;
       witness: boolean;

@@ -219,7 +219,7 @@ export function format(status: NodeStatus, as: StatusFormat): string {
         ha.members.map((each) => [
           each.name + (each.name === ha.leader ? " (leader)" : ""),
           ha.external !== undefined ? "control-plane" : each.witness ? `${each.role} (witness)` : each.role,
-          each.online ? "yes" : "no",
+          onlineText(each),
           each.lagEntries < 0 ? "-" : String(each.lagEntries),
           each.address,
           each.failureDomain === "" ? "-" : each.failureDomain,
@@ -238,8 +238,17 @@ export function format(status: NodeStatus, as: StatusFormat): string {
   return lines.join("\n");
 }
 
+function onlineText({
+  online,
+  role,
+  replicating,
+}: NodeStatus["highAvailability"]["members"][number]): string {
+  if (!online) return "no";
+  return role === "voter" && replicating === false ? "not replicating" : "yes";
+}
+
 function quorumText(failures: number, members: number): string {
-  if (failures < 0) return "writes have stopped: no majority of the voters is online";
+  if (failures < 0) return "writes have stopped: no majority of the voters is online and replicating";
   if (failures > 0) return `${failures} more ${failures === 1 ? "node" : "nodes"} may fail`;
   if (members === 1) return `one node; add two more with "trivet add-node"`;
   if (members === 2)

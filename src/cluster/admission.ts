@@ -26,6 +26,8 @@ export interface Member {
 /** What joins and removals need of the replica. */
 export interface Membership {
   members(): Promise<Member[]>;
+  /** False while the cluster's own datastore cannot commit writes. */
+  hasQuorum(): Promise<boolean>;
   add(member: {
     name: string;
     address: string;

@@ -13,7 +13,14 @@ export const admin: HttpUser = { name: "kubernetes-admin", groups: ["system:mast
 
 export async function cluster(settings = defaultSettings): Promise<Cluster> {
   const members: Member[] = [{ id: "1", name: "n1", address: "10.0.0.1:19001", online: true }];
-  const state = { nowMs: 1000, members, failAdd: false, voters: 3, taints: [] as NodeTaint[] };
+  const state = {
+    nowMs: 1000,
+    members,
+    failAdd: false,
+    hasQuorum: true,
+    voters: 3,
+    taints: [] as NodeTaint[],
+  };
   const backend = new MemoryBackend();
   const handler = createManagement({
     backend,
@@ -46,6 +53,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
         return Promise.resolve();
       },
       members: () => Promise.resolve(members),
+      hasQuorum: () => Promise.resolve(state.hasQuorum),
       add: (member) => {
         if (state.failAdd) return Promise.reject(new StatusError("ServiceUnavailable", "no leader"));
         const record = { ...member, id: "2" };
@@ -53,6 +61,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
         return Promise.resolve({ clusterId: "c", member: record, peers: [record] });
       },
       remove: (id) => {
+        if (!state.hasQuorum) return Promise.reject(new StatusError("Timeout", "request timed out"));
         members.splice(
           members.findIndex((each) => each.id === id),
           1,
@@ -104,7 +113,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
 interface Cluster {
   call<T>(method: string, path: string, body?: unknown, user?: HttpUser, query?: string): Promise<T>;
   invite(role?: string): Promise<JoinRequest>;
-  state: { nowMs: number; failAdd: boolean; voters: number; taints: NodeTaint[] };
+  state: { nowMs: number; failAdd: boolean; hasQuorum: boolean; voters: number; taints: NodeTaint[] };
   handler: HttpHandler;
   backend: MemoryBackend;
   members: Member[];

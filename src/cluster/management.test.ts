@@ -127,3 +127,13 @@ test("only administrators manage, and an online node is removed only by force", 
   await call("DELETE", "nodes/n1", undefined, admin, "force=true");
   assert.equal(members.length, 0);
 });
+
+test("without a quorum, a removal says so and names recover", async () => {
+  const made = await cluster();
+  await made.call("POST", "join", await made.invite());
+  made.state.hasQuorum = false;
+  await assert.rejects(
+    made.call("DELETE", "nodes/n2", undefined, admin),
+    /503: .*no quorum.*"trivet recover"/,
+  );
+});

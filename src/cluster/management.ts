@@ -13,6 +13,7 @@ import type { DrillPorts } from "./drill.ts";
 import { runDrillCall } from "./drill.ts";
 import { admitInvited, issueToken } from "./invitations.ts";
 import { revokeNode } from "./node-credentials.ts";
+import { noQuorumError } from "./no-quorum.ts";
 import { changeTaints, noteOwnTaints } from "./node-taints.ts";
 import { isClaimed, releaseName } from "./name-claims.ts";
 import { admitBySharedToken, proveCluster } from "./shared-admission.ts";
@@ -77,9 +78,13 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
   const removal = /^nodes\/([^/]+)$/.exec(path)?.[1];
   if (removal !== undefined && request.method === "DELETE") {
     const query = new URLSearchParams(request.query);
-    return removeNode(options, decodeURIComponent(removal), {
+    const name = decodeURIComponent(removal);
+    return removeNode(options, name, {
       force: query.get("force") === "true",
       leaving: query.get("leaving") === "true",
+    }).catch(async (error: unknown) => {
+      // Checked afterwards, so that a removal still waits for an election.
+      throw (await options.membership.hasQuorum()) ? error : noQuorumError(name, error);
     });
   }
   throw new StatusError("NotFound", `the management API has no ${request.method} ${request.path}`);

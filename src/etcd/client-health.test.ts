@@ -17,13 +17,14 @@ test("a member that is killed and comes back is seen as it is", { skip: skipWith
     connection.close();
   });
   await watch.start();
-  assert.deepEqual(watch.health, { members: 1, alive: 1, led: true, failures: [] });
+  assert.deepEqual(watch.health, { members: 1, alive: 1, replicating: 1, led: true, failures: [] });
   assert.equal(failuresToQuorumLoss(watch.health), 0);
   await etcd.kill();
   await until(() => watch.health.alive === 0, "the loss");
   assert.deepEqual(watch.health, {
     members: 1,
     alive: 0,
+    replicating: 0,
     led: false,
     failures: [`${etcd.endpoint}: connection refused`],
   });
@@ -35,7 +36,7 @@ test("a member that is killed and comes back is seen as it is", { skip: skipWith
 
 test("how many members more may fail, as far as is known", () => {
   const failures: string[] = [];
-  for (const [members, alive, led, expected] of [
+  for (const [members, replicating, led, expected] of [
     [3, 3, true, 1],
     [3, 2, true, 0],
     [5, 4, true, 1],
@@ -44,7 +45,7 @@ test("how many members more may fail, as far as is known", () => {
     [3, 1, true, 0],
     [0, 0, false, -1],
   ] as const)
-    assert.equal(failuresToQuorumLoss({ members, alive, led, failures }), expected);
+    assert.equal(failuresToQuorumLoss({ members, alive: members, replicating, led, failures }), expected);
 });
 
 test("a version that lacks what is needed is refused in words", () => {

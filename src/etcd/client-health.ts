@@ -9,6 +9,8 @@ export interface EtcdHealth {
   members: number;
   /** Of them, those that answered when they were asked last. One that this node can't reach may live all the same. */
   alive: number;
+  /** Of those, the members that follow a leader and report no error. */
+  replicating: number;
   /** Somebody who answered knew a leader: writes are taken. */
   led: boolean;
   /** Why the others did not: "https://10.0.0.1:2379: connection refused". */
@@ -23,6 +25,7 @@ interface WireStatus {
   header: { member_id: string };
   /** "0": none. */
   leader: string;
+  errors?: string[];
 }
 
 const lookMs = 2_000;
@@ -31,7 +34,7 @@ const answerMs = 1_500;
 const oldestVersion = [3, 4] as const;
 
 export class HealthWatch {
-  health: EtcdHealth = { members: 0, alive: 0, led: false, failures: [] };
+  health: EtcdHealth = { members: 0, alive: 0, replicating: 0, led: false, failures: [] };
   readonly #connection: EtcdConnection;
   #voters: WireMemberList["members"] = [];
   #timer: NodeJS.Timeout | undefined;
@@ -59,16 +62,18 @@ export class HealthWatch {
     ]);
     const failures: string[] = [];
     const alive = new Set<string>();
+    const replicating = new Set<string>();
     let led = false;
     await Promise.all(
       [...urls].map(async (url) => {
         try {
-          const { header, leader } = await this.#connection.ask<WireStatus>(
-            url,
-            "Maintenance",
-            "Status",
-            answerMs,
-          );
+          const {
+            header,
+            leader,
+            errors = [],
+          } = await this.#connection.ask<WireStatus>(url, "Maintenance", "Status", answerMs);
+          // A member without a leader is cut off, and one with an alarm refuses writes.
+          if (leader !== "0" && errors.length === 0) replicating.add(header.member_id);
           alive.add(header.member_id);
           led ||= leader !== "0";
         } catch (error) {
@@ -79,6 +84,7 @@ export class HealthWatch {
     this.health = {
       members: this.#voters.length,
       alive: this.#voters.filter(({ ID }) => alive.has(ID)).length,
+      replicating: this.#voters.filter(({ ID }) => replicating.has(ID)).length,
       led,
       failures: failures.toSorted(),
     };
@@ -98,9 +104,9 @@ export class HealthWatch {
 }
 
 /** How many more may surely fail before writes stop; -1: they have stopped. */
-export function failuresToQuorumLoss({ members, alive, led }: EtcdHealth): number {
+export function failuresToQuorumLoss({ members, replicating, led }: EtcdHealth): number {
   if (!led) return -1;
-  return Math.max(0, alive - (Math.floor(members / 2) + 1));
+  return Math.max(0, replicating - (Math.floor(members / 2) + 1));
 }
 
 /** Why a server of this version can't be used; undefined when it can. */

@@ -14,6 +14,7 @@ import type { NodeTaint } from "#cluster/node-taints.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { type ServiceCidr, serviceCidr } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { memberWarnings } from "#replica/roles/member-warnings.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
 import { addonNames } from "./addons.ts";
@@ -74,6 +75,10 @@ export function managementOptions(
     nowMs: () => systemClock.nowMs(),
     membership: {
       members: async () => (await replica.status()).members,
+      hasQuorum: async () => {
+        const { failuresToQuorumLoss, external } = await replica.status();
+        return external !== undefined || failuresToQuorumLoss >= 0;
+      },
       add: (member) => replica.addMember(member),
       remove: (id) => replica.removeMember(id),
       setVoters: (voters) => replica.setVoters(voters),
@@ -133,7 +138,7 @@ export function managementOptions(
     status: async () => {
       const seen = await replica.status();
       const expiring = expiryWarnings(endingAuthorities(pki), systemClock.nowMs()).warnings ?? [];
-      const warnings = [...expiring, ...(serving.warnings?.() ?? [])];
+      const warnings = [...memberWarnings(seen.members), ...expiring, ...(serving.warnings?.() ?? [])];
       return {
         ...composeStatus(
           identity.name,

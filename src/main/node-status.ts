@@ -51,13 +51,27 @@ function describe(
       failuresToQuorumLoss: replica.failuresToQuorumLoss,
       ...(replica.external === undefined ? {} : { external: replica.external }),
       members: replica.members.map(
-        ({ name: member, id, address, apiAddress, role, online, lagEntries, failureDomain, witness }) => ({
+        ({
           name: member,
           id,
           address,
           apiAddress,
           role,
           online,
+          replicating,
+          mayFail,
+          lagEntries,
+          failureDomain,
+          witness,
+        }) => ({
+          name: member,
+          id,
+          address,
+          apiAddress,
+          role,
+          online,
+          ...(replicating !== undefined && { replicating }),
+          ...(mayFail !== undefined && { mayFail }),
           lagEntries,
           failureDomain,
           witness,

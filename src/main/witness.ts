@@ -15,6 +15,7 @@ import { readWitnessPki, writeWitnessPki } from "#cluster/pki.ts";
 import { anyAddress } from "#kinds/ip-families.ts";
 import type { ReplicaSettings } from "#replica/open-replica.ts";
 import { openInterruptible } from "#replica/open-interruptible.ts";
+import { memberWarnings } from "#replica/roles/member-warnings.ts";
 import type { PeerTls } from "#replica/types.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
@@ -81,8 +82,11 @@ export async function startWitness(
   rmSync(socket, { force: true });
   const server = createServer((_request, response) => {
     try {
-      const status = composeWitnessStatus(identity.name, version, replica.opened.node.status());
-      response.end(JSON.stringify({ ...status, ...expiryWarnings(ending, systemClock.nowMs()) }));
+      const seen = replica.opened.node.status();
+      const status = composeWitnessStatus(identity.name, version, seen);
+      const { warnings = [] } = expiryWarnings(ending, systemClock.nowMs());
+      warnings.push(...memberWarnings(seen.members));
+      response.end(JSON.stringify({ ...status, ...(warnings.length > 0 && { warnings }) }));
     } catch (error) {
       // It begins anew, as a member of another cluster.
       response.statusCode = 503;

@@ -5,6 +5,9 @@ export interface Member {
   name: string;
   role: string;
   online: boolean;
+  /** Both are absent without a leader, and under a leader of 0.2.0 or earlier. */
+  replicating?: boolean;
+  mayFail?: boolean;
   lagEntries: number;
   /** host:port; empty for a witness. */
   apiAddress?: string;
@@ -35,7 +38,7 @@ export function statusProblems({ highAvailability, backups, warnings = [] }: Clu
   const stopped: Problem = {
     severity: "failure",
     title: "Writes have stopped",
-    cause: "No majority of the datastore's voters is online. Pods keep running.",
+    cause: "No majority of the datastore's voters is online and replicating. Pods keep running.",
     nextStep: 'Bring the nodes back. If they are lost for good: "trivet recover".',
   };
   return [

@@ -29,6 +29,8 @@ export class ManualWorld {
   readonly machines: Machine[] = [];
   /** Machines that hear and are heard by nobody. */
   readonly isolated = new Set<number>();
+  /** Directions that drop all frames, as "from>to". */
+  readonly cut = new Set<string>();
   /** Machines whose answers don't fit into what waits for their peers. */
   readonly unanswering = new Set<number>();
   readonly #options: Partial<ReplicaNodeOptions>;
@@ -123,6 +125,11 @@ export class ManualWorld {
         transport: {
           start: (events) => void (machine.events = events),
           setPeers: (peers: Peer[]) => void (machine.known = new Set(peers.map(({ id }) => id))),
+          isConnected: (to) =>
+            this.machines.some(
+              ({ member, node }, other) =>
+                parseMemberId(member.id) === to && node !== undefined && this.#connects(at, other),
+            ),
           send: (to, _channel, frame) => this.#send(at, to, frame),
         },
       },
@@ -211,8 +218,12 @@ export class ManualWorld {
     return true;
   }
 
+  #connects(from: number, to: number): boolean {
+    return !this.isolated.has(from) && !this.isolated.has(to) && !this.cut.has(`${from}>${to}`);
+  }
+
   #deliver(from: number, to: number, frame: Uint8Array): void {
-    if (this.isolated.has(from) || this.isolated.has(to)) return;
+    if (!this.#connects(from, to)) return;
     this.clock.setTimer(1, () => {
       const { events } = this.machines[to] as Machine;
       const sender = this.machines[from] as Machine;

@@ -56,6 +56,8 @@ export interface PeerTransport {
   start(events: PeerTransportEvents): void;
   /** The peers that may be sent to. Connections to others are closed. */
   setPeers(peers: Peer[]): void;
+  /** Whether the connection that this side makes for Raft messages is established. */
+  isConnected(to: NodeId): boolean;
   /** Returns false when the frame was dropped: no such peer, or its queue is full. "bulk" frames never delay "raft" ones. */
   send(to: NodeId, channel: "raft" | "bulk", frame: Uint8Array): boolean;
 }

@@ -42,6 +42,8 @@ export interface ReplicaHooks {
   onFrame(from: NodeId, frame: Frame, reply: Reply): void;
   onPeerLost(peer: NodeId): void;
   onTick(): void;
+  /** Leader only: whether the member stores what it is sent. */
+  isReplicating(id: NodeId): boolean;
   /** The cluster's membership, or this replica's view of who leads, has changed. */
   onChange(): void;
   handlers: Record<string, (from: NodeId, body: Uint8Array) => Promise<Uint8Array> | Uint8Array>;

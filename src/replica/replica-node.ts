@@ -102,6 +102,10 @@ export class ReplicaNode {
         this.#statusFeed?.tick(this.replica.ports.clock.monotonicMs());
         this.#afterTick?.();
       },
+      isReplicating: (id) => {
+        this.view.replication.sample();
+        return this.view.replication.isReplicating(id);
+      },
       onChange: () => this.#statusFeed?.ask(),
       handlers: {
         admin: (_, body) => this.#onAdmin(body),

@@ -247,6 +247,16 @@ export class Replica {
     return this.#frames.heardMs;
   }
 
+  /** When a member last accepted a message that this replica sent as leader, monotonic. */
+  get respondedMs(): ReadonlyMap<NodeId, number> {
+    return this.#frames.respondedMs;
+  }
+
+  /** The end of the log, including entries that are not flushed yet. */
+  get lastAppendedIndex(): number {
+    return this.#node.raft.log.lastIndex();
+  }
+
   get raftStatus(): RaftStatus {
     return this.#node.status();
   }
@@ -467,7 +477,8 @@ export class Replica {
   bestSuccessor(): NodeId | undefined {
     const { tickMs, electionTicks } = this.config.timing;
     const sinceMs = this.ports.clock.monotonicMs() - tickMs * electionTicks;
-    const isLive = (id: NodeId) => (this.heardMs.get(id) ?? -Infinity) >= sinceMs;
+    const isLive = (id: NodeId) =>
+      (this.respondedMs.get(id) ?? -Infinity) >= sinceMs && this.#hooks.isReplicating(id);
     return bestSuccessor(this.id, this.#node.status(), this.cluster, isLive);
   }
 

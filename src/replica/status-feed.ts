@@ -32,7 +32,7 @@ export class StatusFeed {
       status.voterTarget,
       status.trouble,
       status.decisions.at(-1),
-      status.members.map((member) => ({ ...member, lagEntries: 0 })),
+      status.members.map((member) => ({ ...member, lagEntries: 0, clockOffsetSeconds: 0 })),
     ]);
     if (essence === this.#told) return;
     this.#told = essence;

@@ -52,7 +52,21 @@ export interface RoleDecision {
   text: string;
 }
 
-export interface ReplicaMemberStatus extends MemberRecord {
+/** The leader's assessment of a member. It is absent without a leader, and under a leader of 0.2.0 or earlier. */
+export interface MemberAssessment {
+  /** It stores what the leader sends. Only such voters count towards `failuresToQuorumLoss`. */
+  replicating?: boolean | undefined;
+  /** The cluster would still commit writes without this member. */
+  mayFail?: boolean | undefined;
+  /** Why a voter or standby does not replicate. */
+  problem?: string | undefined;
+  /** The names of replicating voters that this voter cannot connect to. */
+  unreachable?: string[] | undefined;
+  /** How far its clock is ahead of the leader's, if the difference matters. */
+  clockOffsetSeconds?: number | undefined;
+}
+
+export interface ReplicaMemberStatus extends MemberRecord, MemberAssessment {
   role: ReplicaRole;
   online: boolean;
   isLeader: boolean;

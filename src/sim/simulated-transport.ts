@@ -205,6 +205,10 @@ export class SimulatedTransport implements PeerTransport {
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
   }
 
+  isConnected(to: NodeId): boolean {
+    return this.#isWhereExpected(to) && this.#options.network.areLinked(this.#options.id, to);
+  }
+
   send(to: NodeId, channel: Channel, frame: Uint8Array): boolean {
     const { id, network, user } = this.#options;
     if (!this.#peers.has(to) || !user.isAlive()) return false;
@@ -264,8 +268,7 @@ export class SimulatedTransport implements PeerTransport {
     this.#noticing.add(to);
     this.#options.user.later(noticeMs, () => {
       this.#noticing.delete(to);
-      const isReached = this.#isWhereExpected(to) && this.#options.network.areLinked(this.#options.id, to);
-      if (!isReached) this.#events?.onUnreachable(to);
+      if (!this.isConnected(to)) this.#events?.onUnreachable(to);
     });
   }
 }

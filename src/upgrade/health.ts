@@ -6,7 +6,14 @@ import { isReady } from "#kinds/readiness.ts";
 export interface Health {
   leader: string;
   /** Of the datastore; none where that is external. */
-  members: { name: string; role: string; online: boolean; lagEntries: number }[];
+  members: {
+    name: string;
+    role: string;
+    online: boolean;
+    lagEntries: number;
+    replicating?: boolean;
+    mayFail?: boolean;
+  }[];
   nodes: NodeHealth[];
   pods: PodHealth[];
 }
@@ -78,9 +85,13 @@ export function podRegression(before: PodHealth[], now: PodHealth[], moved: stri
 export function quorumRisk({ members }: Pick<Health, "members">, node: string): string {
   const voters = members.filter(({ role }) => role === "voter");
   const others = voters.filter(({ name }) => name !== node);
-  const missing = others.filter(({ online, lagEntries }) => !online || lagEntries > caughtUpEntries);
-  if (others.length === voters.length || missing.length === 0) return "";
-  if (others.length - missing.length > voters.length / 2) return "";
+  if (others.length === voters.length || others.length === 0) return "";
+  const missing = others.filter(
+    ({ online, replicating, lagEntries }) => !(replicating ?? (online && lagEntries <= caughtUpEntries)),
+  );
+  // A leader of 0.2.0 or earlier does not assess its members.
+  const estimate = missing.length === 0 || others.length - missing.length > voters.length / 2;
+  if (voters.find(({ name }) => name === node)?.mayFail ?? estimate) return "";
   const why = missing.map(({ name, online }) => `${name} is ${online ? "catching up" : "offline"}`);
-  return `the datastore would lose its quorum without ${node}, since ${why.join(" and ")}`;
+  return `the datastore would lose its quorum without ${node}, since ${why.join(" and ") || "the other voters could not elect a leader"}`;
 }

@@ -90,6 +90,12 @@ test("a third release and a removed API in use are risks; a downgrade and an unu
   assert.deepEqual(notes, ["1.1.0 removes v1/y, which no object uses", "this is a downgrade from 1.10.0"]);
 });
 
+test("a voter does not restart if the leader says that it may not fail", () => {
+  const health = healthOf("a", "b", "c");
+  health.members[0]!.mayFail = false;
+  assert.match(quorumRisk(health, "a"), /could not elect a leader/);
+});
+
 test("a voter restarts only while the others are a majority, or where there are none", () => {
   const [three, five] = [healthOf("a", "b", "c"), healthOf("a", "b", "c", "d", "e")];
   for (const { members } of [three, five]) members[1]!.online = false;

@@ -32,7 +32,9 @@ export function castOf(hosts: readonly Host[], datastore: Datastore, wanted?: st
     const remedy =
       offline.length > 0
         ? `bring ${offline.join(", ")} back first`
-        : `it needs three voters (\`lab up --nodes 3\`) and has ${voters.length}`;
+        : voters.length >= 3
+          ? "`trivet status` names the voters that are not replicating or not connected"
+          : `it needs three voters (\`lab up --nodes 3\`) and has ${voters.length}`;
     throw new Error(`without ${victim} the datastore would have no majority: ${remedy}`);
   }
 

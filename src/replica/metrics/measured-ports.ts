@@ -100,6 +100,7 @@ function measuredTransport(transport: PeerTransport, meter: ReplicaMeter): PeerT
       });
     },
     setPeers: (peers) => transport.setPeers(peers),
+    isConnected: (to) => transport.isConnected(to),
     send(to, channel, frame) {
       const taken = transport.send(to, channel, frame);
       if (taken) sent(to, frame);

@@ -216,6 +216,7 @@ function ports(
     transport: {
       start: (events) => given.onStart?.(events),
       setPeers: () => undefined,
+      isConnected: () => true,
       send: (to) => given.takes?.(to) ?? true,
     },
   };

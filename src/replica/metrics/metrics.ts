@@ -133,6 +133,11 @@ function ownFamilies(meter: ReplicaMeter, { status, threadActiveSeconds }: Repli
       named(({ online }) => Number(online)),
     ),
     gauge(
+      "trivet_replica_member_replicating",
+      "Whether a member stores what the leader sends.",
+      named(({ replicating }) => Number(replicating ?? -1)).filter(({ value }) => value >= 0),
+    ),
+    gauge(
       "trivet_replica_member_role",
       "1 for the role that a member has.",
       members.map(({ name, id, role }) => ({ labels: { member: name, id, role }, value: 1 })),

@@ -15,8 +15,8 @@ export type Frame =
   | { type: "refused"; term: number; sequence: number }
   /** The leader's report to everybody, JSON. */
   | { type: "report"; text: string }
-  /** The answer to a report: the sender is alive. */
-  | { type: "alive"; text: string }
+  /** The answer to a report: the sender is alive. `health` is a MemberHealth in JSON, which releases up to 0.2.0 ignore. */
+  | { type: "alive"; text: string; health?: string }
   | { type: "call"; id: number; method: string; body: Uint8Array }
   | { type: "answer"; id: number; body: Uint8Array }
   | { type: "failure"; id: number; error: StatusError }
@@ -49,8 +49,11 @@ export function encodeFrame(frame: Frame): Uint8Array {
       out.integer(frame.term).integer(frame.sequence);
       break;
     case "report":
+      out.text(frame.text);
+      break;
     case "alive":
       out.text(frame.text);
+      if (frame.health !== undefined) out.text(frame.health);
       break;
     case "call":
       out.integer(frame.id).text(frame.method).bytes(frame.body);
@@ -81,8 +84,9 @@ export function decodeFrame(bytes: Uint8Array): Frame {
     case "refused":
       return { type, term: from.integer(), sequence: from.integer() };
     case "report":
-    case "alive":
       return { type, text: from.text() };
+    case "alive":
+      return { type, text: from.text(), ...(!from.done && { health: from.text() }) };
     case "call":
       return { type, id: from.integer(), method: from.text(), body: from.bytes() };
     case "answer":

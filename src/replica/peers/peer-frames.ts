@@ -43,6 +43,8 @@ export class PeerFrames {
   readonly #refusals: Refusals;
   /** When something was last heard from a member, monotonic. */
   readonly heardMs = new Map<NodeId, number>();
+  /** When a member last accepted a message that this replica sent as leader, monotonic. */
+  readonly respondedMs = new Map<NodeId, number>();
   #closed = false;
 
   constructor(receivers: Receivers) {
@@ -108,6 +110,8 @@ export class PeerFrames {
       });
       return;
     }
+    const isResponse = message.type === "heartbeatResponse" || message.type === "appendResponse";
+    if (isResponse && message.reject !== true) this.respondedMs.set(from, this.#to.clock.monotonicMs());
     const { snapshot } = message;
     const isNews = message.type === "snapshot" && snapshot !== undefined;
     if (!isNews || snapshot.metadata.index <= state.store.position.index) {

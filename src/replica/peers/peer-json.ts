@@ -7,7 +7,14 @@ import type { StatusError } from "#base/errors.ts";
 import type { LeaseCall } from "#base/leases.ts";
 import { MalformedError } from "#store/bytes.ts";
 import type { FormatRange } from "#store/format.ts";
-import type { Greeting, Report, AdminMessage, BackupRequest, BegunBackup } from "./peer-messages.ts";
+import type {
+  Greeting,
+  MemberHealth,
+  Report,
+  AdminMessage,
+  BackupRequest,
+  BegunBackup,
+} from "./peer-messages.ts";
 
 type Check = (value: unknown) => boolean;
 
@@ -74,6 +81,11 @@ const report = record({
       online: flag,
       lagEntries: integer,
       standsForApi: optional(flag),
+      replicating: optional(flag),
+      mayFail: optional(flag),
+      problem: optional(text),
+      unreachable: optional(list(text)),
+      clockOffsetSeconds: optional(integer),
     }),
   ),
   cluster,
@@ -81,6 +93,8 @@ const report = record({
   failuresToQuorumLoss: integer,
   format: optional(count),
 });
+
+const health = record({ unreachable: list(count), trouble: optional(text), timeMs: integer });
 
 /** By method: what its arguments are. */
 const adminArguments: Record<AdminMessage["method"], Check> = {
@@ -119,6 +133,10 @@ const greeting = record({
 
 export function readReport(json: string): Report {
   return checked(json, "report", report);
+}
+
+export function readHealth(json: string): MemberHealth {
+  return checked(json, "health report", health);
 }
 
 export function readAdminMessage(body: Uint8Array): AdminMessage {

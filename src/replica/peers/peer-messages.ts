@@ -2,7 +2,7 @@
 import type { NodeId } from "#raft/types.ts";
 import type { FormatRange } from "#store/format.ts";
 import type { ClusterState } from "../cluster-state.ts";
-import type { ReplicaRole, MemberRecord, BackupInfo } from "../types.ts";
+import type { ReplicaRole, MemberAssessment, MemberRecord, BackupInfo } from "../types.ts";
 
 export interface Greeting {
   version: 1;
@@ -25,13 +25,29 @@ export interface Report {
   leader: string;
   revision: number;
   committedIndex: number;
-  members: { id: string; role: ReplicaRole; online: boolean; lagEntries: number; standsForApi?: boolean }[];
+  members: ({
+    id: string;
+    role: ReplicaRole;
+    online: boolean;
+    lagEntries: number;
+    standsForApi?: boolean;
+  } & MemberAssessment)[];
   cluster: ClusterState;
   /** A past state and its checksum: whoever has another one at this index has diverged. */
   checksum: { index: number; value: number } | undefined;
   failuresToQuorumLoss: number;
   /** The cluster's. A leader of 0.1.0 does not say it. */
   format?: number;
+}
+
+/** What only a member itself can tell the leader. */
+export interface MemberHealth {
+  /** The members that it has no connection to. */
+  unreachable: NodeId[];
+  /** Why it cannot write. */
+  trouble?: string | undefined;
+  /** Its wall clock. */
+  timeMs: number;
 }
 
 export interface NewMember extends Omit<MemberRecord, "id" | "witness"> {

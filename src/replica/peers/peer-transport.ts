@@ -160,6 +160,10 @@ export class TlsTransport implements PeerTransport {
     }
   }
 
+  isConnected(to: NodeId): boolean {
+    return this.#lines.get(`${to}/raft`)?.open === true;
+  }
+
   send(to: NodeId, channel: Channel, frame: Uint8Array): boolean {
     const line = this.#lines.get(`${to}/${channel}`);
     return line !== undefined && line.open && line.connection !== undefined && line.connection.send(frame);
@@ -373,7 +377,7 @@ export class TlsTransport implements PeerTransport {
   }
 
   #hear({ moved = [] }: Greeting): void {
-    const unreached = this.#peers.filter(({ id }) => this.#lines.get(`${id}/raft`)?.open !== true);
+    const unreached = this.#peers.filter(({ id }) => !this.isConnected(id));
     if (this.#addresses.hear(moved, unreached)) this.#lookAgain();
   }
 

@@ -13,9 +13,15 @@ import { formatMemberId, parseMemberId } from "../member-id.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplicaMemberStatus, ReplicaRole, ReplicaStatus, RoleTargets } from "../types.ts";
 import type { Report } from "../peers/peer-messages.ts";
+import { commitsWithout, failuresToQuorumLoss } from "./fault-tolerance.ts";
+import { ReplicationMonitor } from "./replication-monitor.ts";
+
+/** After three missed reports, the leader itself may be the node that has failed. */
+const overdueMs = 1500;
 
 export class ClusterView {
   readonly attendance = new Attendance();
+  readonly replication: ReplicationMonitor;
   readonly divergence = new Divergence();
   /** Until when members stand for the API's address: this one, and those who have answered it as their leader. */
   readonly standingUntilMs = new Map<NodeId, number>();
@@ -27,6 +33,7 @@ export class ClusterView {
   /** `seeds`: the cluster as it was told when this node joined. */
   constructor(replica: Replica, seeds: ClusterState, targets: RoleTargets) {
     this.#replica = replica;
+    this.replication = new ReplicationMonitor(replica);
     this.#seeds = seeds;
     this.#targets = targets;
   }
@@ -89,7 +96,8 @@ export class ClusterView {
     const { hardState, softState } = this.#replica.raftStatus;
     const report = this.#replica.leadership.leading ? this.ownReport() : this.#freshReport();
     const cluster = this.cluster();
-    const failures = report?.failuresToQuorumLoss ?? -1;
+    const isOutdated = report !== undefined && !this.#replica.leadership.leading && this.#isOutdated(report);
+    const failures = Math.min(report?.failuresToQuorumLoss ?? -1, isOutdated ? 0 : Infinity);
     const leader = softState.leader === 0 ? report?.leader : formatMemberId(softState.leader);
     return {
       ready: leader !== undefined && report !== undefined && trouble === undefined,
@@ -109,11 +117,12 @@ export class ClusterView {
         const seen = report?.members.find((each) => each.id === member.id);
         return {
           ...member,
+          ...seen,
+          ...(isOutdated && seen?.role === "voter" && { mayFail: false }),
           role: seen?.role ?? this.roleOf(parseMemberId(member.id)),
           online: seen?.online ?? member.id === formatMemberId(this.#replica.id),
           lagEntries: seen?.lagEntries ?? -1,
           isLeader: member.id === leader,
-          ...(seen?.standsForApi && { standsForApi: true }),
         };
       }),
       voterTarget: this.voterTarget(cluster),
@@ -159,6 +168,9 @@ export class ClusterView {
     const { progress, hardState } = this.#replica.raftStatus;
     const last = this.#replica.log.lastIndex;
     const cluster = this.cluster();
+    const { replication } = this;
+    replication.sample();
+    const evidence = replication.evidence();
     const members = cluster.members.map(({ id }) => {
       const node = parseMemberId(id);
       const own = node === this.#replica.id;
@@ -171,11 +183,16 @@ export class ClusterView {
         role: this.roleOf(node),
         online,
         lagEntries: own ? 0 : unknown ? -1 : Math.max(last - match, 0),
+        replicating: replication.isReplicating(node),
+        mayFail: commitsWithout(evidence, [node]),
+        problem: replication.problem(node),
+        unreachable: this.#unreachableVoters(node),
+        clockOffsetSeconds: replication.clockOffsetSeconds(node),
         ...((this.standingUntilMs.get(node) ?? 0) > now && { standsForApi: true }),
       };
     });
-    const voters = members.filter((member) => member.role === "voter");
-    const online = voters.filter((member) => member.online).length;
+    // A lone voter cannot lose its quorum. A fault of its disk is reported as its own problem.
+    const isAlone = evidence.voterSets.flat().length === 1;
     return {
       term: hardState.term,
       leader: formatMemberId(this.#replica.id),
@@ -184,9 +201,29 @@ export class ClusterView {
       members,
       cluster,
       checksum: this.divergence.newest,
-      failuresToQuorumLoss: online - (Math.floor(voters.length / 2) + 1),
+      failuresToQuorumLoss: isAlone ? 0 : failuresToQuorumLoss(evidence),
       format: this.#replica.format,
     };
+  }
+
+  #unreachableVoters(from: NodeId): string[] | undefined {
+    const counts = (id: NodeId) => this.roleOf(id) === "voter" && this.replication.isReplicating(id);
+    if (!counts(from)) return undefined;
+    const names = this.cluster().members.flatMap(({ id, name }) => {
+      const to = parseMemberId(id);
+      return counts(to) && !this.replication.canConnect(from, to) ? name : [];
+    });
+    return names.length === 0 ? undefined : names;
+  }
+
+  /** Whether the leader that sent the report may have failed since. */
+  #isOutdated({ leader, term }: Report): boolean {
+    const { ports, raftStatus } = this.#replica;
+    return (
+      ports.clock.monotonicMs() - (this.#held?.receivedMs ?? -Infinity) > overdueMs ||
+      term < raftStatus.hardState.term ||
+      !ports.transport.isConnected(parseMemberId(leader))
+    );
   }
 
   #freshReport(): Report | undefined {

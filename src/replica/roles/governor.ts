@@ -15,16 +15,17 @@ import { noLeaderError } from "../errors.ts";
 import { withDecision, withMember, withoutMember, withVoters } from "../cluster-state.ts";
 import type { Frame } from "../peers/frames.ts";
 import { encodeFrame } from "../peers/frames.ts";
+import { commitsWithout } from "./fault-tolerance.ts";
 import { HistoryKeeper } from "./history-keeper.ts";
 import { formatMemberId, newMemberId, parseMemberId } from "../member-id.ts";
-import { readReport } from "../peers/peer-json.ts";
+import { readHealth, readReport } from "../peers/peer-json.ts";
 import type { Reply } from "../ports.ts";
 import type { Replica } from "../replica.ts";
 import { bestStandby } from "./role-candidates.ts";
 import type { RoleChange } from "./roles.ts";
 import { planRemoval, planRoles, toConfChange } from "./roles.ts";
 import type { JoinGrant, MemberRecord, ReplicaRole, RoleTargets } from "../types.ts";
-import type { NewMember, MemberUpdate } from "../peers/peer-messages.ts";
+import type { MemberHealth, NewMember, MemberUpdate } from "../peers/peer-messages.ts";
 import type { RoleView } from "./role-view.ts";
 
 const reportMs = 500;
@@ -71,6 +72,7 @@ export class Governor {
     this.#noteReign(now);
     if (this.#reign === 0) return;
     this.#noteAttendance(now);
+    this.#view.replication.sample();
     if (this.#stepsAside(now)) return;
     this.#planRoles(now);
     if (now - this.#reportedMs < reportMs) return;
@@ -84,6 +86,11 @@ export class Governor {
     const { standingUntilMs } = this.#view;
     if (frame.type === "alive" && frame.text !== "")
       standingUntilMs.set(from, now + Math.min(Number(frame.text), offlineMs));
+    if (frame.type === "alive")
+      this.#view.replication.setHealth(
+        from,
+        frame.health === undefined ? undefined : readHealth(frame.health),
+      );
     if (frame.type !== "report") return;
     const report = readReport(frame.text);
     // Nobody speaks for another: whoever is believed says who the peers are.
@@ -91,7 +98,8 @@ export class Governor {
     if (report.term < this.#replica.raftStatus.hardState.term && this.#view.replicates) return;
     this.#view.take(report);
     const untilMs = standingUntilMs.get(this.#replica.id);
-    reply(encodeFrame({ type: "alive", text: untilMs === undefined ? "" : (untilMs - now).toFixed(0) }));
+    const text = untilMs === undefined ? "" : (untilMs - now).toFixed(0);
+    reply(encodeFrame({ type: "alive", text, health: JSON.stringify(this.#health(report.cluster)) }));
     this.#replica.ports.transport.setPeers(
       report.cluster.members
         .map(({ id, address, name }) => ({ id: parseMemberId(id), address, name }))
@@ -162,8 +170,14 @@ export class Governor {
     }
     await this.#changes.exclusively(async () => {
       await this.#changes.waitWhileJoint();
+      this.#view.replication.sample();
       const changes = this.#view.roleOf(node) === "spare" ? [] : plan();
       if (changes.length > 0) {
+        if (!this.#keepsQuorum(changes))
+          throw new StatusError(
+            "ServiceUnavailable",
+            'failed to remove the member: too few of the remaining voters are replicating to form a quorum; see "trivet status"',
+          );
         await this.#changes.configure(toConfChange(changes, parseMemberId));
         this.#changedMs = this.#replica.ports.clock.monotonicMs();
       }
@@ -240,6 +254,24 @@ export class Governor {
     }, transferMs);
   }
 
+  #health({ members }: ClusterState): MemberHealth {
+    const { id: own, ports, trouble } = this.#replica;
+    const unreachable = members
+      .map(({ id }) => parseMemberId(id))
+      .filter((id) => id !== own && !ports.transport.isConnected(id));
+    return { unreachable, trouble, timeMs: Math.round(ports.clock.nowMs()) };
+  }
+
+  /** Whether the cluster would commit writes with the voters that these changes leave. */
+  #keepsQuorum(changes: RoleChange["changes"]): boolean {
+    const voters = new Set(this.#replica.confState.voters);
+    for (const { type, id } of changes) {
+      if (type === "addVoter") voters.add(parseMemberId(id));
+      else voters.delete(parseMemberId(id));
+    }
+    return commitsWithout({ ...this.#view.replication.evidence(), voterSets: [[...voters]] }, []);
+  }
+
   #noteReign(now: number): void {
     const { leading, term } = this.#replica.leadership;
     const reign = leading ? term : 0;
@@ -257,17 +289,19 @@ export class Governor {
     this.#view.attendance.keep(new Set(ids));
   }
 
-  /** A witness leads only as long as no other voter can. */
+  /** A witness, or a voter whose disk hangs, leads only as long as no other voter can. */
   #stepsAside(now: number): boolean {
     const own = formatMemberId(this.#replica.id);
     const { members } = this.#view.cluster();
-    if (members.find(({ id }) => id === own)?.witness !== true) return false;
+    const isStalled = !this.#view.replication.isReplicating(this.#replica.id);
+    if (!isStalled && members.find(({ id }) => id === own)?.witness !== true) return false;
     const successor = this.#replica.bestSuccessor();
     if (successor === undefined || now - this.#steppedAsideMs < transferMs) return false;
     const { name, witness } = members.find(({ id }) => parseMemberId(id) === successor) ?? { witness: true };
-    if (witness) return false;
+    if (witness && !isStalled) return false;
     this.#steppedAsideMs = now;
-    this.#replica.ports.logger.info("a witness leads only where nobody else can: handing over", { to: name });
+    const reason = isStalled ? "this node fails to store writes" : "this node is a witness";
+    this.#replica.ports.logger.info("transferring leadership", { to: name, reason });
     this.#replica.transferLeadership(successor);
     return true;
   }
@@ -275,7 +309,7 @@ export class Governor {
   #planRoles(now: number): void {
     if (this.#changes.busy) return;
     const change = planRoles(this.#roleView());
-    if (change === undefined) return;
+    if (change === undefined || !this.#keepsQuorum(change.changes)) return;
     this.#changedMs = now;
     void this.#changes
       .exclusively(() => this.#change(change))
@@ -306,14 +340,17 @@ export class Governor {
       const isLeader = id === this.#replica.id;
       const match = progress.get(id)?.match ?? 0;
       const { silentMs, stableMs, outages } = this.#view.attendance.presence(id, now);
+      const { replication } = this.#view;
+      const role = this.#view.roleOf(id);
       return {
         id: member.id,
         name: member.name,
-        role: this.#view.roleOf(id),
-        silentMs: isLeader ? 0 : silentMs,
+        role,
+        // A standby is not replaced for taking long to receive its copy.
+        silentMs: isLeader ? 0 : Math.max(silentMs, role === "voter" ? replication.stalledMs(id) : 0),
         stableMs,
         outages: isLeader ? 0 : outages,
-        caughtUp: isLeader || (match > 0 && match + caughtUpEntries >= hardState.commit),
+        caughtUp: replication.isReplicating(id) && (isLeader || match + caughtUpEntries >= hardState.commit),
         failureDomain: member.failureDomain,
         witness: member.witness,
         isLeader,

@@ -43,7 +43,7 @@ export function bestSpare(
   );
 }
 
-/** Silent ones first, then those whose failure domain has another, never the leader. */
+/** Silent ones first, then those that lag, then those whose failure domain has another, never the leader. */
 export function leastUseful(view: RoleView, members: RoleMember[]): RoleMember | undefined {
   const silent = (member: RoleMember) => Number(member.silentMs >= view.targets.unresponsiveMs);
   return members
@@ -51,6 +51,7 @@ export function leastUseful(view: RoleView, members: RoleMember[]): RoleMember |
     .toSorted(
       (a, b) =>
         silent(b) - silent(a) ||
+        Number(a.caughtUp) - Number(b.caughtUp) ||
         Number(sharesDomain(b, members)) - Number(sharesDomain(a, members)) ||
         (a.id < b.id ? 1 : -1),
     )[0];

@@ -6,13 +6,13 @@ export interface RoleMember {
   id: string;
   name: string;
   role: "voter" | "standby" | "spare";
-  /** How long nothing has been heard from it; 0 for the leader itself. */
+  /** How long nothing has been heard from it, or a voter has not replicated; 0 for the leader itself. */
   silentMs: number;
   /** Since when it has answered without a break, as this leader knows; 0 while it does not answer. */
   stableMs: number;
   /** How often it fell silent and came back within the last minutes, as this leader knows. */
   outages: number;
-  /** It has (nearly) all that the leader has. */
+  /** It replicates, and has (nearly) all that the leader has. */
   caughtUp: boolean;
   failureDomain: string;
   witness: boolean;

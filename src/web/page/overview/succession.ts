@@ -14,8 +14,9 @@ export interface Succession {
 export function afterDeathOf(name: string, before: readonly Member[], leader: string): Succession {
   const members = before.map((each) => ({ ...each, online: each.online && each.name !== name }));
   const voters = members.filter(({ role }) => role === "voter");
-  const alive = voters.filter(({ online }) => online);
-  if (2 * alive.length <= voters.length)
+  const alive = voters.filter(({ online, replicating }) => online && replicating !== false);
+  const mayFail = before.find((each) => each.name === name)?.mayFail ?? 2 * alive.length > voters.length;
+  if (!mayFail || alive.length === 0)
     return { members, leader: "", hasMajority: false, needsElection: false, heir: undefined };
   const dead = voters.find((each) => each.name === name);
   const reserve = (role: string) => members.find((each) => each.online && each.role === role);

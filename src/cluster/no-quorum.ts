@@ -1,0 +1,11 @@
+/** The error of `remove-node` and `leave` in a cluster that has lost its quorum. */
+import { StatusError } from "#base/errors.ts";
+
+export function noQuorumError(node: string, cause?: unknown): StatusError {
+  return new StatusError(
+    "ServiceUnavailable",
+    `failed to remove node "${node}": the datastore has no quorum, and a removal needs a majority of the voters. ` +
+      'Start the missing nodes or, if they are lost for good, run "trivet recover" on a surviving node',
+    { cause },
+  );
+}

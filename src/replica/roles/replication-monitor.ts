@@ -1,0 +1,118 @@
+/**
+ * The leader's evidence of which members replicate. Hearing a member proves nothing: it may be unable to receive or to
+ * write. A member replicates if it responds to the leader's Raft messages and has flushed what the leader had a moment ago.
+ */
+
+import type { NodeId } from "#raft/types.ts";
+import type { MemberHealth } from "../peers/peer-messages.ts";
+import type { Replica } from "../replica.ts";
+import { offlineMs } from "./attendance.ts";
+import type { QuorumEvidence } from "./fault-tolerance.ts";
+
+/** Progress is sampled once per acknowledgement, so a member that always takes half of this time still counts. */
+const maxLagMs = 5000;
+/** Service account tokens are refused beyond this. Message delays are shorter, because a silent connection is closed. */
+const maxClockOffsetMs = 10_000;
+
+interface Sample {
+  /** The end of the log at `targetMs`, which the member has yet to reach. */
+  targetIndex: number;
+  targetMs: number;
+  /** The member has everything that the leader had at this time. */
+  currentAsOfMs: number;
+  /** When it last replicated, or was first sampled. */
+  healthyMs: number;
+  problem: string | undefined;
+}
+
+export class ReplicationMonitor {
+  readonly #replica: Replica;
+  readonly #samples = new Map<NodeId, Sample>();
+  readonly #health = new Map<NodeId, MemberHealth & { clockOffsetMs: number }>();
+  #term = 0;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** Leader only. The other methods describe the time of the last call. */
+  sample(): void {
+    const nowMs = this.#replica.ports.clock.monotonicMs();
+    const { progress, hardState } = this.#replica.raftStatus;
+    if (hardState.term !== this.#term) {
+      this.#term = hardState.term;
+      this.#samples.clear();
+      this.#health.clear();
+    }
+    for (const id of this.#samples.keys()) if (!progress.has(id)) this.#samples.delete(id);
+    const { lastAppendedIndex } = this.#replica;
+    for (const [id, { match }] of progress) {
+      const sample = this.#samples.get(id) ?? {
+        targetIndex: hardState.commit,
+        targetMs: nowMs,
+        currentAsOfMs: -Infinity,
+        healthyMs: nowMs,
+        problem: undefined,
+      };
+      this.#samples.set(id, sample);
+      if (match >= sample.targetIndex) {
+        sample.currentAsOfMs = match >= lastAppendedIndex ? nowMs : sample.targetMs;
+        sample.targetIndex = lastAppendedIndex;
+        sample.targetMs = nowMs;
+      }
+      sample.problem = this.#diagnose(id, sample, nowMs);
+      if (sample.problem === undefined) sample.healthyMs = nowMs;
+    }
+  }
+
+  /** Records a member's reply to a report. Releases up to 0.2.0 send no health. */
+  setHealth(id: NodeId, health: MemberHealth | undefined): void {
+    if (health === undefined) this.#health.delete(id);
+    else
+      this.#health.set(id, { ...health, clockOffsetMs: health.timeMs - this.#replica.ports.clock.nowMs() });
+  }
+
+  isReplicating(id: NodeId): boolean {
+    return this.#samples.has(id) && this.problem(id) === undefined;
+  }
+
+  /** Why a voter or standby does not replicate. */
+  problem(id: NodeId): string | undefined {
+    return this.#samples.get(id)?.problem;
+  }
+
+  /** For how long a voter or standby has not replicated. */
+  stalledMs(id: NodeId): number {
+    const sample = this.#samples.get(id);
+    return sample?.problem === undefined ? 0 : this.#replica.ports.clock.monotonicMs() - sample.healthyMs;
+  }
+
+  canConnect(from: NodeId, to: NodeId): boolean {
+    return this.#health.get(from)?.unreachable.includes(to) !== true;
+  }
+
+  /** How far the member's clock is ahead of the leader's; undefined if the difference is harmless or unknown. */
+  clockOffsetSeconds(id: NodeId): number | undefined {
+    const offsetMs = this.#health.get(id)?.clockOffsetMs ?? 0;
+    return Math.abs(offsetMs) > maxClockOffsetMs ? Math.round(offsetMs / 1000) : undefined;
+  }
+
+  evidence(): QuorumEvidence {
+    const { voters, votersOutgoing } = this.#replica.confState;
+    return {
+      leader: this.#replica.id,
+      voterSets: votersOutgoing.length === 0 ? [voters] : [voters, votersOutgoing],
+      replicating: [...this.#samples.keys()].filter((id) => this.isReplicating(id)),
+      areConnected: (a, b) => this.canConnect(a, b) && this.canConnect(b, a),
+    };
+  }
+
+  #diagnose(id: NodeId, { currentAsOfMs }: Sample, nowMs: number): string | undefined {
+    const isOwn = id === this.#replica.id;
+    if (!isOwn && nowMs - (this.#replica.respondedMs.get(id) ?? -Infinity) >= offlineMs)
+      return "it does not respond to the leader; check its address and the firewall in both directions";
+    const trouble = isOwn ? this.#replica.trouble : this.#health.get(id)?.trouble;
+    if (trouble !== undefined || nowMs - currentAsOfMs < maxLagMs) return trouble;
+    return "it has not stored the latest writes; if it does not catch up, check its disk and its log";
+  }
+}
