@@ -10,6 +10,7 @@ import { ForwardedOnce } from "#replica/proposals.ts";
 import { ReplicaNode } from "#replica/replica-node.ts";
 import { Replica } from "#replica/replica.ts";
 import { ClusterView } from "#replica/roles/cluster-view.ts";
+import { ReplicationMonitor } from "#replica/roles/replication-monitor.ts";
 import { LeaseTable } from "#store/lease-table.ts";
 import { SnapshotReader } from "#store/snapshot.ts";
 import { Store } from "#store/store.ts";
@@ -74,6 +75,11 @@ export const replicaFaults: Record<string, ReplicaFault> = {
   "nobody believes where a machine that has moved says it is": {
     install: ignoreAddresses,
     only: ["moveMachine", "moveAll"],
+  },
+  "status counts every voter that the leader hears": { install: countOnlineVoters, only: [] },
+  "status ignores the links between followers": {
+    install: () => patched(ReplicationMonitor.prototype, "canConnect", () => () => true),
+    only: [],
   },
   "a flipped bit of the state ends the replica": {
     sabotage: ({ node, state }) => void (node ?? state.rot()),
@@ -244,6 +250,21 @@ function forgetFormerClusters(): () => void {
       function (this: ClusterView) {
         const { formerIds: _, ...cluster } = right.call(this);
         return cluster;
+      },
+  );
+}
+
+/** The count of releases up to 0.2.0. */
+function countOnlineVoters(): () => void {
+  return patched(
+    ClusterView.prototype,
+    "ownReport",
+    (right) =>
+      function (this: ClusterView) {
+        const report = right.call(this);
+        const voters = report.members.filter(({ role }) => role === "voter");
+        const quorum = Math.floor(voters.length / 2) + 1;
+        return { ...report, failuresToQuorumLoss: voters.filter(({ online }) => online).length - quorum };
       },
   );
 }

@@ -49,6 +49,7 @@ const quickOnes = [
   "a revision is left out",
   "a recovered cluster does not tell the lost members of itself",
   "nobody believes where a machine that has moved says it is",
+  "status counts every voter that the leader hears",
 ];
 
 test("deliberate faults are found", async (t) => {

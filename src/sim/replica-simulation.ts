@@ -1,7 +1,7 @@
 /**
  * The real replicas (raft, log, state, roles) under simulated clocks, network and disks, from one seed, with
  * clients whose histories must be linearizable and watches that must see every revision once, alike on all
- * machines. Then the faults end, and progress is required.
+ * machines. Then the faults end, and progress is required. Last, the fault tolerance that status reports is tested.
  */
 
 import { crc32 } from "node:zlib";
@@ -21,6 +21,7 @@ import { CrashSignal } from "./simulated-disk.ts";
 import { goodLinks, SimulatedLinks } from "./simulated-links.ts";
 import { SimulatedTime } from "./simulated-time.ts";
 import { SimulatedNetwork } from "./simulated-transport.ts";
+import { checkStatus } from "./status-checker.ts";
 import { StoreClient } from "./store-client.ts";
 import type { StoreInput } from "./store-model.ts";
 import { Violation } from "./violation.ts";
@@ -145,7 +146,7 @@ export class ReplicaSimulation {
     await this.#requireProgress();
     this.#era.checkHistories(this.#fastestClock());
     const { store } = this.machines.find(({ leads }) => leads)?.node?.replica ?? {};
-    return {
+    const report = {
       seed: this.#seed,
       machines: this.machines.length,
       steps: this.time.steps,
@@ -160,6 +161,9 @@ export class ReplicaSimulation {
       deeds: Object.fromEntries(this.#adversary.deeds),
       traceHash: this.#hash >>> 0,
     };
+    this.#era.end();
+    await checkStatus(this, new SeededRandom(this.#seed, "status"));
+    return report;
   }
 
   /** The member that leads with the highest term, as far as an observer of all can tell. */
