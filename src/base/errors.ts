@@ -90,6 +90,8 @@ export const exitCodes = {
   portTaken: 72,
   badDataDir: 73,
   unsupported: 74,
+  addressChanged: 75,
+  duplicateNode: 76,
 } as const;
 
 /** The environment does not allow to go on. The message is one line that says what to do. */

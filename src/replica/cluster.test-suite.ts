@@ -86,13 +86,14 @@ export class TestCluster {
   }
 
   /** Starts the replica of another directory, as a node of this name. Whoever asks stops it. */
-  async open(dataDir: string, name: string): Promise<ReplicaHandle> {
+  async open(dataDir: string, name: string, overrides: Partial<ReplicaOptions> = {}): Promise<ReplicaHandle> {
     return startReplica({
       dataDir,
       listen: { host: "127.0.0.1", port: 0 },
       tls: await this.#issue(name),
       logger: testLogger(name),
       mode: { type: "restart" },
+      ...overrides,
     });
   }
 

@@ -20,7 +20,7 @@ import { copyFiles, readReplicaIdentity, writeDurably, writeReplicaIdentity } fr
 import { defaultSlowRequests } from "./metrics/measured-backend.ts";
 import type { KnownMembers } from "./identity-keeper.ts";
 import { keepIdentity, newestKnown } from "./identity-keeper.ts";
-import { newMemberId, parseMemberId } from "./member-id.ts";
+import { formatMemberId, newMemberId, parseMemberId } from "./member-id.ts";
 import { ReplicaMonitor } from "./metrics/monitor.ts";
 import { TlsTransport } from "./peers/peer-transport.ts";
 import type { TlsTransportOptions } from "./peers/peer-transport.ts";
@@ -123,6 +123,11 @@ async function open(
   const { memberId, clusterId } = identity;
   const id = parseMemberId(memberId);
   let node: ReplicaNode | undefined;
+  const fail = (error: Error): void => {
+    // The next start must not trust this copy.
+    if (isDamage(error)) writeFileSync(damageMark(dataDir), error.message);
+    onFatal(error);
+  };
   const transport = await TlsTransport.listen({
     id,
     clusterId,
@@ -137,6 +142,12 @@ async function open(
       new Map(identity.peers.map(({ name, address }) => [name, address])),
     ),
     successor: () => successionToTell(node?.view.cluster()),
+    isRemoved: (peer) => node?.view.cluster().removed.includes(formatMemberId(peer)) === true,
+    onRefused(error) {
+      if (node === undefined || node.replica.stopped) return;
+      node.kill();
+      fail(error);
+    },
     onSucceeded(succession) {
       if (node === undefined || node.replica.stopped) return;
       writeDurably(successionPath(dataDir), succession);
@@ -174,11 +185,7 @@ async function open(
       peers: identity.peers,
       ...(settings.targets === undefined ? {} : { targets: settings.targets }),
       ...(settings.historyMs === undefined ? {} : { historyMs: settings.historyMs }),
-      onFatal(error) {
-        // The next start must not trust this copy.
-        if (isDamage(error)) writeFileSync(damageMark(dataDir), error.message);
-        onFatal(error);
-      },
+      onFatal: fail,
     });
     node = opened;
     opened.start();

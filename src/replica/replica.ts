@@ -40,6 +40,7 @@ import { ReadRounds } from "./read-rounds.ts";
 import type { ReplicaConfig, ReplicaHooks } from "./replica-config.ts";
 import { raftConfig } from "./replica-config.ts";
 import { ReplicaState } from "./replica-state.ts";
+import { RollbackGuard } from "./damage/rollback-guard.ts";
 import { Scrubber } from "./damage/scrubber.ts";
 import { SnapshotReceiver, SnapshotSender } from "./snapshot-transfer.ts";
 
@@ -166,6 +167,7 @@ export class Replica {
       calls: this.calls,
       proposals: this.proposals,
       snapshots: this.#receiver,
+      rollbackGuard: new RollbackGuard(clock, config.timing.tickMs * config.timing.electionTicks),
       propose: (from, data) => this.#proposeOf(from, data),
       onOther: (from, frame, reply) => hooks.onFrame(from, frame, reply),
       askTurn: () => this.#turns.ask(),

@@ -9,6 +9,8 @@ const exitMeanings: Record<keyof typeof exitCodes, string> = {
   portTaken: "A port is taken by another program.",
   badDataDir: "The data directory can't be used.",
   unsupported: "This machine is not supported.",
+  addressChanged: "The node's address has changed, and the node must be started again.",
+  duplicateNode: "Another machine runs as this node.",
 };
 
 export function manPage(program: Command, version: string): string {

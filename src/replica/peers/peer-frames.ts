@@ -9,6 +9,7 @@ import type { Message, NodeId } from "#raft/types.ts";
 import { validateMessage } from "#raft/validate.ts";
 import { MalformedError } from "#store/bytes.ts";
 import type { Calls } from "./calls.ts";
+import type { RollbackGuard } from "../damage/rollback-guard.ts";
 import type { Frame } from "./frames.ts";
 import { decodeFrame, encodeFrame } from "./frames.ts";
 import { formatMemberId } from "../member-id.ts";
@@ -28,6 +29,7 @@ interface Receivers {
   calls: Calls;
   proposals: Proposals;
   snapshots: SnapshotReceiver;
+  rollbackGuard: RollbackGuard;
   /** A proposal of `from`. Returns false when this replica can't take it now. */
   propose(from: NodeId, data: Uint8Array): boolean;
   /** Frames that the core does not know. */
@@ -99,7 +101,7 @@ export class PeerFrames {
   }
 
   #onRaftMessage(from: NodeId, message: Message): void {
-    const { id, node, state, calls, snapshots } = this.#to;
+    const { id, node, state, calls, snapshots, rollbackGuard } = this.#to;
     if (message.from !== from) return;
     const fault = validateMessage(message, { id, term: node.raft.term });
     if (fault !== undefined) {
@@ -110,6 +112,8 @@ export class PeerFrames {
       });
       return;
     }
+    if (!rollbackGuard.admits(message, { term: node.raft.term, lastIndex: node.raft.log.lastIndex() }))
+      return;
     const isResponse = message.type === "heartbeatResponse" || message.type === "appendResponse";
     if (isResponse && message.reject !== true) this.respondedMs.set(from, this.#to.clock.monotonicMs());
     const { snapshot } = message;

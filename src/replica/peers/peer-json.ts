@@ -127,6 +127,9 @@ const greeting = record({
   address: optional(filled),
   moved: optional(list(record({ id: count, address: filled }))),
   successor: optional(succession),
+  instance: optional(filled),
+  duplicateOf: optional(filled),
+  replaced: optional(flag),
 });
 
 // All of these throw MalformedError.

@@ -44,10 +44,7 @@ test("a heartbeat that calls committed what this log does not have ends this rep
   }));
   const fatal = world.machines[1]?.fatal ?? [];
   assert.equal(fatal.length, 1);
-  assert.match(
-    fatal[0]?.message ?? "",
-    /^the heartbeat of member 000000000000a001 contradicts this member's log/,
-  );
+  assert.match(fatal[0]?.message ?? "", /^this node's datastore was rolled back/);
 });
 
 test("a committed change that can't be applied ends this replica in order", async () => {

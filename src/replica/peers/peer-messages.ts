@@ -17,6 +17,12 @@ export interface Greeting {
   moved?: MovedMember[];
   /** In an answer to a member of a cluster that is no more: the one that took its place. */
   successor?: Succession;
+  /** Random for each start, which tells a clone from its original. Releases up to 0.2.0 send none. */
+  instance?: string;
+  /** In a refusal: host:port of another running instance of the refused member. */
+  duplicateOf?: string;
+  /** In a refusal: the refused node has had a newer member ID than the one that it greeted with. */
+  replaced?: boolean;
 }
 
 /** What the leader tells everybody. */

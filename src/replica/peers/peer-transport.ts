@@ -6,14 +6,17 @@
  * name of the member that the greeting names.
  */
 
+import { randomUUID } from "node:crypto";
 import { createServer, connect, createSecureContext } from "node:tls";
 import type { Server, TLSSocket } from "node:tls";
+import { duplicateNodeError } from "#base/duplicate-node.ts";
 import { joinHostPort, splitHostPort } from "#base/host-port.ts";
 import type { Logger } from "#base/ports.ts";
 import { FatalError } from "#base/errors.ts";
 import type { NodeId } from "#raft/types.ts";
 import type { FormatRange } from "#store/format.ts";
 import { supportedFormats } from "#store/format.ts";
+import { rolledBackError } from "../damage/rollback-guard.ts";
 import { formatMemberId } from "../member-id.ts";
 import { AddressBook } from "./address-book.ts";
 import { PeerConnection, protocolVersion } from "./peer-connection.ts";
@@ -38,6 +41,10 @@ export interface TlsTransportOptions {
   successor?(): Succession | undefined;
   /** A peer belongs to a cluster that took the place of this one. */
   onSucceeded?(succession: Succession): void;
+  /** Whether the ID belonged to a member that was removed or replaced. */
+  isRemoved?(id: NodeId): boolean;
+  /** A peer refuses this replica's identity, so the replica must stop. */
+  onRefused?(error: FatalError): void;
   /** Takes the connections that ask for its TLS server name, and decides itself who may. */
   guest?: { serverName: string; accept(socket: TLSSocket): void } | undefined;
 }
@@ -51,6 +58,8 @@ const maxRetryMs = 1000;
 const callBacksMax = 4;
 /** How long a refused peer has for reading why. */
 const farewellMs = 1000;
+/** Twice the time that a peer needs to notice the death of this member's previous process. */
+const duplicateTimeoutMs = 10_000;
 
 /** One outgoing connection that is made again when it breaks. */
 interface Line {
@@ -69,11 +78,16 @@ interface Line {
   closed: boolean;
   /** Why it could not be opened, as far as the log has it; each reason once. */
   said: Set<string>;
+  /** Of the process that greeted last. */
+  instance?: string | undefined;
+  /** Since when the peer has refused this side as a duplicate. */
+  refusedSinceMs?: number | undefined;
 }
 
 export class TlsTransport implements PeerTransport {
   readonly #options: TlsTransportOptions;
   readonly #server: Server;
+  readonly #instance = randomUUID();
   readonly #lines = new Map<string, Line>();
   /** Names of the known members. */
   #names = new Map<NodeId, string>();
@@ -207,7 +221,9 @@ export class TlsTransport implements PeerTransport {
       {
         onGreeting: (greeting) => {
           clearTimeout(opening);
-          if (!this.#isExpected(line, greeting, socket)) return;
+          if (this.#isRefusal(line, greeting) || !this.#isExpected(line, greeting, socket)) return;
+          line.instance = greeting.instance;
+          line.refusedSinceMs = undefined;
           line.open = true;
           line.retryMs = minRetryMs;
           line.callBacks = 0;
@@ -225,6 +241,34 @@ export class TlsTransport implements PeerTransport {
     );
     line.connection = connection;
     socket.once("secureConnect", () => connection.greet(this.#greeting(line.channel)));
+  }
+
+  #isRefusal(line: Line, { clusterId, duplicateOf, replaced }: Greeting): boolean {
+    if (clusterId !== this.#options.clusterId || (duplicateOf === undefined && replaced !== true))
+      return false;
+    line.connection?.close("it knows another instance of this node");
+    line.refusedSinceMs ??= performance.now();
+    if (duplicateOf === undefined)
+      this.#options.onRefused?.(rolledBackError("its member ID was replaced since"));
+    else if (performance.now() - line.refusedSinceMs > duplicateTimeoutMs)
+      this.#options.onRefused?.(duplicateNodeError(duplicateOf));
+    return true;
+  }
+
+  /** Why the greeting process must not act as the member that its certificate names. The first instance keeps its place. */
+  #identityConflict(
+    { id, instance, address }: Greeting,
+    socket: TLSSocket,
+  ): Pick<Greeting, "duplicateOf" | "replaced"> | undefined {
+    const subject = socket.getPeerCertificate().subject?.CN;
+    const member = this.#peers.find(({ name }) => name === subject);
+    if (member === undefined || instance === undefined) return undefined;
+    const line = this.#lines.get(`${member.id}/raft`);
+    if (line?.open === true && line.instance !== instance) return { duplicateOf: line.address };
+    // At another address it may be a removed machine whose name was given to a new one.
+    const isReplaced =
+      member.id !== id && member.address === address && this.#options.isRemoved?.(id) === true;
+    return isReplaced ? { replaced: true } : undefined;
   }
 
   #isExpected(line: Line, greeting: Greeting, socket: TLSSocket): boolean {
@@ -333,6 +377,12 @@ export class TlsTransport implements PeerTransport {
             connection.close("its certificate has the name of another");
             return;
           }
+          const conflict = this.#identityConflict(greeting, socket);
+          if (conflict !== undefined) {
+            connection.greet({ ...this.#greeting(greeting.channel), ...conflict });
+            setTimeout(() => connection.close("another instance of a member"), farewellMs);
+            return;
+          }
           from = greeting.id;
           connection.greet(this.#greeting(greeting.channel));
           this.#learnAddress(greeting);
@@ -392,6 +442,7 @@ export class TlsTransport implements PeerTransport {
       channel,
       address,
       formats: this.#formats,
+      instance: this.#instance,
       ...(moved.length === 0 ? {} : { moved }),
     };
   }

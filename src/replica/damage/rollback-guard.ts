@@ -1,0 +1,40 @@
+/**
+ * Detects a replica that was rolled back, such as to a VM snapshot. Such a replica has forgotten entries that it
+ * acknowledged and votes that it cast, so it must give up its member ID like any replica with a corrupt log.
+ */
+
+import { FatalError } from "#base/errors.ts";
+import type { Clock } from "#base/ports.ts";
+import type { Message } from "#raft/types.ts";
+
+export class RollbackGuard {
+  readonly #clock: Clock;
+  #abstainUntilMs: number;
+
+  /** `electionMs`: the shortest election timeout, within which a leader makes itself heard. */
+  constructor(clock: Clock, electionMs: number) {
+    this.#clock = clock;
+    this.#abstainUntilMs = clock.monotonicMs() + electionMs;
+  }
+
+  /** Whether Raft may process the message. Throws FatalError "corrupt" if the message proves a rollback. */
+  admits({ type, term = 0, commit = 0 }: Message, own: { term: number; lastIndex: number }): boolean {
+    // Only the leader knows what this member has acknowledged, so it gets the chance to speak before any candidate.
+    if (type === "preVote") return this.#clock.monotonicMs() >= this.#abstainUntilMs;
+    if (type !== "heartbeat" || term < own.term) return true;
+    // A heartbeat's commit index never exceeds what its receiver has acknowledged.
+    if (commit > own.lastIndex)
+      throw rolledBackError(
+        `its log ends at entry ${own.lastIndex}, but it had acknowledged entry ${commit}`,
+      );
+    this.#abstainUntilMs = -Infinity;
+    return true;
+  }
+}
+
+export function rolledBackError(evidence: string): FatalError {
+  return new FatalError(
+    "corrupt",
+    `this node's datastore was rolled back, such as to a VM snapshot (${evidence}); it restarts and gets a new copy from the other nodes`,
+  );
+}
