@@ -29,7 +29,9 @@ export async function whenStartFails(
   }
 }
 
-/** One that was killed, or has laid its damaged copy aside to get another, is waited for. */
+/** One that was killed, has a new address, or has laid its damaged copy aside to get another, is waited for. */
 function comesBack({ code, ends }: Restarts): boolean {
-  return code > 128 ? ends <= killsMax : code === exitCodes.corrupt && ends === 1;
+  return code > 128 || code === exitCodes.addressChanged
+    ? ends <= killsMax
+    : code === exitCodes.corrupt && ends === 1;
 }

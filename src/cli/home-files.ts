@@ -13,6 +13,9 @@ export interface Account {
   home: string;
 }
 
+/** `readAs` truncates longer files. */
+export const readLimitBytes = 65_536;
+
 /** Who runs this process. `sudo -E` and `su -m` leave HOME at another's directory, which does not count. */
 export function ownAccount(): Account {
   const { uid, gid, homedir: registered } = userInfo();
@@ -34,7 +37,7 @@ export function invokingAccount(environment = process.env): Account | undefined 
 export function readAs(account: Account, path: string): string | undefined {
   const script = `[ -e "$1" ] || [ -L "$1" ] || exit 0
     echo
-    if [ -f "$1" ] && [ -r "$1" ] && [ ! -L "$1" ]; then exec head -c 65536 "$1"; fi`;
+    if [ -f "$1" ] && [ -r "$1" ] && [ ! -L "$1" ]; then exec head -c ${readLimitBytes} "$1"; fi`;
   const output = runAs(account, script, path);
   return output === "" ? undefined : output.slice(1);
 }

@@ -1,6 +1,7 @@
 /** Which of this machine's addresses a node takes when it is given none. */
 import { existsSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import type { DeviceAddress } from "#cluster/moved-address.ts";
 import { type IpFamily, familyOf } from "#kinds/ip-families.ts";
 import { parseIp } from "#kinds/ip.ts";
 import { tunnel } from "#wireguard/tunnel.ts";
@@ -18,15 +19,29 @@ export function defaultAddresses(): { address: string; otherAddress?: string } {
 
 /** Of the device with the default route, or else of the first that has one. That with the address `beside` goes first. */
 export function defaultAddress(family: IpFamily, beside?: string): string | undefined {
+  return deviceAddresses(family, beside)[0]?.address;
+}
+
+/** The addresses that a node could use, in the order in which `defaultAddress` prefers them. */
+export function deviceAddresses(family: IpFamily, beside?: string): DeviceAddress[] {
   const devices = networkInterfaces();
   const bearers = Object.keys(devices).filter((name) =>
     devices[name]!.some(({ address }) => address === beside),
   );
   const isSteady = family === "IPv4" ? () => true : steadyIPv6();
-  return [...bearers, ...defaultRouteDevices(family), ...Object.keys(devices)]
+  const routed = defaultRouteDevices(family);
+  return [...new Set([...bearers, ...routed, ...Object.keys(devices)])]
     .filter((name) => !/^(lo|veth|trivet|docker|cni)/.test(name))
-    .flatMap((name) => devices[name] ?? [])
-    .find(({ address, internal }) => familyOf(address) === family && !internal && isSteady(address))?.address;
+    .flatMap((device) =>
+      (devices[device] ?? [])
+        .filter(({ address, internal }) => familyOf(address) === family && !internal && isSteady(address))
+        .map(({ address, cidr }) => ({
+          address,
+          device,
+          hasDefaultRoute: routed.includes(device),
+          isSingle: cidr?.endsWith(family === "IPv4" ? "/32" : "/128") === true,
+        })),
+    );
 }
 
 /** All addresses that the machine has now. */

@@ -1,10 +1,12 @@
 /** Copies of the administrator's kubeconfig where kubectl looks. A file of another origin is never touched. */
 import { join } from "node:path";
+import { joinHostPort } from "#base/host-port.ts";
 import { kubeconfigHeader } from "#client/kubeconfig-text.ts";
 import { readIfThere } from "#cluster/files.ts";
+import type { NodeIdentity } from "#cluster/identity.ts";
 import { defaultDataDir } from "./context.ts";
 import type { Account } from "./home-files.ts";
-import { invokingAccount, ownAccount, readAs, removeAs, writeAs } from "./home-files.ts";
+import { invokingAccount, ownAccount, readAs, readLimitBytes, removeAs, writeAs } from "./home-files.ts";
 import { kubeconfigPath } from "./management-client.ts";
 
 type Report = (detail: string) => void;
@@ -31,6 +33,21 @@ export function giveKubeconfig(dataDir: string, account: Account, report: Report
   } catch (error) {
     report(`no kubeconfig in ${account.home} ("trivet config" prints one): ${(error as Error).message}`);
     return undefined;
+  }
+}
+
+/** Points the copy of this process's user at the node's new address. */
+export function moveKubeconfig(dataDir: string, from: NodeIdentity, address: string, report: Report): void {
+  const server = (host: string) => `https://${joinHostPort(host, from.ports.api)}`;
+  try {
+    const [account, text] = [ownAccount(), readIfThere(kubeconfigPath(dataDir)) ?? ""];
+    for (const path of placesOf(account)) {
+      const copy = readAs(account, path) ?? "";
+      if (isCopyOf(copy, text) && Buffer.byteLength(copy) < readLimitBytes)
+        writeAs(account, path, copy.replaceAll(server(from.address), server(address)));
+    }
+  } catch (error) {
+    report(`failed to update ~/.kube/config: ${(error as Error).message}; run "trivet up"`);
   }
 }
 

@@ -4,6 +4,8 @@ import type { Backend } from "#base/backend.ts";
 import { StatusError } from "#base/errors.ts";
 import { joinHostPort } from "#base/host-port.ts";
 import type { JoinGrant } from "#replica/types.ts";
+import type { AddressDirectory } from "./address-claims.ts";
+import { claimAddress, releaseAddress } from "./address-claims.ts";
 import { signAgent } from "./agent-certificates.ts";
 import type { ClusterSettings } from "./identity.ts";
 import { bindNodeName, holderOf, memberGroupOf } from "./node-credentials.ts";
@@ -42,7 +44,7 @@ export interface Membership {
 }
 
 /** The cluster's Node objects. */
-export interface NodeDirectory extends TaintedNodes, HostDirectory {
+export interface NodeDirectory extends TaintedNodes, HostDirectory, AddressDirectory {
   exists(name: string): Promise<boolean>;
   isControlPlane(name: string): Promise<boolean>;
   /** Removes the Node object; nothing happens where there is none. */
@@ -78,6 +80,8 @@ export interface JoinRequest {
   role: NodeRole;
   /** IP address of the joining machine. */
   address: string;
+  /** All addresses of that machine. It could not reach a node that has one of them. */
+  machineAddresses?: string[];
   peerPort: number;
   apiPort: number;
   failureDomain: string;
@@ -105,9 +109,11 @@ export interface JoinAnswer {
 export async function admit(options: AdmissionOptions, request: JoinRequest): Promise<JoinAnswer> {
   await options.links?.admit(request.name, request.role, request.address);
   try {
+    await claimAddress(options, request);
     return await admitAsRole(options, request);
   } catch (error) {
     await options.links?.remove(request.name);
+    await releaseAddress(options, request.name);
     throw error;
   }
 }
@@ -118,7 +124,7 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
   const { name, address, certificateRequest = "" } = request;
   const wanted = { address, certificateRequest };
   if (request.role === "worker") {
-    // A taken address is only left out: a dead node may still hold it, and Trivet knows a node by its name.
+    // The address of a dead node is only left out: Trivet knows a node by its name.
     const hosts = await freeHosts(options, name, address);
     if (!hosts.includes(name))
       throw new StatusError(
@@ -188,6 +194,8 @@ export function checkJoinRequest(options: AdmissionOptions, request: JoinRequest
   for (const field of ["failureDomain", "certificateRequest", "claim"] as const)
     if (typeof (request[field] ?? "") !== "string")
       throw new StatusError("BadRequest", `the join request's ${field} is no text`);
+  if (!Array.isArray(request.machineAddresses ?? []))
+    throw new StatusError("BadRequest", "the join request's machineAddresses is not a list");
   checkTaints(request.taints ?? []);
   if (request.version !== options.version)
     throw new StatusError(

@@ -63,6 +63,8 @@ export interface NodeIdentity {
   secondAddress?: string | undefined;
   /** It was given by the node's owner, and is not replaced when the machine has another one. */
   addressGiven?: boolean;
+  /** The network device through which the node joined, if its address is not the machine's default. */
+  addressDevice?: string;
   failureDomain: string;
   ports: NodePorts;
   settings: ClusterSettings;

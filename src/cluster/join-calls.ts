@@ -3,6 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
+import { networkInterfaces } from "node:os";
 import type { PeerCertificate } from "node:tls";
 import { connect as tlsConnect } from "node:tls";
 import type { StatusReason } from "#base/errors.ts";
@@ -117,9 +118,16 @@ function fingerprintOf(certificate: X509Certificate): string {
 }
 
 function unreachable(endpoint: string, reason: string, cause: unknown): StatusError {
+  const { host } = splitHostPort(endpoint);
+  const isOwn = Object.values(networkInterfaces())
+    .flat()
+    .some((each) => each?.address === host && !each.internal);
+  const advice = isOwn
+    ? `${host} is an address of this machine: if that node has it too, run "trivet restart --address ADDRESS" there`
+    : "check the address and that its node runs";
   return new StatusError(
     "ServiceUnavailable",
-    `the cluster can't be reached at ${endpoint}: ${reason}; check the address and that its node runs`,
+    `the cluster can't be reached at ${endpoint}: ${reason}; ${advice}`,
     { cause },
   );
 }

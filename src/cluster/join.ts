@@ -25,6 +25,15 @@ export interface NewNode {
   failureDomain: string;
   ports: NodePorts;
   taints?: NodeTaint[];
+  /** Chooses the address for a join through this endpoint. Absent: `address` is used. */
+  addressTowards?(endpoint: string): Promise<JoinAddress>;
+}
+
+export interface JoinAddress {
+  address: string;
+  /** Set if the address is not the machine's default. */
+  device?: string;
+  machineAddresses: string[];
 }
 
 /** A way into a cluster whose CA is known to be the right one. */
@@ -84,11 +93,13 @@ export async function enterCluster(
     role === "control-plane"
       ? undefined
       : await createRequest(role === "worker" ? `system:node:${node.name}` : node.name);
+  const { device, ...addresses }: Partial<JoinAddress> = (await node.addressTowards?.(endpoint)) ?? {};
   const request: JoinRequest = {
     ...credentials,
     name: node.name,
     role,
     address: node.address,
+    ...addresses,
     peerPort: node.ports.peer,
     apiPort: node.ports.api,
     failureDomain: node.failureDomain,
@@ -108,6 +119,7 @@ export async function enterCluster(
     name: node.name,
     role,
     address: request.address,
+    ...(device !== undefined && request.address === addresses.address && { addressDevice: device }),
     ...(node.addressGiven === true ? { addressGiven: true } : {}),
     failureDomain: node.failureDomain,
     ports: node.ports,

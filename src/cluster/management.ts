@@ -5,6 +5,7 @@
  */
 import { StatusError } from "#base/errors.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#base/http.ts";
+import { releaseAddress } from "./address-claims.ts";
 import type { AdmissionOptions, JoinRequest } from "./admission.ts";
 import { checkJoinRequest } from "./admission.ts";
 import { renewAgent } from "./agent-certificates.ts";
@@ -122,6 +123,7 @@ async function removeNode(
   await noteOwnTaints(options.backend, name, []);
   await noteApiNames(options.backend, name, []);
   await releaseName(options.backend, name);
+  await releaseAddress(options, name);
   await options.links?.remove(name);
   return { removed: name };
 }

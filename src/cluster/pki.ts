@@ -202,7 +202,11 @@ export function readCredentials(
   leaf: "agent" | "api-server" | "peer",
 ): { ca: string; cert: string; key: string } {
   const { key, certificate } = read(dataDir, leaf);
-  return { ca: must(pkiPath(dataDir, leaf === "peer" ? "peer-ca.crt" : "ca.crt")), cert: certificate, key };
+  return { ca: readAuthorityCertificate(dataDir, leaf), cert: certificate, key };
+}
+
+export function readAuthorityCertificate(dataDir: string, leaf: "agent" | "api-server" | "peer"): string {
+  return must(pkiPath(dataDir, leaf === "peer" ? "peer-ca.crt" : "ca.crt"));
 }
 
 /** Throws FatalError "badDataDir" when what the node can't make by itself is missing or damaged. */

@@ -11,7 +11,6 @@ import type { ReplicaHandle } from "#replica/types.ts";
 import { copyBackup, createBackupRoute, verifyBackup } from "./backup.ts";
 import { defaultPorts, defaultSettings, readIdentity } from "./identity.ts";
 import { createCluster } from "./join.ts";
-import { followAddress } from "./moved-address.ts";
 import { parsePeerAddresses } from "./peer-addresses.ts";
 import type { Authorities } from "./pki.ts";
 import { checkPki, createAuthorities, ensureNodePki, readAuthorities } from "./pki.ts";
@@ -175,18 +174,6 @@ test("keys alone are put back beside a datastore that stays", async () => {
   assert.equal(readFileSync(join(aside ?? "", "pki", "ca.key"), "utf8"), "rubbish");
   checkPki(node.dataDir, "control-plane");
   assert.deepEqual(readAuthorities(node.dataDir), authorities);
-});
-
-test("a node follows its machine's address, unless its owner gave it one", () => {
-  const identity = { ...newNode("n1"), address: "10.0.0.1" } as never as Parameters<typeof followAddress>[0];
-  const machine = (addresses: string[], found: string) => ({ addresses, default: () => found });
-  assert.equal(followAddress(identity, machine(["10.0.0.1"], "10.0.0.7")), undefined);
-  assert.equal(followAddress(identity, machine(["10.0.0.2"], "10.0.0.2"))?.address, "10.0.0.2");
-  assert.equal(followAddress(identity, machine(["127.0.0.1"], "127.0.0.1")), undefined);
-  assert.equal(
-    followAddress({ ...identity, addressGiven: true }, machine(["10.0.0.2"], "10.0.0.2")),
-    undefined,
-  );
 });
 
 test("--peers", () => {

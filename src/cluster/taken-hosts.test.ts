@@ -30,7 +30,7 @@ test("a worker's certificate is valid neither for the API nor for another node",
     "10.43.0.1",
     "10.0.0.7",
   ])
-    await assert.rejects(join(name, "10.0.0.2"), /403: .*choose another with --name/);
+    await assert.rejects(join(name, "10.0.0.3"), /403: .*choose another with --name/);
   assert.equal(await join("w", "10.0.0.7"), "DNS:w");
   assert.equal(await renew("10.0.0.7"), "DNS:object-only, IP Address:10.0.0.7");
   for (const address of ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.100", "10.43.0.1", "10.44.0.9", "127.0.0.1"])

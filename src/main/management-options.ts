@@ -1,4 +1,5 @@
 /** What the management API of a node does its work with: the replica, the Node objects, the add-ons. */
+import type { NodeStatus } from "kubernetes-types/core/v1.js";
 import type { AddonHost } from "#addons/host.ts";
 import { apiAddressKey } from "#base/api-address.ts";
 import { StatusError } from "#base/errors.ts";
@@ -14,6 +15,7 @@ import type { NodeTaint } from "#cluster/node-taints.ts";
 import type { NodePki } from "#cluster/pki.ts";
 import { type ServiceCidr, serviceCidr } from "#kinds/networking/service-cidr.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { isReady } from "#kinds/readiness.ts";
 import { memberWarnings } from "#replica/roles/member-warnings.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
@@ -28,7 +30,7 @@ const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 /** `trivet status` answers within a second, whatever the datastore is busy with. */
 const nodeAnswerMs = 700;
 
-type AddressedNode = KubeObject & { status?: { addresses?: { type: string; address: string }[] } };
+type AddressedNode = KubeObject & { status?: NodeStatus };
 type TaintedNode = KubeObject & { spec?: { taints?: NodeTaint[] } };
 
 /** What management needs and what exists only once the API serves. */
@@ -112,6 +114,14 @@ export function managementOptions(
               .filter(({ type }) => type !== "Hostname")
               .map(({ address }) => address),
           ]);
+      },
+      readyNodeAt: async (wanted) => {
+        const { items } = await started().list<AddressedNode>(nodes);
+        return items.find(
+          (node) =>
+            isReady(node) &&
+            node.status?.addresses?.some(({ type, address }) => type === "InternalIP" && address === wanted),
+        )?.metadata.name;
       },
       serviceRanges: async () => {
         const { items } = await started().list<ServiceCidr>(serviceCidr);

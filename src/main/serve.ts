@@ -19,15 +19,15 @@ import { isShuttingDown } from "#client/host-processes.ts";
 import { createCluster } from "#cluster/join.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { defaultPorts, defaultSettings, readIdentity, writeIdentity } from "#cluster/identity.ts";
-import { followAddress } from "#cluster/moved-address.ts";
 import { hostname } from "node:os";
 import { readNodeSettings } from "#cluster/node-settings.ts";
 import { chooseRanges, inPrimaryFamily } from "#cluster/ranges.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
-import { familiesIn, familyOf, ofFamily } from "#kinds/ip-families.ts";
+import { familiesIn, ofFamily } from "#kinds/ip-families.ts";
 import { collectWhenIdle } from "#replica/idle-collection.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
 import { createLogger } from "./logger.ts";
+import { followAddress, settleAddress } from "./node-address.ts";
 
 /** A running composition of rooms. */
 export interface Running {
@@ -53,7 +53,9 @@ export async function serve(options: ServeOptions): Promise<void> {
     throw new Error(`a node already runs in ${options.dataDir}: "trivet stop" stops it`);
   const logger = createLogger("node");
   const found =
-    known === undefined ? await newCluster(options, components) : moved(options.dataDir, known, logger);
+    known === undefined
+      ? await newCluster(options, components)
+      : await settleAddress(options.dataDir, known, logger);
   const identity = rememberEtcdApi(
     options.dataDir,
     withSecondAddress(options.dataDir, found),
@@ -66,6 +68,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   // Before all that may wait: a watchdog may be running.
   const fencing = await NodeFencing.resume(options.dataDir, logger);
   collectWhenIdle();
+  followAddress(options.dataDir, identity, logger);
   try {
     // A start may wait long for a leader, and can be asked to stop meanwhile as a crash may end it.
     const running = await Promise.race([start(options, identity, components, logger, fencing), stop]);
@@ -139,23 +142,6 @@ async function startRole(
     { apiOnly, fencing, mesh, ...(port === undefined ? {} : { apiPort: port }) },
     { pki, replica },
   );
-}
-
-/** A machine that has another address now goes on as the same node: its keys are its identity. */
-function moved(
-  dataDir: string,
-  identity: NodeIdentity,
-  logger: ReturnType<typeof createLogger>,
-): NodeIdentity {
-  if (identity.ports.peer === 0) return identity;
-  const now = followAddress(identity, {
-    addresses: machineAddresses(),
-    default: () => defaultAddress(familyOf(identity.address)),
-  });
-  if (now === undefined) return identity;
-  logger.warn("this node has another address", { from: identity.address, to: now.address });
-  writeIdentity(dataDir, now);
-  return now;
 }
 
 /** As its owner gave it, or else one of the machine's, which stays while the machine has it. */

@@ -6,7 +6,7 @@ import { createClient } from "#client/client.ts";
 import { systemClock } from "#client/system-clock.ts";
 import { renewalSignal } from "#cli/process-control.ts";
 import type { AgentCertificateAnswer, AgentCertificateRequest } from "#cluster/agent-certificates.ts";
-import { isDue, requestForKey } from "#cluster/certificates.ts";
+import { covers, isDue, requestForKey } from "#cluster/certificates.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { writeIdentity } from "#cluster/identity.ts";
 import type { WorkerPki } from "#cluster/pki.ts";
@@ -15,6 +15,7 @@ import { KnownMachines } from "#network/liveness/known-machines.ts";
 import { followApiEndpoints } from "./api-endpoints.ts";
 import { closeInReverse } from "./close-components.ts";
 import { keepCertificates } from "./certificate-keeper.ts";
+import { refuseDuplicateWorker } from "./node-address.ts";
 import { startNodeComponents } from "./node-components.ts";
 import { nodeTransport } from "./node-transport.ts";
 import { nodePaths } from "./paths.ts";
@@ -42,6 +43,7 @@ export async function startWorker(
   );
   const client = createClient({ transport: transport.handler, userAgent: `kubelet/${version}` });
   const revocation = noticeRevocation(transport.handler);
+  await refuseDuplicateWorker(dataDir, identity, client, logger);
   const components = await startNodeComponents({
     identity,
     paths: nodePaths(dataDir),
@@ -104,7 +106,8 @@ export async function renewWorker(
   anew = false,
 ): Promise<WorkerPki | undefined> {
   const { authorityCertificate, agent } = pki;
-  if (!anew && !isDue(agent.certificate, authorityCertificate, nowMs)) return undefined;
+  const hasMoved = !covers(agent.certificate, authorityCertificate, [address]);
+  if (!anew && !hasMoved && !isDue(agent.certificate, authorityCertificate, nowMs)) return undefined;
   const certificateRequest = await requestForKey(`system:node:${name}`, agent.key);
   const request: AgentCertificateRequest = { address, certificateRequest };
   const response = await api({

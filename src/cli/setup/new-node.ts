@@ -19,6 +19,7 @@ import { prepareMachine, requireFreePorts } from "../up.ts";
 import { newNode } from "./given.ts";
 import type { Site } from "./group.ts";
 import { declaredDatastore } from "./identity-groups.ts";
+import { joinAddress } from "./join-address.ts";
 
 export interface Beginning {
   node: NewNode;
@@ -35,12 +36,13 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
   const { role = "control-plane", join = [] } = all;
   const { version } = site.context;
   const node = newNode(site.dataDir, all);
+  const joiner: NewNode = { ...node, addressTowards: (endpoint) => joinAddress(node, endpoint) };
   if (invitation !== undefined)
     return {
       node,
       role,
       endpoints: [invitation.endpoint],
-      make: () => joinCluster(node, invitation, role, version),
+      make: () => joinCluster(joiner, invitation, role, version),
     };
   if (join.length === 0) {
     if (role !== "control-plane")
@@ -82,7 +84,7 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
     role,
     endpoints,
     make: (report) =>
-      joinBySharedToken({ node, role, version, token, endpoints, pause: pauses(seconds, report) }),
+      joinBySharedToken({ node: joiner, role, version, token, endpoints, pause: pauses(seconds, report) }),
   };
 }
 

@@ -1,0 +1,80 @@
+/** Refuses a join from an address that another node has, such as the NAT address that all VirtualBox guests share. */
+import { StatusError } from "#base/errors.ts";
+import { splitHostPort } from "#base/host-port.ts";
+import { canonicalAddress } from "#kinds/canonical-address.ts";
+import { changeStored } from "./stored-json.ts";
+import type { HostSources } from "./taken-hosts.ts";
+import type { NodeRole } from "./token.ts";
+
+export interface AddressDirectory {
+  /** The name of a Ready Node with this internal address. The address of a dead worker may be reused. */
+  readyNodeAt(address: string): Promise<string | undefined>;
+}
+
+interface Joiner {
+  name: string;
+  role: NodeRole;
+  address: string;
+  peerPort: number;
+  machineAddresses?: string[];
+}
+
+/** `port` is the replica's, and absent for a worker. */
+interface Holder {
+  name: string;
+  host: string;
+  port?: number | undefined;
+}
+
+type Claim = Holder & { untilMs: number };
+
+const claimsKey = "/trivet/address-claims";
+/** Covers the time from a join until its Node is Ready. */
+const claimMs = 120_000;
+
+/** Rejects with Conflict. Atomic among concurrent joins. */
+export async function claimAddress(
+  options: HostSources & { nodes: AddressDirectory; nowMs(): number },
+  { name, role, address, peerPort, machineAddresses = [] }: Joiner,
+): Promise<void> {
+  const own = { name, host: canonicalAddress(address), port: role === "worker" ? undefined : peerPort };
+  const members = (await options.membership.members()).map((each) => ({
+    name: each.name,
+    ...splitHostPort(each.address),
+  }));
+  requireFree(own, members);
+  const shadowed = members.find(({ host, port }) => port === peerPort && machineAddresses.includes(host));
+  if (shadowed !== undefined)
+    throw new StatusError(
+      "Conflict",
+      `node "${shadowed.name}" has the address ${shadowed.host}, which this machine has too: on that node, run "trivet restart --address ADDRESS" with an address that this machine can reach`,
+    );
+  const node = await options.nodes.readyNodeAt(own.host);
+  if (node !== undefined && !members.some((member) => member.name === node))
+    requireFree(own, [{ name: node, host: own.host }]);
+  const nowMs = options.nowMs();
+  await changeStored<Claim[]>(options.backend, claimsKey, (claims = []) => {
+    const others = claims.filter((claim) => claim.untilMs > nowMs && claim.name !== name);
+    requireFree(own, others);
+    return [...others, { ...own, untilMs: nowMs + claimMs }];
+  });
+}
+
+export function releaseAddress({ backend }: Pick<HostSources, "backend">, name: string): Promise<void> {
+  return changeStored<Claim[]>(backend, claimsKey, (claims) =>
+    claims?.filter((claim) => claim.name !== name),
+  );
+}
+
+/** Replicas with different ports may run on one machine. */
+function requireFree(own: Holder, holders: readonly Holder[]): void {
+  const holder = holders.find(
+    ({ host, port }) =>
+      host === own.host && (port === undefined || own.port === undefined || port === own.port),
+  );
+  if (holder === undefined) return;
+  throw new StatusError(
+    "Conflict",
+    `the address ${own.host} belongs to node "${holder.name}": choose another address of this machine with --address or, if that node is gone, run "trivet remove-node ${holder.name}"`,
+  );
+}
