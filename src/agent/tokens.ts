@@ -96,7 +96,8 @@ export class Tokens {
 
 function isDue(kept: Kept, nowMs: number): boolean {
   const lifeMs = kept.expiresAtMs - kept.issuedAtMs;
-  return nowMs > kept.issuedAtMs + Math.min(lifeMs * 0.8, dayMs);
+  // After the clock was set back, the API refuses the token as not valid yet.
+  return nowMs < kept.issuedAtMs || nowMs > kept.issuedAtMs + Math.min(lifeMs * 0.8, dayMs);
 }
 
 function tokenKey(pod: Pod, source: TokenSource): string {

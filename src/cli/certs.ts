@@ -6,6 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { daysLeft, renewDays } from "#cluster/certificates.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
+import { clockProblem } from "./machine-problem.ts";
 import { callManagement } from "./management-client.ts";
 import { requireNode } from "./node-commands.ts";
 import { findNode, renewalSignal } from "./process-control.ts";
@@ -47,6 +48,8 @@ export async function certsCommand(
     }
   }
   const found = listCertificates(flags.dataDir, Date.now());
+  const problem = clockProblem(flags.dataDir);
+  if (problem !== undefined) context.progress.line(`warning: ${problem}`);
   if (flags.format === "json") context.print(JSON.stringify(found, undefined, 2));
   else
     context.print(

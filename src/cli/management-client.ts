@@ -8,6 +8,7 @@ import type { HttpsTransportOptions } from "#client/https-transport.ts";
 import { httpsTransport } from "#client/https-transport.ts";
 import { readKubeconfig } from "#client/kubeconfig.ts";
 import { ownKubeconfigPath } from "#cluster/api-servers.ts";
+import { clockProblem } from "./machine-problem.ts";
 
 export { NotRunningError };
 
@@ -29,7 +30,12 @@ export async function callManagement<T>(
   if (!existsSync(path))
     throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
   const access = { ...readKubeconfig(path).transport, ...(endpoints === undefined ? {} : { endpoints }) };
-  return callManagementOver(access, method, pathAndQuery, body, timeoutMs);
+  try {
+    return await callManagementOver(access, method, pathAndQuery, body, timeoutMs);
+  } catch (cause) {
+    const problem = cause instanceof NotRunningError ? clockProblem(dataDir) : undefined;
+    throw problem === undefined ? cause : new NotRunningError(problem, { cause });
+  }
 }
 
 /** The same, as whoever `access` says. */

@@ -1,5 +1,6 @@
 /** What `trivet status` says of a node that gives no status itself, and of one that has ended by itself. */
 import { constants } from "node:os";
+import { clockProblem, missingAddressHint } from "./machine-problem.ts";
 import { managerOf, readRestarts, runState } from "./process-control.ts";
 
 /** As a part of the status. */
@@ -39,7 +40,9 @@ export function silenceReason(dataDir: string): string {
       return "it is being started";
     case "running": {
       const waitsFor = messageOf(managerOf(dataDir).readLog(1)[0] ?? "", levels.warn);
-      return waitsFor === undefined ? "it does not answer yet" : `it does not answer yet: ${waitsFor}`;
+      const silence =
+        waitsFor === undefined ? "it does not answer yet" : `it does not answer yet: ${waitsFor}`;
+      return clockProblem(dataDir) ?? silence + missingAddressHint(dataDir);
     }
     case "restarting": {
       const { ends, code, pauseSeconds } = state.ended;

@@ -8,6 +8,7 @@ import { ownKubeconfigPath } from "#cluster/api-servers.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import { readIdentity } from "#cluster/identity.ts";
 import type { CommandContext } from "./context.ts";
+import { clockProblem } from "./machine-problem.ts";
 import { callManagement, NotRunningError } from "./management-client.ts";
 import { problemLines, readProblems } from "./problems.ts";
 import { findNode, managerOf, runningVersion } from "./process-control.ts";
@@ -81,6 +82,9 @@ export async function statusCommand(
     await waitReady(options.dataDir, parseTimeoutMs(options.timeout), (reason) =>
       context.progress.line(`waiting: ${reason}`),
     );
+  // The status of these roles is read without TLS, so nothing else would reveal the problem.
+  const clock = identity.role === "control-plane" ? undefined : clockProblem(options.dataDir);
+  if (clock !== undefined) context.progress.line(`warning: ${clock}`);
   if (identity.role === "witness") return witnessStatus(context, options, identity);
   if (identity.role === "worker") return workerStatus(context, options, identity);
   let status: NodeStatus;

@@ -1,5 +1,6 @@
 /** What a witness knows of itself and its cluster. It has no API server: its process answers on a socket in its data directory. */
 import { join } from "node:path";
+import { clockProblem } from "./machine-problem.ts";
 import { silenceReason } from "./restarts.ts";
 import type { NodeStatus } from "./node-status.ts";
 
@@ -40,5 +41,5 @@ export function readWitnessStatus(dataDir: string): Promise<NodeStatus | undefin
 export async function witnessNotReadyReason(dataDir: string): Promise<string> {
   const status = await readWitnessStatus(dataDir);
   if (status === undefined) return silenceReason(dataDir);
-  return status.ready ? "" : status.reason;
+  return status.ready ? "" : (clockProblem(dataDir) ?? status.reason);
 }

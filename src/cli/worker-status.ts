@@ -4,6 +4,7 @@ import type { ResourceName } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { listens } from "./listens.ts";
+import { clockProblem } from "./machine-problem.ts";
 import { withClient } from "./node-access.ts";
 import { kubeletStarting } from "./node-status.ts";
 
@@ -24,6 +25,8 @@ export async function workerNotReadyReason(dataDir: string, identity: NodeIdenti
     return (await listens("127.0.0.1", identity.ports.agent)) ? "" : kubeletStarting;
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    return error.reason === "NotFound" ? "the node has not registered yet" : error.message;
+    return error.reason === "NotFound"
+      ? "the node has not registered yet"
+      : (clockProblem(dataDir) ?? error.message);
   }
 }

@@ -95,6 +95,8 @@ export interface JoinRequest {
 }
 
 export interface JoinAnswer {
+  /** The clock of the admitting node. */
+  timeMs?: number;
   settings: ClusterSettings;
   endpoints: string[];
   controlPlane?: {
@@ -110,7 +112,7 @@ export async function admit(options: AdmissionOptions, request: JoinRequest): Pr
   await options.links?.admit(request.name, request.role, request.address);
   try {
     await claimAddress(options, request);
-    return await admitAsRole(options, request);
+    return { ...(await admitAsRole(options, request)), timeMs: options.nowMs() };
   } catch (error) {
     await options.links?.remove(request.name);
     await releaseAddress(options, request.name);

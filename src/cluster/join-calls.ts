@@ -11,6 +11,7 @@ import { StatusError } from "#base/errors.ts";
 import { splitHostPort } from "#base/host-port.ts";
 import { isObject } from "#base/json.ts";
 import { fingerprint } from "./certificates.ts";
+import { clockAdvice } from "./clock-problems.ts";
 import { apiServerName } from "./pki.ts";
 import type { Invitation } from "./token.ts";
 
@@ -74,6 +75,13 @@ export async function askCluster<T>(endpoint: string, path: string, body: unknow
     answer = { code: response.statusCode ?? 500, value: await readJson(response) };
   } catch (cause) {
     const { message, code = "" } = cause as NodeJS.ErrnoException;
+    // Unattended joins retry this error, and succeed once NTP has set the clock.
+    if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED")
+      throw new StatusError(
+        "ServiceUnavailable",
+        `failed to verify ${endpoint}: ${message} by this machine's clock, which says ${new Date().toISOString().slice(0, 16)}Z; ${clockAdvice} here or on that node`,
+        { cause },
+      );
     throw unreachable(
       endpoint,
       signal.aborted ? `no answer within ${timeoutMs / 1000} s` : message || code,

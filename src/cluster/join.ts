@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { FatalError, hasReason } from "#base/errors.ts";
 import { createRequest } from "./certificates.ts";
+import { clockOffsetWarning } from "./clock-problems.ts";
 import type { NodeIdentity, NodePorts } from "./identity.ts";
 import { writeIdentity } from "./identity.ts";
 import type { JoinAnswer, JoinRequest } from "./admission.ts";
@@ -27,6 +28,7 @@ export interface NewNode {
   taints?: NodeTaint[];
   /** Chooses the address for a join through this endpoint. Absent: `address` is used. */
   addressTowards?(endpoint: string): Promise<JoinAddress>;
+  warn?(message: string): void;
 }
 
 export interface JoinAddress {
@@ -114,6 +116,8 @@ export async function enterCluster(
     request.address = node.otherAddress;
     return ask();
   });
+  const warning = clockOffsetWarning(Date.now(), answer.timeMs ?? Date.now());
+  if (warning !== undefined) node.warn?.(warning);
   const identity: NodeIdentity = {
     format: 1,
     name: node.name,

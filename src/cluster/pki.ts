@@ -7,6 +7,7 @@ import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:cry
 import { join } from "node:path";
 import { FatalError } from "#base/errors.ts";
 import { addressInBlock, familiesIn } from "#kinds/ip-families.ts";
+import { earliestTimeMs } from "./clock-problems.ts";
 import { readApiServers } from "./api-servers.ts";
 import { belongTogether, covers, createAuthority, isDue, issue } from "./certificates.ts";
 import { readIfThere, writePrivateFile } from "./files.ts";
@@ -51,9 +52,11 @@ const apiClientName = "trivet:api-server";
 
 export async function createAuthorities(): Promise<Authorities> {
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+  // A machine without a hardware clock can start in 1970.
+  const validDays = authorityDays + Math.max(0, earliestTimeMs - Date.now()) / 86_400_000;
   return {
-    cluster: await createAuthority("trivet-ca", authorityDays),
-    peer: await createAuthority("trivet-peer-ca", authorityDays),
+    cluster: await createAuthority("trivet-ca", validDays),
+    peer: await createAuthority("trivet-peer-ca", validDays),
     serviceAccountKey: privateKey.export({ format: "pem", type: "pkcs8" }).toString(),
   };
 }

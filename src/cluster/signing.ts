@@ -8,11 +8,14 @@ import { createPrivateKey, createPublicKey, randomBytes, webcrypto, X509Certific
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { StatusError } from "#base/errors.ts";
+import { earliestTimeMs } from "./clock-problems.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are valid a little before their creation: clocks of joining machines differ. */
 const clockSkewMs = 5 * 60 * 1000;
+/** An authority cannot be replaced, so its validity must not depend on the clock being right at its creation. */
+const authorityBackdateMs = 30 * dayMs;
 
 /** A new self-signed authority, with a new key unless one is given. */
 export async function createAuthority(
@@ -24,7 +27,7 @@ export async function createAuthority(
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: randomBytes(16).toString("hex"),
     name: [{ CN: [commonName] }],
-    notBefore: new Date(Date.now() - clockSkewMs),
+    notBefore: new Date(Math.max(0, Math.min(Date.now() - authorityBackdateMs, earliestTimeMs))),
     notAfter: new Date(Date.now() + validDays * dayMs),
     signingAlgorithm: algorithm,
     keys,

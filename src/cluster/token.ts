@@ -54,7 +54,10 @@ export function parseInvitation(text: string): Invitation {
 export function checkToken(record: TokenRecord | undefined, secret: string, nowMs: number): TokenRecord {
   if (record === undefined || !opens(record, secret)) throw refused("is not known to this cluster");
   if (record.usedBy !== "") throw refused(`was already used by node "${record.usedBy}"`);
-  if (record.expiresAtMs <= nowMs) throw refused(`expired at ${new Date(record.expiresAtMs).toISOString()}`);
+  if (record.expiresAtMs <= nowMs)
+    throw refused(
+      `expired at ${new Date(record.expiresAtMs).toISOString()}, and the clock of the node that checked it says ${new Date(nowMs).toISOString()}`,
+    );
   return record;
 }
 

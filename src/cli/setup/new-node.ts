@@ -36,7 +36,11 @@ export function planBeginning(given: Given, site: Site, invitation?: Invitation)
   const { role = "control-plane", join = [] } = all;
   const { version } = site.context;
   const node = newNode(site.dataDir, all);
-  const joiner: NewNode = { ...node, addressTowards: (endpoint) => joinAddress(node, endpoint) };
+  const joiner: NewNode = {
+    ...node,
+    warn: site.warn,
+    addressTowards: (endpoint) => joinAddress(node, endpoint),
+  };
   if (invitation !== undefined)
     return {
       node,

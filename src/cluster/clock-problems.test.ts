@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { certificateTimeProblem, clockOffsetWarning } from "./clock-problems.ts";
+import { defaultPorts, defaultSettings } from "./identity.ts";
+import { createCluster } from "./join.ts";
+import { ensureNodePki } from "./pki.ts";
+
+test("certificates tolerate a clock that is set back, and a clock outside their validity is named", async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "trivet-clock-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const node = { dataDir, name: "n1", address: "192.0.2.1", failureDomain: "", ports: defaultPorts };
+  await ensureNodePki(dataDir, await createCluster(node, defaultSettings), Date.now());
+  const afterDays = (days: number) => certificateTimeProblem(dataDir, Date.now() + days * 86_400_000) ?? "";
+  assert.equal(afterDays(-29), "");
+  assert.match(certificateTimeProblem(dataDir, 0) ?? "", /clock says 1970.*ca\.crt is not yet valid/);
+  assert.match(afterDays(400), /clock says.*api-server\.crt expired.*"trivet restart"/);
+  assert.match(afterDays(9000), /clock says.*ca\.crt expired/);
+});
+
+test("a clock that differs from the cluster's is named with its direction", () => {
+  assert.equal(clockOffsetWarning(5000, 0), undefined);
+  assert.match(clockOffsetWarning(0, 60_000) ?? "", /60 s behind/);
+  assert.match(clockOffsetWarning(60_000, 0) ?? "", /60 s ahead/);
+});

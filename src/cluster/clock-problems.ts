@@ -1,0 +1,40 @@
+/** Names a wrong clock where the user would otherwise see only a failed connection or a refused token. */
+import { X509Certificate } from "node:crypto";
+import { join } from "node:path";
+import { readIfThere } from "./files.ts";
+
+/** Leaves room for the duration of the request that carried the other time. */
+const maxOffsetMs = 30_000;
+
+/** No correct clock shows an earlier time, because this release did not exist then. */
+export const earliestTimeMs = Date.UTC(2026, 11, 1);
+
+export const clockAdvice = 'correct the clock (see "timedatectl")';
+
+/** Why one of this node's certificates is not valid at this time; undefined if all are. */
+export function certificateTimeProblem(dataDir: string, nowMs: number): string | undefined {
+  const canSign = readIfThere(join(dataDir, "pki/ca.key")) !== undefined;
+  for (const name of ["ca", "peer-ca", "api-server", "admin", "agent", "peer"]) {
+    const file = `pki/${name}.crt`;
+    const pem = readIfThere(join(dataDir, file));
+    if (pem === undefined) continue;
+    const { validFromDate, validToDate, ca } = new X509Certificate(pem);
+    // Without seconds, since a waiting command prints each new text.
+    const clock = `this machine's clock says ${new Date(nowMs).toISOString().slice(0, 16)}Z`;
+    if (nowMs < validFromDate.getTime())
+      return `${clock}, so the certificate ${file} is not yet valid; ${clockAdvice} or, if the clock was ahead when the cluster was created, wait until ${validFromDate.toISOString()}`;
+    if (nowMs <= validToDate.getTime()) continue;
+    const renewal = canSign
+      ? 'run "trivet restart" to renew the certificate'
+      : 'run "trivet reset --keep-volumes" and join again';
+    return `${clock}, and the certificate ${file} expired at ${validToDate.toISOString()}; ${clockAdvice} or, if the clock is right, ${ca ? "create a new cluster" : renewal}`;
+  }
+  return undefined;
+}
+
+/** Undefined if the two clocks agree well enough. */
+export function clockOffsetWarning(ownMs: number, clusterMs: number): string | undefined {
+  const offsetMs = ownMs - clusterMs;
+  if (Math.abs(offsetMs) <= maxOffsetMs) return undefined;
+  return `this machine's clock is ${Math.round(Math.abs(offsetMs) / 1000)} s ${offsetMs > 0 ? "ahead of" : "behind"} the cluster's; synchronize the clocks with NTP`;
+}
