@@ -14,8 +14,9 @@ export interface ApiServers {
 }
 
 export function readApiServers(dataDir: string): ApiServers {
+  const text = readIfThere(pathOf(dataDir));
   try {
-    return { nodes: {}, ...JSON.parse(readIfThere(pathOf(dataDir)) ?? "{}") };
+    return { nodes: {}, ...JSON.parse(text ?? "{}") };
   } catch {
     // The node writes it again from what the cluster says.
     return { nodes: {} };

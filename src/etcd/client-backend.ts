@@ -111,6 +111,7 @@ export class EtcdBackend implements Backend {
       leases: this.leases,
       claim: (name, text, lease) => this.#claim(name, text, lease),
       putNote: (name, text, lease) => this.#putNote(name, text, lease),
+      onError: (error) => options.logger.warn("failed to take part in the leader election", { error }),
     };
     this.#election = new Election(store, options.member.id, JSON.stringify(options.member));
     this.#standing = new Standing(store, `standing/${options.member.id}`);

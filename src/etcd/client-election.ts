@@ -12,6 +12,8 @@ export interface ElectionStore {
   /** Puts the note with the lease unless it is there; says who holds it then. */
   claim(name: string, text: string, lease: string): Promise<{ text: string; createRevision: number }>;
   putNote(name: string, text: string, lease?: string): Promise<void>;
+  /** Called once for each series of equal failures. */
+  onError(error: string): void;
 }
 
 const ttlSeconds = 6;
@@ -32,6 +34,7 @@ export class Election {
   #timer: NodeJS.Timeout | undefined;
   #closed = false;
   #restUntilMs = 0;
+  #lastError: string | undefined;
 
   /** `record`: what the note of this node's presence says. */
   constructor(store: ElectionStore, id: string, record: string) {
@@ -95,8 +98,12 @@ export class Election {
     this.#again = false;
     this.#renew()
       .then(() => this.#campaign())
+      .then(() => (this.#lastError = undefined))
       // The next round tries again; until then the lease's own end keeps this node honest.
-      .catch(() => undefined)
+      .catch((error: unknown) => {
+        if (!this.#closed && String(error) !== this.#lastError)
+          this.#store.onError((this.#lastError = String(error)));
+      })
       .finally(() => {
         this.#working = false;
         if (this.#again) this.#work();

@@ -3,7 +3,7 @@
  * new copy gives a directory another identity.
  */
 
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { FatalError } from "#base/errors.ts";
 import type { MemberRecord } from "./types.ts";
@@ -26,7 +26,8 @@ export const copyFiles = ["state.db", "state.db-wal", "state.db-shm", "state.db-
 /** Undefined where the directory holds no replica. Throws FatalError for a broken file. */
 export function readReplicaIdentity(dataDir: string): ReplicaIdentity | undefined {
   const path = join(dataDir, "replica.json");
-  if (!existsSync(path)) return undefined;
+  // Unlike existsSync, this throws on an I/O error. A directory without an identity is cleared.
+  if (statSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
   try {
     const identity = JSON.parse(readFileSync(path, "utf8")) as ReplicaIdentity;
     if (identity.format === 1 && typeof identity.memberId === "string") return identity;
@@ -48,9 +49,12 @@ export function writeReplicaIdentity(dataDir: string, identity: ReplicaIdentity)
 /** Writes JSON whole or not at all, and flushes it and its name. */
 export function writeDurably(path: string, value: unknown): void {
   const file = openSync(`${path}.new`, "w", 0o600);
-  writeSync(file, JSON.stringify(value));
-  fsyncSync(file);
-  closeSync(file);
+  try {
+    writeFileSync(file, JSON.stringify(value));
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
   renameSync(`${path}.new`, path);
   const directory = openSync(dirname(path), "r");
   fsyncSync(directory);

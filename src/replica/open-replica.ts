@@ -3,7 +3,16 @@
  * state and peers. Runs in the replica's thread.
  */
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { Backend } from "#base/backend.ts";
 import { FatalError, StatusError } from "#base/errors.ts";
@@ -125,7 +134,11 @@ async function open(
   let node: ReplicaNode | undefined;
   const fail = (error: Error): void => {
     // The next start must not trust this copy.
-    if (isDamage(error)) writeFileSync(damageMark(dataDir), error.message);
+    try {
+      if (isDamage(error)) writeFileSync(damageMark(dataDir), error.message);
+    } catch (failure) {
+      logger.warn("failed to mark the datastore as corrupt", { error: String(failure) });
+    }
     onFatal(error);
   };
   const transport = await TlsTransport.listen({
@@ -382,7 +395,7 @@ function clear(dataDir: string): void {
 function refuseOrphan(dataDir: string): void {
   const log = join(dataDir, "log");
   // The identity was durable before the first segment was begun.
-  if (existsSync(log) && readdirSync(log).length > 0) {
+  if (statSync(log, { throwIfNoEntry: false }) !== undefined && readdirSync(log).length > 0) {
     throw new FatalError(
       "badDataDir",
       `${dataDir} holds a replica's log, but replica.json is missing: put it back from a copy, bring the node back ` +

@@ -53,8 +53,12 @@ export class DamagedCopy {
     const isOver = () => owner.isStopped() || owner.copy() !== copy;
     if (isOver()) return;
     // Where nobody leads, or nobody can take over, nothing is given up.
-    const may = await owner.mayLoseCopy().catch(() => false);
-    if (!may) await owner.handOver().catch(() => undefined);
+    const warn = (failure: unknown) =>
+      owner.logger.warn("failed to replace the corrupt copy of the datastore; retrying", {
+        error: String(failure),
+      });
+    const may = (await owner.mayLoseCopy().catch(warn)) === true;
+    if (!may) await owner.handOver().catch(warn);
     if (isOver()) return;
     if (may) owner.giveUp(error);
     else this.#askAfter(nextMs, copy, error);
