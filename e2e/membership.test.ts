@@ -82,10 +82,20 @@ describe("membership", { skip }, () => {
     assert.deepEqual(await memberNames(), ["n1", "n2"]);
     assert.match((await lab.kubectl.run(["get", "node", "n3"])).stderr, /NotFound/);
     const used = await invite();
-    const again = await lab.exec("n3", "join", used, "--name", "n3", "--address", lab.node("n3").address);
+    const again = await lab.exec("n3", "join", used, "--name", "n3");
     assert.equal(again.code, 0, again.stderr);
     await waitFor("n3 is back", async () => (await memberNames()).includes("n3"));
     assert.match(await tryJoin(used, "x6"), /already used by node "n3"/);
+  });
+
+  test("a running voter follows a change of its address", async () => {
+    const [former, next] = [lab.node("n3").address, "10.66.0.33"];
+    const script = `ip address del ${former}/24 dev eth0 && ip address add ${next}/24 dev eth0 && ip route replace default via 10.66.0.1`;
+    await lab.do("exec", "n3", "--", "sh", "-c", script);
+    await waitFor("n3 replicates at its new address", async () => {
+      const { enabled, members } = (await lab.status("n1")).highAvailability;
+      return enabled && members.some(({ address }) => address.startsWith(`${next}:`));
+    });
   });
 
   test("a dead node is removed", async () => {
@@ -98,5 +108,15 @@ describe("membership", { skip }, () => {
     assert.equal(removed.code, 0, removed.stderr);
     assert.deepEqual(await memberNames(), ["n1", "n2"]);
     await lab.kubectl.ok(["create", "configmap", "after-removal"]);
+  });
+
+  test("without a quorum, remove-node and leave name recover", async () => {
+    const { leader } = (await lab.status("n1")).highAvailability;
+    await lab.do("kill", leader);
+    for (const command of [["remove-node", leader, "--force"], ["leave"]])
+      assert.match(
+        (await lab.exec(leader === "n1" ? "n2" : "n1", ...command)).stderr,
+        /no quorum.*"trivet recover"/,
+      );
   });
 });

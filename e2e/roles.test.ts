@@ -86,6 +86,7 @@ describe("roles", { skip }, () => {
     const leader = await lab.leader();
     const other = leader === "n1" ? "n2" : "n1";
 
+    await waitFor("high availability", async () => (await lab.status(other)).highAvailability.enabled);
     const drill = await lab.exec(other, "drill", "--yes", "--outage", "10", "--format", "json");
     assert.equal(drill.code, 0, drill.stderr);
     const report = JSON.parse(drill.stdout) as DrillReport;

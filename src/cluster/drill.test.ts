@@ -59,6 +59,7 @@ describe("an outage", () => {
   let cluster: TestCluster;
   before(async () => {
     cluster = await TestCluster.start(3);
+    for (const at of [0, 1, 2]) await cluster.until(({ highlyAvailable }) => highlyAvailable, [at]);
   });
   after(() => cluster.close());
 

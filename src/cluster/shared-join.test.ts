@@ -47,11 +47,12 @@ async function served(t: TestContext, { commonName = apiServerName, settings = d
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close());
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  let machines = 0;
   /** Returns its way to ask. */
   function machine(name: string, options: Partial<SharedJoin> = {}) {
     const dataDir = mkdtempSync(join(tmpdir(), "trivet-join-"));
     t.after(() => rmSync(dataDir, { recursive: true }));
-    const node = { dataDir, name, address: "10.0.0.2", failureDomain: "", ports: defaultPorts };
+    const node = { dataDir, name, address: `10.0.1.${++machines}`, failureDomain: "", ports: defaultPorts };
     const pause = (reason: string) => Promise.reject(new Error(`would wait: ${reason}`));
     return () =>
       joinBySharedToken({

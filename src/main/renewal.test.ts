@@ -1,5 +1,6 @@
 /** Certificates that near their end while the node runs: a clock that is moved by hand, real keys and real TLS. */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer as createHttpsServer } from "node:https";
 import type { AddressInfo } from "node:net";
@@ -155,7 +156,12 @@ test("a worker gets its next certificate with the one that it has, for the key t
   const { authorities } = await ensureNodePki(dataDir, identity, startMs);
   const { key, request } = await createRequest("system:node:w1");
   const wanted = { address: "10.0.0.9", certificateRequest: request };
-  const certificate = await signAgent(authorities.cluster, "w1", { ...wanted, hosts: ["w1"] }, startMs);
+  const certificate = await signAgent(
+    authorities.cluster,
+    "w1",
+    { ...wanted, hosts: ["w1", wanted.address] },
+    startMs,
+  );
   const pki = { authorityCertificate: authorities.cluster.certificate, agent: { key, certificate } };
   const laterMs = startMs + 300 * dayMs;
   const removed = { removed: false };
@@ -182,6 +188,8 @@ test("a worker gets its next certificate with the one that it has, for the key t
   };
   const worker = { name: "w1", address: "10.0.0.9" };
   assert.equal(await renewWorker(pki, worker, api, startMs + dayMs), undefined);
+  const moved = await renewWorker(pki, { ...worker, address: "10.0.0.10" }, api, startMs + dayMs);
+  assert.ok(moved && new X509Certificate(moved.agent.certificate).checkIP("10.0.0.10"));
   const next = await renewWorker(pki, worker, api, laterMs);
   assert.equal(next?.agent.key, key);
   assert.ok(daysLeft(next.agent.certificate, laterMs) > 360);
