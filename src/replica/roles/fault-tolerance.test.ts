@@ -63,6 +63,16 @@ test("the leader may not fail while its followers cannot connect to each other",
   assert.match(memberWarnings(members).join(), /^voter n1 cannot connect to n2/);
 });
 
+test("a leader whose disk hangs is not counted and transfers leadership", async () => {
+  const world = await healthyCluster(3);
+  world.node(0).replica.log.write = () => undefined;
+  const put = { type: "put" as const, key: "k", value: new Uint8Array(1) };
+  await world.during(world.node(1).backend.transact({ compare: [], success: [put], failure: [] }));
+  await world.run(6000);
+  assert.equal(world.node(1).status().failuresToQuorumLoss, 0);
+  await world.until(() => world.leader() > 0, "another leader");
+});
+
 test("a follower does not repeat the count of a leader that it has lost", async () => {
   const world = await healthyCluster(3);
   world.kill(0);

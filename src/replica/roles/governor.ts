@@ -293,7 +293,8 @@ export class Governor {
   #stepsAside(now: number): boolean {
     const own = formatMemberId(this.#replica.id);
     const { members } = this.#view.cluster();
-    const isStalled = !this.#view.replication.isReplicating(this.#replica.id);
+    // A new leader's followers may flush before it does, which is no fault.
+    const isStalled = this.#view.replication.stalledMs(this.#replica.id) > transferMs;
     if (!isStalled && members.find(({ id }) => id === own)?.witness !== true) return false;
     const successor = this.#replica.bestSuccessor();
     if (successor === undefined || now - this.#steppedAsideMs < transferMs) return false;
