@@ -77,10 +77,10 @@ export async function refuseDuplicateWorker(
       undefined,
       identity.name,
     )
-    .catch(
-      (error: unknown) =>
-        void logger.warn("failed to check for a clone of this node", { error: String(error) }),
-    );
+    .catch((error: unknown) => {
+      logger.warn("failed to check for a clone of this node", { error: String(error) });
+      return undefined;
+    });
   const node = await Promise.race([reading, delay(nodeTimeoutMs, undefined)]);
   const address = node?.status?.addresses?.find(({ type }) => type === "InternalIP")?.address;
   if (address !== undefined && address !== identity.address)
