@@ -167,7 +167,7 @@ export class Replica {
       calls: this.calls,
       proposals: this.proposals,
       snapshots: this.#receiver,
-      rollbackGuard: new RollbackGuard(clock, config.timing.tickMs * config.timing.electionTicks),
+      rollbackGuard: new RollbackGuard(clock),
       propose: (from, data) => this.#proposeOf(from, data),
       onOther: (from, frame, reply) => hooks.onFrame(from, frame, reply),
       askTurn: () => this.#turns.ask(),

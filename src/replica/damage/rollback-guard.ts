@@ -7,14 +7,16 @@ import { FatalError } from "#base/errors.ts";
 import type { Clock } from "#base/ports.ts";
 import type { Message } from "#raft/types.ts";
 
+/** A leader reconnects within this time. It equals the shortest default election timeout, so a cold start is not delayed. */
+const abstainMs = 500;
+
 export class RollbackGuard {
   readonly #clock: Clock;
   #abstainUntilMs: number;
 
-  /** `electionMs`: the shortest election timeout, within which a leader makes itself heard. */
-  constructor(clock: Clock, electionMs: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#abstainUntilMs = clock.monotonicMs() + electionMs;
+    this.#abstainUntilMs = clock.monotonicMs() + abstainMs;
   }
 
   /** Whether Raft may process the message. Throws FatalError "corrupt" if the message proves a rollback. */

@@ -65,7 +65,7 @@ test("a copy that runs beside its original is refused and stops", async (t) => {
 
 test("a starting member supports no candidate until a leader has checked its log or an election is due", async () => {
   const world = new ManualWorld();
-  const [checked, alone] = [new RollbackGuard(world.clock, 500), new RollbackGuard(world.clock, 500)];
+  const [checked, alone] = [new RollbackGuard(world.clock), new RollbackGuard(world.clock)];
   const own = { term: 2, lastIndex: 10 };
   const supports = (guard: RollbackGuard) => guard.admits({ type: "preVote", from: 2, to: 1, term: 3 }, own);
   checked.admits({ type: "heartbeat", from: 3, to: 1, term: 2, commit: 10 }, own);
