@@ -82,8 +82,10 @@ export async function changedPackage(
   await must("tar", ["-xzf", file, "-C", directory]);
   const changed = join(directory, "package", path);
   writeFileSync(changed, change(readFileSync(changed, "utf8")));
-  await must("tar", ["-I", "gzip -1", "-cf", `${directory}.tgz`, "-C", directory, "package"]);
-  return `${directory}.tgz`;
+  // Not beside the original, whose SHA256SUMS does not list it.
+  const copy = join(directory, "changed.tgz");
+  await must("tar", ["-I", "gzip -1", "-cf", copy, "-C", directory, "package"]);
+  return copy;
 }
 
 function readEarlierCommits(): { version: string; commit: string; format: number }[] {

@@ -11,6 +11,8 @@ import type { NodeFacts, Target } from "./steps.ts";
 
 export interface Offer {
   version: string;
+  /** Set if the package could not be verified. */
+  warning?: string;
   targetFor(node: Pick<NodeFacts, "name" | "architecture" | "installed">): Promise<Target>;
 }
 
@@ -23,11 +25,7 @@ export async function findOffer(
   downloads: string,
 ): Promise<Offer> {
   const found = statSync(wanted, { throwIfNoEntry: false });
-  if (found?.isFile()) {
-    const file = resolve(wanted);
-    const sums = parseSums(readIfThere(join(dirname(file), sumsName)) ?? "");
-    return offerOf(await readTarget(file, sums.get(basename(file))));
-  }
+  if (found?.isFile()) return offerOfFile(resolve(wanted));
   const version = wanted.replace(/^v/, "");
   if (!isVersion(version))
     throw new Error(`"${wanted}" is neither a package file nor a version such as 1.2.3`);
@@ -41,6 +39,21 @@ export async function findOffer(
 /** The same for all nodes. */
 export function offerOf(target: Target): Offer {
   return { version: target.manifest.version, targetFor: () => Promise.resolve(target) };
+}
+
+/** A renamed file is recognised by its checksum. */
+async function offerOfFile(file: string): Promise<Offer> {
+  const sumsPath = join(dirname(file), sumsName);
+  const text = readIfThere(sumsPath);
+  const sums = parseSums(text ?? "");
+  const target = await readTarget(file, sums.get(basename(file)));
+  if (text === undefined)
+    return { ...offerOf(target), warning: `the package's checksum is not verified: there is no ${sumsPath}` };
+  if (!sums.values().some((sum) => sum === target.package?.sha256))
+    throw new Error(
+      `failed to verify ${file}: ${sumsPath} lists neither its name nor its checksum. Use the ${sumsName} of that release, or remove ${sumsName} to upgrade without verification`,
+    );
+  return offerOf(target);
 }
 
 async function offerAt(source: string, version: string, downloads: string): Promise<Offer> {
@@ -86,7 +99,10 @@ async function readTarget(file: string, sha256: string | undefined): Promise<Tar
   return { manifest, package: found };
 }
 
+/** Reads the output of `sha256sum`, with or without `--tag`. */
 function parseSums(text: string): Map<string, string> {
-  const lines = text.matchAll(/^\uFEFF?([\da-f]{64}) [ *](?:\.\/)?(.+)$/gim);
+  const lines = text
+    .replaceAll(/^SHA256 ?\((.+)\) ?= (\w+)$/gm, "$2  $1")
+    .matchAll(/^\uFEFF?([\da-f]{64}) [ *](?:\.\/)?(.+)$/gim);
   return new Map(lines.map(([, sum = "", name = ""]) => [name, sum.toLowerCase()]));
 }

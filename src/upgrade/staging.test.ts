@@ -201,3 +201,18 @@ test("a version is looked up in SHA256SUMS, which also guards a file beside it",
   for (const wanted of [file, "1.1.0"])
     await assert.rejects(find(wanted, directory), /does not match SHA256SUMS/);
 });
+
+test("the verification of a file is never skipped silently", async (t) => {
+  const directory = scratch(t);
+  const file = pack(directory);
+  const { sha256 } = await readPackage(file);
+  assert.match((await findOffer(file, undefined, directory)).warning ?? "", /not verified/);
+  const findWith = (sums: string) => {
+    writeFileSync(join(directory, "SHA256SUMS"), sums);
+    return findOffer(file, undefined, directory);
+  };
+  for (const sums of ["", "<html>404</html>", `${"0".repeat(64)}  other.tgz\n`])
+    await assert.rejects(findWith(sums), /lists neither its name nor its checksum/);
+  for (const sums of [`${sha256}  dist/original-name.tgz\n`, `SHA256 (trivet-1.1.0.tgz) = ${sha256}\n`])
+    assert.equal((await findWith(sums)).warning, undefined);
+});

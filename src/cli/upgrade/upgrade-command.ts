@@ -72,6 +72,7 @@ export async function upgradeCommand(
     wanted === undefined
       ? offerOf({ manifest: { version: context.version, ...(await context.hooks.releaseFacts()) } })
       : await findOffer(wanted, sourceOf(wanted, flags), releases.directory);
+  if (offer.warning) context.progress.line(`  warning: ${offer.warning}`);
   try {
     await upgrade(run, offer);
   } catch (error) {
