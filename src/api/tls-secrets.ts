@@ -1,9 +1,10 @@
 /** The warnings about TLS Secrets that need cryptography, which kinds don't have: whether key and certificate are a pair. */
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import type { KeyPair } from "#kinds/core/key-pair.ts";
 import { keyPairOf, secret } from "#kinds/core/secret.ts";
 import type { AnyKind } from "#kinds/kind.ts";
 import type { KubeObject } from "#kinds/object.ts";
+import { parsePrivateKey } from "#trust/private-key.ts";
 
 /** Other kinds than Secret stay as they are. */
 export function withKeyPairWarnings(kind: AnyKind): AnyKind {
@@ -23,11 +24,7 @@ export function withKeyPairWarnings(kind: AnyKind): AnyKind {
 function pairWarnings(pair: KeyPair): string[] {
   const [certificate] = ifReadable(() => new X509Certificate(Buffer.from(pair.certificate, "base64")));
   if (certificate === undefined) return ["x509: malformed certificate"];
-  const [key] = (["pkcs8", "pkcs1", "sec1"] as const)
-    .values()
-    .flatMap((type) =>
-      ifReadable(() => createPrivateKey({ key: Buffer.from(pair.key, "base64"), format: "der", type })),
-    );
+  const key = parsePrivateKey(Buffer.from(pair.key, "base64"));
   if (key === undefined) return ["tls: failed to parse private key"];
   const [publicKey] = ifReadable(() => certificate.publicKey);
   if (publicKey === undefined) return ["tls: unknown public key algorithm"];

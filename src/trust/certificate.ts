@@ -115,12 +115,12 @@ function readExtensions(field: DerValue | undefined) {
   return { values, critical };
 }
 
-function children(value: DerValue | undefined): DerValue[] {
+export function children(value: DerValue | undefined): DerValue[] {
   return value === undefined ? [] : decode(value.bytes);
 }
 
 /** Splits consecutive DER values. */
-function decode(der: Buffer): DerValue[] {
+export function decode(der: Buffer): DerValue[] {
   const values: DerValue[] = [];
   for (let offset = 0; offset < der.length;) {
     const first = der.readUInt8(offset + 1);

@@ -1,19 +1,29 @@
 /** Reads users' certificates, so that no proxy is given one that it can't load. */
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import type { KeyObject } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { parseBundle } from "#trust/certificate.ts";
+import { isSlowToSign, maxRsaBits, parsePrivateKey } from "#trust/private-key.ts";
 import type { KeyPair, Objects } from "../plan/view.ts";
+
+const maxChainLength = 32;
+/** About three times the number of public CAs. */
+const maxBundleLength = 500;
 
 const known = new WeakMap<Objects["Secret"], KeyPair | string>();
 
 /** Or the rest of a sentence that begins with the Secret's name. */
 export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
   return known.getOrInsertComputed(secret, ({ data = {} }) => {
+    if (blocksIn(data["tls.crt"] ?? "").length > maxChainLength)
+      return `has more than ${maxChainLength} certificates in tls.crt`;
     const chain = certificatesIn(data["tls.crt"] ?? "");
     if (chain === undefined) return "has no certificate in tls.crt";
     const privateKey = privateKeyIn(data["tls.key"] ?? "");
-    if (privateKey === undefined) return "has no key in tls.key, or one with a passphrase";
+    if (privateKey === undefined)
+      return "has no RSA, ECDSA or EdDSA key in tls.key, or one with a passphrase";
+    if (isSlowToSign(privateKey))
+      return `has an RSA key with more than ${maxRsaBits} bits, more than two primes, or oversized parameters`;
     const leaf = new X509Certificate(chain);
     if (!leaf.checkPrivateKey(privateKey)) return "has a certificate that does not fit its key";
     if (!blocksIn(chain).every((each) => isUsual(new X509Certificate(each))))
@@ -34,6 +44,7 @@ const trustedForServers = Buffer.from("300c300a06082b06010505070301", "hex");
 
 /** Converts a CA bundle for nginx, whose chains end at an intermediate CA only if that is marked as trusted. */
 export function trustAnchorsIn(text: string): string | undefined {
+  if (blocksIn(text).length > maxBundleLength) return undefined;
   const blocks = parseBundle(text).map(({ x509, isCa, subject, issuer }) => {
     if (isCa !== true || subject.equals(issuer)) return x509.toString();
     const lines = Buffer.concat([x509.raw, trustedForServers])
@@ -73,10 +84,8 @@ function isUsual(certificate: X509Certificate): boolean {
   }
 }
 
+/** An encrypted block does not match: it has another label, or headers. */
 function privateKeyIn(text: string): KeyObject | undefined {
-  try {
-    return createPrivateKey({ key: text, passphrase: "" });
-  } catch {
-    return undefined;
-  }
+  const body = /-----BEGIN (?:RSA |EC )?PRIVATE KEY-----([^-]*)-----END /.exec(text)?.[1];
+  return body === undefined ? undefined : parsePrivateKey(Buffer.from(body, "base64"));
 }

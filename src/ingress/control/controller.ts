@@ -114,7 +114,7 @@ class Controller implements RunningAddon {
 
   #plan(): void {
     if (!this.#watched.isComplete) return;
-    const reading = new Reading(this.#watched, this.#options.isReserved);
+    const reading = new Reading(this.#watched, this.#options.isReserved, this.#latest?.reading);
     // The leader knows of claims that it has not stored yet.
     const seniority = (this.#leading && this.#latest?.plan.seniority) ?? storedSeniority(reading);
     const next = plan(reading, { seniority });

@@ -12,13 +12,16 @@ import type { Watched } from "./watched.ts";
 
 export class Reading implements View {
   readonly keyPairOf = keyPairOf;
-  readonly trustAnchorsIn = trustAnchorsIn;
   readonly isReserved: View["isReserved"];
   readonly #watched: Watched;
   readonly #lists = new Map<Kind, KubeObject[]>();
   readonly #asked = new Set<string>();
+  /** Converted CA bundles by their text. Each plan inherits those that the previous plan used. */
+  readonly #anchors = new Map<string, string | undefined>();
+  readonly #previousAnchors: ReadonlyMap<string, string | undefined>;
 
-  constructor(watched: Watched, isReserved: View["isReserved"]) {
+  constructor(watched: Watched, isReserved: View["isReserved"], previous?: Reading) {
+    this.#previousAnchors = previous ? previous.#anchors : new Map();
     this.#watched = watched;
     this.isReserved = isReserved;
   }
@@ -37,6 +40,12 @@ export class Reading implements View {
     this.#asked.add(`EndpointSlice ${serviceKey}`);
     return (this.#watched.informerOf("EndpointSlice")?.byIndex("service", serviceKey) ??
       []) as Objects["EndpointSlice"][];
+  }
+
+  trustAnchorsIn(text: string): string | undefined {
+    return this.#anchors.getOrInsertComputed(text, () =>
+      this.#previousAnchors.has(text) ? this.#previousAnchors.get(text) : trustAnchorsIn(text),
+    );
   }
 
   publicAuthorities(): string {

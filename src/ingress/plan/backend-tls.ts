@@ -117,7 +117,10 @@ export class BackendPolicies {
     const key = `${namespace}/${name}`;
     return (
       view.trustAnchorsIn(view.get(kind, key)?.data?.["ca.crt"] ?? "") ??
-      new Problem("InvalidCACertificateRef", `there is no ${kind} ${key} with certificates in ca.crt`)
+      new Problem(
+        "InvalidCACertificateRef",
+        `there is no ${kind} ${key} with certificates in ca.crt (at most 500)`,
+      )
     );
   }
 }

@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import crypto from "node:crypto";
+import { test } from "node:test";
+import { createAuthority } from "#cluster/certificates.ts";
+import { children, decode } from "#trust/certificate.ts";
+import { isSlowToSign, parsePrivateKey } from "#trust/private-key.ts";
+import { keyPairOf, trustAnchorsIn } from "./certificates.ts";
+
+const pair = await createAuthority("test", 1);
+const key = crypto.createPrivateKey(pair.key);
+
+function verdictOn(keyText: string | Buffer, chain = pair.certificate): string {
+  const result = keyPairOf({ metadata: {}, data: { "tls.crt": chain, "tls.key": keyText.toString() } });
+  return typeof result === "string" ? result : "valid";
+}
+
+test("keys that dictate their own parsing cost never reach OpenSSL", (t) => {
+  const encryption = { format: "pem", cipher: "aes-128-cbc", passphrase: "" } as const;
+  const encrypted = key.export({ type: "pkcs8", ...encryption }).toString();
+  const dsa = crypto.generateKeyPairSync("dsa", { modulusLength: 1024, divisorLength: 160 }).privateKey;
+  const parse = t.mock.method(crypto, "createPrivateKey");
+  for (const text of [
+    encrypted,
+    encrypted.replaceAll("ENCRYPTED ", ""),
+    encrypted.replaceAll("ENCRYPTED", "RSA"),
+    key.export({ type: "sec1", ...encryption, passphrase: "secret" }),
+    dsa.export({ type: "pkcs8", format: "pem" }),
+  ])
+    assert.match(verdictOn(text), /has no RSA, ECDSA or EdDSA key in tls.key, or one with a passphrase/);
+  assert.equal(parse.mock.callCount(), 0);
+  assert.equal(verdictOn(encrypted + pair.key), "valid");
+  assert.equal(parse.mock.callCount(), 1);
+});
+
+test("a key is found after other blocks, and with CRLF line ends", () => {
+  const sec1 = key.export({ type: "sec1", format: "pem" }).toString();
+  assert.equal(verdictOn(`${pair.certificate}\n${sec1}`.replaceAll("\n", "\r\n")), "valid");
+});
+
+test("an RSA key with any oversized number counts as slow", () => {
+  const rsa = crypto.generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
+  assert.equal(isSlowToSign(rsa), false);
+  assert.match(verdictOn(rsa.export({ type: "pkcs1", format: "pem" })), /does not fit its key/);
+  const numbers = children(decode(rsa.export({ type: "pkcs1", format: "der" }))[0]).map(({ bytes }) => bytes);
+  const encode = (tag: number, bytes: Buffer) =>
+    Buffer.from([
+      tag,
+      ...(bytes.length < 128 ? [] : [0x82, bytes.length >> 8]),
+      bytes.length & 255,
+      ...bytes,
+    ]);
+  for (let index = 1; index < numbers.length; index++) {
+    const fields = numbers.with(index, Buffer.alloc(2048, 127)).map((each) => encode(2, each));
+    assert.equal(isSlowToSign(parsePrivateKey(encode(0x30, Buffer.concat(fields)))!), true);
+  }
+});
+
+test("chains and CA bundles are limited in length", () => {
+  assert.equal(verdictOn(pair.key, pair.certificate.repeat(32)), "valid");
+  assert.match(verdictOn(pair.key, pair.certificate.repeat(33)), /more than 32 certificates/);
+  assert.ok(trustAnchorsIn(pair.certificate.repeat(500)));
+  assert.equal(trustAnchorsIn(pair.certificate.repeat(501)), undefined);
+});
