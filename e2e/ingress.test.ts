@@ -15,6 +15,7 @@ import { enableBesideAnotherServer, lifeScenarios } from "./ingress/life.ts";
 import { listenerScenarios } from "./ingress/listeners.ts";
 import { tlsRouteScenarios } from "./ingress/tls-routes.ts";
 import { ownAddressScenarios } from "./ingress/own-addresses.ts";
+import { secretFileScenarios } from "./ingress/secret-files.ts";
 import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts";
 
 const scenarios = {
@@ -30,6 +31,7 @@ const scenarios = {
   ...grpcRouteScenarios,
   ...tlsRouteScenarios,
   ...acmeScenarios,
+  ...secretFileScenarios,
   ...lifeScenarios,
 };
 

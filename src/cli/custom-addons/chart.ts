@@ -1,7 +1,7 @@
 /** A Helm chart as objects. The real Helm renders it here, once; no node runs Helm or needs the chart later. */
 import { createHash } from "node:crypto";
-import { existsSync, mkdtempSync, readFileSync, statSync } from "node:fs";
-import { join, relative, resolve } from "node:path";
+import { existsSync, mkdtempDisposableSync, readFileSync, statSync } from "node:fs";
+import { relative, resolve } from "node:path";
 import type { AnyObjects } from "#addons/custom/any-objects.ts";
 import { groupVersionOf, sharedCrdAnnotation } from "#addons/custom/manifest.ts";
 import { StatusError } from "#base/errors.ts";
@@ -39,7 +39,9 @@ export async function openChart(
     description: `Helm chart ${chart.name} ${chart.version}`,
     digest: digest.digest("hex"),
     async render({ name, namespace, isUpgrade }, { api, kubeconfig }) {
-      const output = mkdtempSync(join(scratch, "rendered-"));
+      // The output can contain Secrets, so it must not reach a disk.
+      using rendered = mkdtempDisposableSync("/dev/shm/trivet-rendered-");
+      const output = rendered.path;
       const flags = [
         `--namespace=${namespace}`,
         `--is-upgrade=${isUpgrade}`,

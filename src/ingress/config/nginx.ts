@@ -23,7 +23,7 @@ export const placeholderFile = "placeholder.pem";
 export const ownName = "@NAME@";
 
 export function tableFileOf(configuration: string): string {
-  return `table-${configuration}`;
+  return `files/table-${configuration}`;
 }
 
 /** Mozilla's "intermediate". */

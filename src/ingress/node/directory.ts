@@ -12,6 +12,7 @@ import { lifelineFile, placeholderFile, tableFileOf } from "../config/nginx.ts";
 import type { Table } from "../plan/model.ts";
 import type { Change } from "../table-changes.ts";
 import { prefaceScriptOf, proxyUid } from "./processes.ts";
+import { legacyTables, mountSecretFiles, requireSecretFilesInMemory } from "./secret-files.ts";
 
 const logBytesMax = 1 << 20;
 const filePrefix = "file ";
@@ -34,6 +35,7 @@ export class ProxyDirectory {
   }
 
   async prepare(): Promise<void> {
+    await mountSecretFiles(this.path, proxyUid);
     for (const name of ["", "files", "scripts"]) this.#own(name, 0, 0o750);
     for (const [name, text] of this.scripts) {
       const path = name.endsWith(".js") ? prefaceScriptOf(this.path) : `scripts/${name}`;
@@ -78,6 +80,7 @@ export class ProxyDirectory {
 
   /** `isFresh`: files that are there may be a crash's, and are written too. */
   writeTable(table: Table, configuration: string, isFresh: boolean): void {
+    requireSecretFilesInMemory(this.path);
     const entries: Change[] = [];
     for (const [key, value] of table) {
       if (!key.startsWith(filePrefix)) entries.push([key, value]);
@@ -94,27 +97,31 @@ export class ProxyDirectory {
 
   /**
    * Workers then read these alone. False where the table must be written anew: when its file has doubled, and for changes of files
-   * and certificates, so that no key stays on disk that is not served.
+   * and certificates, so that only keys that are served stay on the node.
    */
   appendToTable(changes: Change[], configuration: string): boolean {
     if (changes.some(([key]) => key.startsWith(filePrefix) || key.startsWith("certificate "))) return false;
+    requireSecretFilesInMemory(this.path);
     const text = batchOf(changes);
     this.#room -= text.length;
     if (this.#room >= 0) fs.appendFileSync(join(this.path, tableFileOf(configuration)), text);
     return this.#room >= 0;
   }
 
+  /** The placeholder always loads. No peer trusts it as a certificate, and it verifies no peer as a CA bundle. */
+  replaceWithPlaceholder(file: string): void {
+    this.write(`files/${file}`, fs.readFileSync(join(this.path, placeholderFile), "utf8"));
+  }
+
   /** Once the proxy has taken both on. */
   removeAllBut(table: Table, configuration: string): void {
     const stale = [
-      ...fs
-        .readdirSync(this.path)
-        .filter((name) => name.startsWith(tableFileOf("")) && name !== tableFileOf(configuration)),
+      ...legacyTables(this.path),
       ...fs
         .readdirSync(join(this.path, "files"))
         .flatMap((name) => (table.has(filePrefix + name) ? [] : `files/${name}`)),
     ];
-    for (const name of stale) fs.rmSync(join(this.path, name));
+    for (const name of stale) if (name !== tableFileOf(configuration)) fs.rmSync(join(this.path, name));
   }
 
   /** nginx appends, so the file can be emptied under it. */

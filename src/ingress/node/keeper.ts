@@ -14,8 +14,10 @@ import type { Client } from "#client/types.ts";
 import { builtIn, fieldManager } from "../control/resources.ts";
 import { addonName, portsAnnotation } from "../names.ts";
 import type { Endpoint, Frame, Table } from "../plan/model.ts";
+import { proxyUid } from "./processes.ts";
 import { hasRunIn, Proxy, removeProxy, unservedPorts } from "./proxy.ts";
 import type { PortStates } from "./proxy.ts";
+import { mountSecretFiles } from "./secret-files.ts";
 import { followTable } from "./subscription.ts";
 
 export interface KeeperOptions {
@@ -99,9 +101,17 @@ export class Keeper {
     if (this.#isWanted === undefined) return;
     if (!this.#isWanted) return this.#remove();
     const { proxy, table } = (this.#active ??= this.#activate());
-    if (table === undefined) return;
+    if (table === undefined) {
+      // Keys that an earlier release left on disk must not wait for a table.
+      if (hasRunIn(this.#options.dir)) await mountSecretFiles(this.#options.dir, proxyUid);
+      return;
+    }
     try {
+      const reported = new Set(proxy.rejectedFiles.keys());
       this.#note(await proxy.serve(withoutAvoided(table, this.#options.machines)));
+      for (const [file, reason] of proxy.rejectedFiles)
+        if (!reported.has(file))
+          this.#warn(`a certificate or CA bundle was replaced by the placeholder: ${reason}`);
     } catch (error) {
       const { ports } = JSON.parse(table.get("frame") ?? "") as Frame;
       const served = proxy.ports;

@@ -33,6 +33,17 @@ export function seenByNginx(tree: string, path: string): string {
   return tree === "/" ? `/${path}` : `${inside}package/${path}`;
 }
 
+/** OpenSSL failed to load a certificate, key or CA bundle that the configuration names. */
+export class RejectedFileError extends Error {
+  override name = "RejectedFileError";
+  readonly file: string;
+
+  constructor(file: string, message: string) {
+    super(message);
+    this.file = file;
+  }
+}
+
 export class Nginx {
   readonly #directory: ProxyDirectory;
   readonly #onDoubt: () => void;
@@ -148,8 +159,11 @@ export class Nginx {
     const deadlineMs = performance.now() + answerMs;
     while ((await this.announce()) !== configuration) {
       const reason = failure() ?? (performance.now() > deadlineMs ? "it does not answer" : undefined);
-      if (reason !== undefined)
-        throw new Error(`nginx does not serve: ${reason.replace(/^.*?\d+#\d+: /, "")}`);
+      if (reason !== undefined) {
+        const message = reason.replace(/^.*?\d+#\d+: /, "");
+        const file = /\/files\/(\w+)".*\(SSL:/.exec(message)?.[1];
+        throw file ? new RejectedFileError(file, message) : new Error(`nginx does not serve: ${message}`);
+      }
       await delay(10);
     }
   }

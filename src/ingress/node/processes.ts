@@ -2,6 +2,7 @@
 import { hash } from "node:crypto";
 import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
 import { awaitEnd, commandLineOf, sendSignal } from "#client/host-processes.ts";
+import { unmountSecretFiles } from "./secret-files.ts";
 
 /** In a range from which neither adduser nor systemd give out ids, beside the registry's. */
 export const proxyUid = 60933;
@@ -19,13 +20,13 @@ export function isMaster(pid: number, dir: string): boolean {
   return commandLineOf(pid)[0]?.startsWith("nginx: master") === true && runsIn(pid, realpathSync(dir));
 }
 
-/** Workers go on serving, and holding ports, when their master is killed. */
+/** Also discards the keys. All processes are signalled, because workers keep their ports when their master is killed. */
 export async function stopProxy(dir: string): Promise<void> {
   if (!existsSync(dir)) return;
   rmSync(prefaceScriptOf(dir), { force: true });
   for (const signal of ["SIGTERM", "SIGKILL"] as const) {
     for (const pid of processesIn(dir)) sendSignal(pid, signal);
-    if (await awaitEnd(() => processesIn(dir).length > 0, 5_000)) return;
+    if (await awaitEnd(() => processesIn(dir).length > 0, 5_000)) return unmountSecretFiles(dir);
   }
   throw new Error("the ingress proxy does not end");
 }

@@ -11,7 +11,7 @@ import { h2cKey } from "../names.ts";
 import type { Frame, Table } from "../plan/model.ts";
 import { changesBetween } from "../table-changes.ts";
 import { ProxyDirectory } from "./directory.ts";
-import { Nginx, seenByNginx } from "./nginx.ts";
+import { Nginx, RejectedFileError, seenByNginx } from "./nginx.ts";
 import { hasIpv6, troubleWithPort } from "./ports.ts";
 import { prefaceScriptOf, stopProxy } from "./processes.ts";
 import { buildOf, layout, provideProgram } from "./program.ts";
@@ -29,6 +29,8 @@ export const workerCount = Math.min(availableParallelism(), 8);
 const givenFile = "given.json";
 
 export class Proxy {
+  /** The table's files that nginx failed to load, with its error message. */
+  readonly rejectedFiles = new Map<string, string>();
   readonly #directory: ProxyDirectory;
   readonly #nginx: Nginx;
   readonly #stop: AbortSignal;
@@ -102,14 +104,33 @@ export class Proxy {
     const configuration = hash("sha256", JSON.stringify([text, directory.scripts])).slice(0, 16);
     directory.writeTable(table, configuration, given === undefined);
     directory.write("nginx.conf", text.replaceAll(ownName, configuration));
-    if (given === undefined) await this.#nginx.start(tree, configuration);
-    else if ((await this.#nginx.announce()) !== configuration) await this.#nginx.reload(configuration);
+    await this.#loadWithoutRejectedFiles(table, async () => {
+      if (given === undefined) await this.#nginx.start(tree, configuration);
+      else if ((await this.#nginx.announce()) !== configuration) await this.#nginx.reload(configuration);
+    });
     directory.write(
       givenFile,
       JSON.stringify({ build, ports: ports.map(({ port }) => port) } satisfies Given),
     );
     directory.removeAllBut(table, configuration);
     return { configuration, states };
+  }
+
+  /** The host's OpenSSL can be stricter than the control plane's, and nginx rejects its whole configuration for one file. */
+  async #loadWithoutRejectedFiles(table: Table, load: () => Promise<void>): Promise<void> {
+    for (const file of this.rejectedFiles.keys())
+      if (!table.has(`file ${file}`)) this.rejectedFiles.delete(file);
+    const replaced = new Set<string>();
+    for (;;) {
+      try {
+        return await load();
+      } catch (error) {
+        if (!(error instanceof RejectedFileError) || replaced.has(error.file)) throw error;
+        this.#directory.replaceWithPlaceholder(error.file);
+        replaced.add(error.file);
+        this.rejectedFiles.set(error.file, error.message);
+      }
+    }
   }
 }
 
