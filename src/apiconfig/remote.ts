@@ -1,8 +1,8 @@
 /** Calls a server that an administrator has named: a webhook or an issuer. Bounded in time, size and connections. */
-import type { Agent, IncomingMessage } from "node:http";
+import type { IncomingMessage } from "node:http";
 import type https from "node:https";
 import { answerTo } from "#resources/services/outgoing-answer.ts";
-import { VerifyingAgent } from "#trust/agent.ts";
+import { HttpClient } from "#trust/http-client.ts";
 import { goNetworkError } from "./network-errors.ts";
 import { readAll, wasClosedWhileIdle, WebhookError } from "./webhook-answer.ts";
 
@@ -28,12 +28,11 @@ const callsMax = 4096;
 const pool = { keepAlive: true, maxSockets: 128, maxFreeSockets: 8, timeout: 90_000 };
 
 export class Remote {
-  readonly #secure: Agent;
-  #plain: Agent | undefined;
+  readonly #client: HttpClient;
   #calls = 0;
 
   constructor(tls: RemoteTls) {
-    this.#secure = new VerifyingAgent({ ...pool, ...tls });
+    this.#client = new HttpClient({ ...pool, ...tls });
   }
 
   /** Throws WebhookError where no whole answer comes. */
@@ -54,16 +53,12 @@ export class Remote {
   }
 
   close(): void {
-    this.#secure.destroy();
-    this.#plain?.destroy();
+    this.#client.close();
   }
 
   async #send(call: RemoteCall, signal: AbortSignal): Promise<IncomingMessage> {
     const { url, headers, body } = call;
-    // An ES import would load all that the module has, fetch's library included.
-    const http = process.getBuiltinModule("node:http");
-    const request = http.request(url, {
-      agent: url.protocol === "https:" ? this.#secure : (this.#plain ??= new http.Agent(pool)),
+    const request = this.#client.request(url, {
       method: body === undefined ? "GET" : "POST",
       headers: { accept: "application/json, */*", ...headers },
       signal,

@@ -25,6 +25,7 @@ import { chooseRanges, inPrimaryFamily } from "#cluster/ranges.ts";
 import { canonicalAddress } from "#kinds/canonical-address.ts";
 import { familiesIn, ofFamily } from "#kinds/ip-families.ts";
 import { collectWhenIdle } from "#replica/idle-collection.ts";
+import { bypassProxyForCluster } from "#trust/proxy-rules.ts";
 import type { Mesh } from "#wireguard/mesh.ts";
 import { createLogger } from "./logger.ts";
 import { followAddress, settleAddress } from "./node-address.ts";
@@ -67,6 +68,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   const stop = whenAskedToStop();
   // Before all that may wait: a watchdog may be running.
   const fencing = await NodeFencing.resume(options.dataDir, logger);
+  bypassProxyForCluster(identity.settings);
   collectWhenIdle();
   followAddress(options.dataDir, identity, logger);
   try {

@@ -57,14 +57,14 @@ for (const [message, answer, options] of failures)
     assert.deepEqual(readdirSync(directory), ["file"]);
   });
 
-test("a proxy is used, except for the hosts of NO_PROXY", async (context) => {
+test("a proxy is used, except for loopback", async (context) => {
   const [site, proxy] = [await startMirror(context), await startMirror(context)];
-  const url = `${site.url}/file`;
-  site.files.set(url, "direct");
+  const url = "http://site.test/file";
+  site.files.set(`${site.url}/file`, "direct");
   proxy.files.set(url, "by proxy");
   proxy.server.on("connect", (_, socket) => socket.end("HTTP/1.1 407 Log In\r\n\r\n"));
   const environment = { http_proxy: proxy.url, HTTPS_PROXY: proxy.url };
   assert.equal(await downloadText(url, { environment }), "by proxy");
-  assert.equal(await downloadText(url, { environment: { ...environment, NO_PROXY: "127.0.0.1" } }), "direct");
+  assert.equal(await downloadText(`${site.url}/file`, { environment }), "direct");
   await assert.rejects(downloadText(url.replace("http", "https"), { environment }), /407 Log In/);
 });

@@ -1,8 +1,6 @@
 /** The body of a URL: through the machine's proxy, trusting the machine's CAs, and never waiting for ever. */
-import type { AgentOptions, IncomingMessage } from "node:http";
-import https from "node:https";
-import { VerifyingAgent } from "#trust/agent.ts";
-import { machineEnvironment } from "./machine-environment.ts";
+import type { IncomingMessage } from "node:http";
+import { HttpClient } from "#trust/http-client.ts";
 
 export interface GetOptions {
   signal?: AbortSignal | undefined;
@@ -29,8 +27,6 @@ export class DownloadError extends Error {
   }
 }
 
-const http = process.getBuiltinModule("node:http");
-
 const answers = "the server answers";
 const redirectsMax = 10;
 const reasons: Record<string, string> = {
@@ -41,7 +37,6 @@ const reasons: Record<string, string> = {
   ENETUNREACH: "the network is unreachable",
   EHOSTUNREACH: "there is no route to the host",
   ERR_INVALID_URL: "it is no URL",
-  ERR_PROXY_INVALID_CONFIG: "HTTPS_PROXY or HTTP_PROXY is no URL",
 };
 
 /** Follows redirects, but none from https to http. Throws DownloadError, or the signal's reason. */
@@ -53,9 +48,7 @@ export async function* httpGet(url: string, options: GetOptions = {}): AsyncGene
   const signal = AbortSignal.any([late.signal, ...(options.signal ? [options.signal] : [])]);
   let timer = giveUpAfter(answerTimeoutMs);
   try {
-    const proxyEnv = options.environment ?? machineEnvironment();
-    // The agent's own timeout is what closes a tunnel that a proxy never completes.
-    const body = await follow(new URL(url), { proxyEnv, timeout: silenceTimeoutMs }, signal);
+    const body = await follow(new URL(url), new HttpClient({}, options.environment), signal);
     clearTimeout(timer);
     timer = giveUpAfter(silenceTimeoutMs);
     options.onAnswer?.();
@@ -80,10 +73,10 @@ export function withoutCredentials(text: string): string {
   return text.replace(/(:\/\/)[^/\s]*@/g, "$1");
 }
 
-async function follow(first: URL, agent: AgentOptions, signal: AbortSignal): Promise<IncomingMessage> {
+async function follow(first: URL, client: HttpClient, signal: AbortSignal): Promise<IncomingMessage> {
   let url = first;
   for (let redirects = 0; redirects <= redirectsMax; redirects++) {
-    const answer = await ask(url, agent, signal);
+    const answer = await ask(url, client, signal);
     const { statusCode = 0, statusMessage, headers } = answer;
     if (statusCode === 200) return answer;
     answer.destroy();
@@ -97,14 +90,9 @@ async function follow(first: URL, agent: AgentOptions, signal: AbortSignal): Pro
   throw new Error(`it redirects more than ${redirectsMax} times`);
 }
 
-function ask(url: URL, options: AgentOptions, signal: AbortSignal): Promise<IncomingMessage> {
-  if (!/^https?:$/.test(url.protocol)) throw new Error("it begins with neither https:// nor http://");
-  const isTls = url.protocol === "https:";
-  const agent = isTls ? new VerifyingAgent(options) : new http.Agent(options);
+function ask(url: URL, client: HttpClient, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    // A request that still waits for its proxy's tunnel does not hear the signal.
-    signal.addEventListener("abort", () => reject(signal.reason), { once: true });
     const headers = { "user-agent": "trivet" };
-    (isTls ? https : http).get(url, { agent, signal, headers }, resolve).on("error", reject);
+    client.request(url, { signal, headers }).on("response", resolve).on("error", reject).end();
   });
 }

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import http from "node:http";
+import type http from "node:http";
 import http2 from "node:http2";
 import https from "node:https";
 import net from "node:net";
-import { pipeline } from "node:stream";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { Remote } from "#apiconfig/remote.ts";
@@ -12,6 +11,8 @@ import { connect } from "#client/https-session.ts";
 import { VerifyingAgent } from "./agent.ts";
 import { chainCases } from "./chains.test-suite.ts";
 import type { ChainCase } from "./chains.test-suite.ts";
+import { HttpClient } from "./http-client.ts";
+import { listen, startProxy } from "./loopback-servers.test-suite.ts";
 
 const cases = await chainCases();
 
@@ -20,9 +21,14 @@ for (const { title, server, ca, host, error } of cases) {
     const { url, requests } = await startServer(t, server);
     const servername = net.isIP(host) ? "" : host;
     const proxy = await startProxy(t, Number(url.port));
+    const tunnelling = new HttpClient({ ca }, { https_proxy: proxy.address });
     const clients = [
       () => new Remote({ ca, servername }).call({ url, timeoutMs: 60_000 }),
-      () => get(url, { agent: new VerifyingAgent({ ca, servername, proxyEnv: { https_proxy: proxy } }) }),
+      () =>
+        once(
+          tunnelling.request(new URL(`https://${host}:${url.port}`), { signal: t.signal }).end(),
+          "response",
+        ),
       () => connect(url.href, { ca, serverName: servername, connectTimeoutMs: 60_000 }, t.signal),
     ];
     for (const call of clients) await (error ? assert.rejects(call, error) : call());
@@ -54,24 +60,5 @@ async function startServer(t: TestContext, identity: ChainCase["server"]) {
     requests.push(request.url);
     response.end("{}");
   });
-  return { url: new URL(`https://${await listen(t, server)}`), requests };
-}
-
-async function startProxy(t: TestContext, port: number): Promise<string> {
-  const proxy = http.createServer().on("connect", (_request, socket) => {
-    socket.write("HTTP/1.1 200 OK\r\n\r\n");
-    pipeline(socket, net.connect(port, "127.0.0.1"), socket, () => {});
-  });
-  return `http://${await listen(t, proxy)}`;
-}
-
-async function listen(t: TestContext, server: net.Server): Promise<string> {
-  const sockets: net.Socket[] = [];
-  server.on("connection", (socket) => sockets.push(socket));
-  t.after(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
+  return { url: new URL(`https://127.0.0.1:${await listen(t, server)}`), requests };
 }

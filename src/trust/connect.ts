@@ -23,7 +23,7 @@ export function connectVerified(options: ConnectionOptions): TLSSocket {
 }
 
 /** Verifies one connection according to Node's options `ca`, `servername`, `host` and `rejectUnauthorized`. */
-export class ServerVerifier {
+class ServerVerifier {
   /** Options that leave the decision to this verifier. OpenSSL uses `ca` to complete a client certificate's chain. */
   readonly overrides: { rejectUnauthorized: false; ca: string[] };
   /** Undefined if the user has turned verification off. */

@@ -1,11 +1,8 @@
 /** Signed requests to one bucket. Redirects are not followed: the cluster's keys go only where they were sent. */
-import type { Agent, IncomingMessage } from "node:http";
-import https from "node:https";
+import type { IncomingMessage } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
-import { machineEnvironment } from "#release/machine-environment.ts";
-import { VerifyingAgent } from "#trust/agent.ts";
+import { HttpClient } from "#trust/http-client.ts";
 import type { Bucket } from "../policy.ts";
-import { isLoopback } from "./bucket-settings.ts";
 import { refusal, S3Error, unreachable } from "./errors.ts";
 import { signedHeaders } from "./signature.ts";
 
@@ -24,26 +21,17 @@ export interface Patience {
   pausesMs: readonly number[];
 }
 
-const http = process.getBuiltinModule("node:http");
 const answerBytesMax = 8 << 20;
 
 export class S3Connection {
   readonly #bucket: Bucket;
   readonly #patience: Patience;
-  readonly #agent: Agent;
+  readonly #client: HttpClient;
 
   constructor(bucket: Bucket, patience: Patience = { silenceMs: 30_000, pausesMs: [200, 1_000] }) {
     this.#bucket = bucket;
     this.#patience = patience;
-    const endpoint = new URL(bucket.endpoint);
-    const options = {
-      timeout: patience.silenceMs,
-      proxyEnv: isLoopback(endpoint) ? {} : machineEnvironment(),
-    };
-    this.#agent =
-      endpoint.protocol === "http:"
-        ? new http.Agent(options)
-        : new VerifyingAgent({ ...options, ca: bucket.ca });
+    this.#client = new HttpClient({ timeout: patience.silenceMs, ca: bucket.ca });
   }
 
   /** For short answers. Tried again where S3 asks for that, since one of a thousand parts will fail. Throws S3Error. */
@@ -73,8 +61,7 @@ export class S3Connection {
     const headers = await signedHeaders(this.#bucket, url, request);
     const { silenceMs } = this.#patience;
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      const options = { method, headers, signal, agent: this.#agent, timeout: silenceMs };
-      const sent = (url.protocol === "http:" ? http : https).request(url, options, resolve);
+      const sent = this.#client.request(url, { method, headers, signal }).on("response", resolve);
       sent.on("timeout", () => sent.destroy(new Error(`no answer for ${silenceMs / 1000} s`)));
       sent.on("error", reject).end(body);
     }).catch((cause: unknown) => {

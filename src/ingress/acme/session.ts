@@ -1,9 +1,8 @@
 /** Signed requests to one ACME server (RFC 8555, section 6), as one account. */
 import { sign } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { request } from "node:https";
 import { version } from "#base/version.ts";
-import { VerifyingAgent } from "#trust/agent.ts";
+import { HttpClient } from "#trust/http-client.ts";
 import { publicJwkOf } from "./account.ts";
 
 export interface AcmeServer {
@@ -32,6 +31,7 @@ export class AcmeSession {
   readonly #server: AcmeServer;
   readonly #key: string;
   readonly #signal: AbortSignal;
+  readonly #client: HttpClient;
   #nonce: unknown;
   #accountUrl: string | undefined;
 
@@ -39,13 +39,14 @@ export class AcmeSession {
     this.#server = server;
     this.#key = key;
     this.#signal = signal;
+    this.#client = new HttpClient({ ca: server.authorities || undefined });
   }
 
   /** Finds or makes the account, and agrees to the server's terms. Resolves with the URL for new orders. */
   async open(): Promise<string> {
     const { directory: url, email } = this.#server;
     const directory = JSON.parse(checked(await this.#send("GET", url)).text) as Directory;
-    await this.#send("HEAD", directory.newNonce);
+    checked(await this.#send("HEAD", directory.newNonce));
     const contact = email ? [`mailto:${email}`] : [];
     const { headers } = await this.post(directory.newAccount, { termsOfServiceAgreed: true, contact });
     this.#accountUrl = headers.location;
@@ -78,10 +79,11 @@ export class AcmeSession {
       "user-agent": `trivet/${version}`,
       ...(body && { "content-type": "application/jose+json" }),
     };
-    const agent = new VerifyingAgent({ ca: this.#server.authorities || undefined });
-    const options = { method, headers, signal: this.#signal, agent };
+    const target = URL.parse(url);
+    if (target?.protocol !== "https:") throw new Error(`${url} is not a valid https URL`);
+    const options = { method, headers, signal: this.#signal };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url, options, resolve).on("error", reject).end(body);
+      this.#client.request(target, options).on("response", resolve).on("error", reject).end(body);
     });
     let text = "";
     for await (const chunk of response.setEncoding("utf8")) {

@@ -5,7 +5,11 @@ import { parseEnv } from "node:util";
 /** Those of the process, over those of the node's environment file: sudo passes no proxy on. */
 export function machineEnvironment(): NodeJS.ProcessEnv {
   try {
-    return { ...parseEnv(readFileSync("/etc/default/trivet", "utf8")), ...process.env };
+    const file = parseEnv(readFileSync("/etc/default/trivet", "utf8"));
+    // The file's HTTPS_PROXY would take precedence over the process's https_proxy.
+    for (const name of ["HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"])
+      if (process.env[name.toLowerCase()] !== undefined) delete file[name];
+    return { ...file, ...process.env };
   } catch (error) {
     if (["ENOENT", "EACCES"].includes((error as NodeJS.ErrnoException).code ?? "")) return process.env;
     throw error;

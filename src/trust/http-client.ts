@@ -1,0 +1,86 @@
+/**
+ * The HTTP client for servers outside the cluster. It applies the machine's proxy settings and verifies TLS by Go's rules.
+ * Connections between nodes, and to pods and Services, do not use it.
+ */
+import type { Agent, ClientRequest } from "node:http";
+import type { AgentOptions } from "node:https";
+import type { Socket } from "node:net";
+import type { ConnectionOptions } from "node:tls";
+import { VerifyingAgent } from "./agent.ts";
+import { connectVerified } from "./connect.ts";
+import { machineEnvironment } from "./machine-environment.ts";
+import { proxyFor } from "./proxy-rules.ts";
+import type { Address } from "./proxy-rules.ts";
+import { connectToProxy, isSocks, openTunnel, proxyHeaders } from "./proxy-tunnel.ts";
+
+// An ES import would load all of the module's lazy exports, including fetch's library.
+const http = process.getBuiltinModule("node:http");
+const defaultTunnelTimeoutMs = 30_000;
+
+interface RequestOptions {
+  method?: string;
+  headers?: Record<string, string>;
+  signal: AbortSignal;
+}
+
+/** Node passes a request's options on to the agent, except for `signal`. */
+type ConnectOptions = ConnectionOptions & Address & { tunnelSignal: AbortSignal };
+
+export class HttpClient {
+  readonly #options: AgentOptions;
+  readonly #environment: NodeJS.ProcessEnv;
+  /** By protocol and proxy. */
+  readonly #agents = new Map<string, Agent>();
+
+  /** `options` holds the TLS and connection pool settings. */
+  constructor(options: AgentOptions = {}, environment = machineEnvironment()) {
+    this.#options = options;
+    this.#environment = environment;
+  }
+
+  /** The caller ends the request. Redirects are not followed. Throws if the URL or its proxy setting is invalid. */
+  request(url: URL, options: RequestOptions): ClientRequest {
+    if (!/^https?:$/.test(url.protocol)) throw new Error("the URL begins with neither https:// nor http://");
+    const isTls = url.protocol === "https:";
+    const proxy = proxyFor(url, this.#environment);
+    const agent = this.#agents.getOrInsertComputed(`${url.protocol}${proxy?.href}`, () =>
+      this.#createAgent(isTls, proxy),
+    );
+    const request = { ...options, agent, tunnelSignal: options.signal };
+    if (proxy === undefined || needsTunnel(isTls, proxy)) return http.request(url, request);
+    const headers = { ...options.headers, ...proxyHeaders(proxy) };
+    return http.request(url, { ...request, headers, path: url.origin + url.pathname + url.search });
+  }
+
+  close(): void {
+    for (const agent of this.#agents.values()) agent.destroy();
+  }
+
+  #createAgent(isTls: boolean, proxy: URL | undefined): Agent {
+    const agent: Agent = isTls ? new VerifyingAgent(this.#options) : new http.Agent(this.#options);
+    if (proxy !== undefined)
+      agent.createConnection = (options, done) =>
+        void connectThrough(proxy, isTls, options as ConnectOptions).then(
+          (socket) => done?.(null, socket.setTimeout(options.timeout ?? 0)),
+          done as (error: unknown) => void,
+        );
+    return agent;
+  }
+}
+
+/** An HTTP proxy forwards plain requests itself. */
+function needsTunnel(isTls: boolean, proxy: URL): boolean {
+  return isTls || isSocks(proxy);
+}
+
+async function connectThrough(proxy: URL, isTls: boolean, options: ConnectOptions): Promise<Socket> {
+  if (!needsTunnel(isTls, proxy)) return connectToProxy(proxy);
+  const timeout = AbortSignal.timeout(options.timeout ?? defaultTunnelTimeoutMs);
+  const socket = await openTunnel(proxy, options, AbortSignal.any([options.tunnelSignal, timeout]));
+  try {
+    return isTls ? connectVerified({ ...options, socket }) : socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
