@@ -9,6 +9,7 @@ import { collectWhenNextIdle } from "#replica/idle-collection.ts";
 import type { ReplicaHandle } from "#replica/types.ts";
 import { storedOf } from "#resources/stored.ts";
 import { startDashboard } from "#web/dashboard.ts";
+import { withClientSettings } from "#web/server/client-settings.ts";
 import { Errands } from "#web/server/errands.ts";
 import type { ConfiguredIssuer } from "#web/server/sign-on.ts";
 import type { ApiFiles } from "./api-files.ts";
@@ -32,7 +33,7 @@ export async function startNodeDashboard(node: DashboardNode, context: AddonCont
     members: () => members,
     onGarbage: collectWhenNextIdle,
     pods: storedOf(api.registry.builtIn("", "pods")).cache,
-    issuers: () => issuersOf(node),
+    issuers: () => issuersOf(node, context),
     errands: new Errands(new URL("./dashboard-process.ts", import.meta.url), [dataDir], api.handler),
   });
   return {
@@ -43,13 +44,16 @@ export async function startNodeDashboard(node: DashboardNode, context: AddonCont
   };
 }
 
-/** An issuer's first audience is the client. Scopes beyond `openid` are asked for where the configuration reads their claims. */
-async function issuersOf({ files, identity }: DashboardNode): Promise<ConfiguredIssuer[]> {
+/** By default, an issuer's first audience is the client, and the scopes are those whose claims the configuration reads. */
+async function issuersOf(
+  { files, identity }: DashboardNode,
+  { client }: AddonContext,
+): Promise<ConfiguredIssuer[]> {
   const path = files.flags["authentication-config"];
   if (!path) return [];
   const { parseAuthenticationConfig } = await import("#auth/sign-on/authentication-config.ts");
   const { jwt = [] } = parseAuthenticationConfig(readConfigFile(path), tokenIssuer(identity.settings));
-  return jwt.map(({ issuer = {}, ...rules }) => {
+  const defaults = jwt.map(({ issuer = {}, ...rules }) => {
     const { url = "", audiences = [], discoveryURL, certificateAuthority } = issuer;
     const reads = (claim: RegExp): boolean => claim.test(JSON.stringify(rules));
     const scopes = {
@@ -68,4 +72,5 @@ async function issuersOf({ files, identity }: DashboardNode): Promise<Configured
       ca: certificateAuthority || undefined,
     };
   });
+  return withClientSettings(client, defaults);
 }

@@ -13,7 +13,7 @@ import type { Sampler } from "./sampler.ts";
 import type { Upgrade } from "./shell.ts";
 import type { Shells } from "./shells.ts";
 import type { ConfiguredIssuer } from "./sign-on.ts";
-import { authorizationEndpoint, redeem } from "./sign-on.ts";
+import { authorizationEndpoint, publicSettingsOf, redeem } from "./sign-on.ts";
 
 export interface Services {
   api: { handler: HttpHandler; upgrade: Upgrade };
@@ -64,8 +64,7 @@ function signOnRoutes({ issuers }: Services): Record<string, Route> {
     return json(await question(issuer).finally(() => (underWay -= 1)));
   }
   return {
-    "GET issuers": async () =>
-      json((await issuers()).map(({ url, clientId, scope }) => ({ url, clientId, scope }))),
+    "GET issuers": async () => json(await Promise.all((await issuers()).map(publicSettingsOf))),
     "GET sign-on": (_, query) => ask(query.get("issuer"), authorizationEndpoint),
     async "POST sign-on"(request) {
       const grant = fieldsOf(request, {

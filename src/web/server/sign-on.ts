@@ -1,19 +1,47 @@
 /**
  * The node's part in OpenID Connect's code flow with PKCE. It talks to the issuer for the page, since it has the
- * issuer's CA and the page may call nothing outside of the cluster. It keeps nothing of a user and has no client secret.
+ * issuer's CA and the page may call nothing outside of the cluster. It keeps nothing of a user.
  */
+import { setTimeout as delay } from "node:timers/promises";
 import { Remote } from "#apiconfig/remote.ts";
 import { StatusError } from "#base/errors.ts";
 import type { Issuer } from "../protocol.ts";
+import { mount } from "./answers.ts";
 
 export interface ConfiguredIssuer extends Issuer {
   discoveryUrl: string;
   ca: string | undefined;
+  /** Never sent to the page. */
+  clientSecret?: string | undefined;
+  /** The administrator has set the scopes, so the discovery document does not restrict them. */
+  isScopeExplicit?: boolean;
 }
 
+type Fields = Record<string, unknown>;
+
 const timeoutMs = 10_000;
+/** An unreachable issuer must not hide the sign-in buttons of the others. */
+const listingTimeoutMs = 2_000;
+const discoveryLifetimeMs = 60_000;
+/** By URL. Failed requests are not cached. */
+const discoveries = new Map<string, { expiresMs: number; document: Promise<Fields> }>();
 /** By the issuer's URL. To make one reads all the host's CAs, which is too much work for a request that anyone can send. */
 const remotes = new Map<string, { ca: string | undefined; remote: Remote }>();
+
+/** Omits scopes that the issuer does not advertise: Entra ID, Google and Keycloak reject a request for `groups`. */
+export async function publicSettingsOf(issuer: ConfiguredIssuer): Promise<Issuer> {
+  const { url, clientId, scope, isScopeExplicit } = issuer;
+  if (isScopeExplicit) return { url, clientId, scope };
+  const document = await Promise.race([
+    // `authorizationEndpoint` reports the error when a user signs in.
+    discover(issuer).catch(() => undefined),
+    delay(listingTimeoutMs, undefined, { ref: false }),
+  ]);
+  const scopes = scope
+    .split(" ")
+    .filter((each) => each === "openid" || allows(document?.["scopes_supported"], each));
+  return { url, clientId, scope: scopes.join(" ") };
+}
 
 export async function authorizationEndpoint(issuer: ConfiguredIssuer): Promise<string> {
   return endpointOf(issuer, "authorization_endpoint");
@@ -26,30 +54,60 @@ export async function redeem(
 ): Promise<string> {
   const form = new URLSearchParams({
     grant_type: "authorization_code",
-    client_id: issuer.clientId,
     code: grant.code,
     code_verifier: grant.verifier,
     redirect_uri: grant.redirect,
   });
-  const answer = await ask(issuer, await endpointOf(issuer, "token_endpoint"), form.toString());
+  const headers: Record<string, string> = { "content-type": "application/x-www-form-urlencoded" };
+  if (issuer.clientSecret !== undefined) {
+    // Anyone can call this. It must not redeem codes of other applications that share the client.
+    if (grant.verifier === "" || !URL.parse(grant.redirect)?.pathname.endsWith(`${mount}/`))
+      throw new StatusError("BadRequest", "the authorization code was not issued to the dashboard");
+    const login = [issuer.clientId, issuer.clientSecret].map(encodeURIComponent).join(":");
+    if (allows((await discover(issuer))["token_endpoint_auth_methods_supported"], "client_secret_basic"))
+      headers["authorization"] = `Basic ${btoa(login)}`;
+    else form.set("client_secret", issuer.clientSecret);
+  }
+  // Some issuers reject a client that identifies itself twice.
+  if (!headers["authorization"]) form.set("client_id", issuer.clientId);
+  const answer = await ask(issuer, await endpointOf(issuer, "token_endpoint"), {
+    headers,
+    body: form.toString(),
+  });
   if (typeof answer["id_token"] === "string") return answer["id_token"];
   const reason = JSON.stringify(answer["error_description"] ?? answer["error"] ?? "no ID token");
   throw new StatusError("BadRequest", `${issuer.url} refuses the sign-in: ${reason}`);
 }
 
 async function endpointOf(issuer: ConfiguredIssuer, name: string): Promise<string> {
-  const endpoint = (await ask(issuer, issuer.discoveryUrl))[name];
+  const endpoint = (await discover(issuer))[name];
   if (typeof endpoint === "string" && URL.parse(endpoint)?.protocol === "https:") return endpoint;
   throw new StatusError("ServiceUnavailable", `${issuer.url} names no ${name} with https`);
 }
 
-async function ask(issuer: ConfiguredIssuer, url: string, form?: string): Promise<Record<string, unknown>> {
-  const post =
-    form === undefined
-      ? {}
-      : { body: form, headers: { "content-type": "application/x-www-form-urlencoded" } };
+/** The lists of a discovery document are optional. */
+function allows(list: unknown, value: string): boolean {
+  return !Array.isArray(list) || list.includes(value);
+}
+
+function discover(issuer: ConfiguredIssuer): Promise<Fields> {
+  const url = issuer.discoveryUrl;
+  const cached = discoveries.get(url);
+  if (cached !== undefined && performance.now() < cached.expiresMs) return cached.document;
+  const document = ask(issuer, url);
+  discoveries.set(url, { expiresMs: performance.now() + discoveryLifetimeMs, document });
+  document.catch(() => discoveries.delete(url));
+  return document;
+}
+
+async function ask(
+  issuer: ConfiguredIssuer,
+  url: string,
+  post?: { headers: Record<string, string>; body: string },
+): Promise<Fields> {
   try {
-    const { text } = await remoteOf(issuer).call({ url: new URL(url), timeoutMs, ...post });
+    const { status, text } = await remoteOf(issuer).call({ url: new URL(url), timeoutMs, ...post });
+    if (post === undefined && status !== 200) throw new Error(`${url} responded with status ${status}`);
     return { ...(JSON.parse(text) as object) };
   } catch (cause) {
     const reason = cause instanceof SyntaxError ? "its answer is not JSON" : (cause as Error).message;

@@ -17,17 +17,15 @@ export async function signOn(issuer: Issuer): Promise<string> {
   const channel = new BroadcastChannel(channelName);
   try {
     const challenge = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(verifier));
-    const endpoint = await own<string>(withQuery("sign-on", { issuer: issuer.url }), { bearer: "" }).catch(
-      (error: unknown) => {
-        popup.close();
-        throw error;
-      },
-    );
+    const { endpoint, clientId, scope } = await discover(issuer).catch((error: unknown) => {
+      popup.close();
+      throw error;
+    });
     popup.opener = null;
     popup.location.href = withQuery(endpoint, {
       response_type: "code",
-      client_id: issuer.clientId,
-      scope: issuer.scope,
+      client_id: clientId,
+      scope,
       redirect_uri: redirect,
       state,
       code_challenge: base64url(new Uint8Array(challenge)),
@@ -57,6 +55,13 @@ export function handOverCode(): boolean {
   document.body.textContent = texts.signIn.closeWindow;
   close();
   return true;
+}
+
+/** Reads the settings again, because the issuer may have been unreachable when the page loaded. */
+async function discover(issuer: Issuer): Promise<Issuer & { endpoint: string }> {
+  const endpoint = await own<string>(withQuery("sign-on", { issuer: issuer.url }), { bearer: "" });
+  const current = await own<Issuer[]>("issuers", { bearer: "" });
+  return { ...issuer, ...current.find(({ url }) => url === issuer.url), endpoint };
 }
 
 function randomText(): string {

@@ -1,0 +1,39 @@
+/** The dashboard's optional OIDC client settings: one Secret for each issuer, so that all nodes share them. */
+import type { Client } from "#client/types.ts";
+import type { ConfiguredIssuer } from "./sign-on.ts";
+
+const secrets = { group: "", version: "v1", plural: "secrets" };
+const selection = {
+  namespace: "kube-system",
+  fieldSelector: "type=trivet.dev/oidc-client",
+  resourceVersion: "0",
+};
+
+export async function withClientSettings(
+  client: Client,
+  issuers: ConfiguredIssuer[],
+): Promise<ConfiguredIssuer[]> {
+  const { items } = await client.list(secrets, selection);
+  return issuers.map((issuer) => {
+    const data = items
+      .map((each) => each["data"])
+      .find((each) => withoutSlash(valueOf(each, "issuer")) === withoutSlash(issuer.url));
+    const scopes = valueOf(data, "scopes").match(/[^\s,]+/g);
+    return {
+      ...issuer,
+      clientId: valueOf(data, "client-id") || issuer.clientId,
+      clientSecret: valueOf(data, "client-secret") || undefined,
+      ...(scopes && { scope: [...new Set(["openid", ...scopes])].join(" "), isScopeExplicit: true }),
+    };
+  });
+}
+
+function valueOf(data: unknown, key: string): string {
+  return Buffer.from((data as Record<string, string> | undefined)?.[key] ?? "", "base64")
+    .toString()
+    .trim();
+}
+
+function withoutSlash(url: string): string {
+  return url.replace(/\/$/, "");
+}
