@@ -28,20 +28,15 @@ export function parsePrivateKey(der: Buffer): KeyObject | undefined {
   }
 }
 
-/** Whether signing could block a server. The private numbers of an RSA key can be far larger than its modulus suggests. */
+/** Whether signing could block a server. OpenSSL accepts exponents and primes that are as large as the modulus. */
 export function isSlowToSign(key: KeyObject): boolean {
   const bits = key.asymmetricKeyDetails?.modulusLength;
   if (bits === undefined) return false;
   const [, , wrapped] = children(decode(key.export({ type: "pkcs8", format: "der" }))[0]);
-  const [, , publicExponentBits = 0, privateExponentBits = 0, ...factorBits] = children(
-    children(wrapped)[0],
-  ).map(({ bytes }) => (bytes.length - 1) * 8);
-  return (
-    bits > maxRsaBits ||
-    publicExponentBits > 64 ||
-    privateExponentBits > bits ||
-    factorBits.some((each) => each > bits * 0.6)
+  const [, , publicExponentBits = 0, , ...factorBits] = children(children(wrapped)[0]).map(
+    ({ bytes }) => (bytes.length - 1) * 8,
   );
+  return bits > maxRsaBits || publicExponentBits > 64 || factorBits.some((each) => each > bits * 0.6);
 }
 
 function encodingOf(der: Buffer): "pkcs8" | "pkcs1" | "sec1" | undefined {

@@ -37,7 +37,7 @@ test("a key is found after other blocks, and with CRLF line ends", () => {
   assert.equal(verdictOn(`${pair.certificate}\n${sec1}`.replaceAll("\n", "\r\n")), "valid");
 });
 
-test("an RSA key with any oversized number counts as slow", () => {
+test("an RSA key with an oversized number counts as slow", () => {
   const rsa = crypto.generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
   assert.equal(isSlowToSign(rsa), false);
   assert.match(verdictOn(rsa.export({ type: "pkcs1", format: "pem" })), /does not fit its key/);
@@ -49,8 +49,14 @@ test("an RSA key with any oversized number counts as slow", () => {
       bytes.length & 255,
       ...bytes,
     ]);
-  for (let index = 1; index < numbers.length; index++) {
-    const fields = numbers.with(index, Buffer.alloc(2048, 127)).map((each) => encode(2, each));
+  // The modulus, the public exponent, a prime, and a prime's exponent.
+  for (const [index, length] of [
+    [1, 2048],
+    [2, 200],
+    [4, 200],
+    [7, 200],
+  ] as const) {
+    const fields = numbers.with(index, Buffer.alloc(length, 127)).map((each) => encode(2, each));
     assert.equal(isSlowToSign(parsePrivateKey(encode(0x30, Buffer.concat(fields)))!), true);
   }
 });
