@@ -1,4 +1,5 @@
 /** Certificates from an ACME authority, which is Debian's pebble. */
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
@@ -6,6 +7,8 @@ import { writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { dirname, join } from "node:path";
 import dns from "dns-packet";
+import { exposition } from "#base/exposition.ts";
+import { until } from "#base/until.test-suite.ts";
 import { issue } from "#cluster/certificates.ts";
 import { acmeAnnotation, ownKey } from "#ingress/names.ts";
 import { ingressPrograms } from "../../scripts/ingress-programs.ts";
@@ -40,6 +43,12 @@ export const acmeScenarios: Scenarios = {
       await stage.warning("shop", "CertificateIssued");
       await stage.warning("wild", "AcmeFailed", "none with a wildcard");
       await stage.warning("wrong", "AcmeFailed", "nowhere.test was not proved");
+      const warnings = () => stage.host.warnings().join("\n");
+      await until(() => /failed to issue .* default\/wrong: nowhere.test/.test(warnings()), "the warning");
+      assert.match(warnings(), /Secret default\/theirs expires at/);
+      const metrics = exposition(stage.host.metrics());
+      assert.match(metrics, /acme_failing\{namespace="default",secret="wrong"\} 1\n/);
+      assert.match(metrics, /expiration_timestamp_seconds\{namespace="default",secret="theirs"\} \d{10}\n/);
       await stage.apply(wish("shop", "shop.test", "www.shop.test"));
       await stage.warning("shop", "CertificateIssued", "shop.test, www.shop.test");
       // Its life began some minutes ago, as that of every certificate made here, and ends in one.

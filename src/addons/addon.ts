@@ -2,6 +2,7 @@
  * The contract of an add-on: one literal. An add-on runs in Trivet's own process on every control-plane
  * node and pulls no image; nothing of it is loaded before it is enabled. `main` has the list of them.
  */
+import type { Family } from "#base/exposition.ts";
 import type { HttpRoute } from "#base/http.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import type { ApiClient } from "#client/types.ts";
@@ -24,6 +25,10 @@ export interface AddonContext extends ApiExtensions {
 export interface RunningAddon {
   /** What is wrong now (empty: nothing), and lines for `trivet status`. */
   report?(): { trouble: string; notes: string[] };
+  /** For `trivet status` and the dashboard, each as "what is wrong; what to do". */
+  warnings?(): string[];
+  /** For the API server's /metrics. */
+  metrics?(): Family[];
   /** Ends what `start` began on this node. The cluster's objects are not its business. */
   close(): Promise<void>;
 }

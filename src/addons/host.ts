@@ -2,6 +2,7 @@
  * Runs on every control-plane node: follows the cluster's state by an informer and starts and stops
  * add-ons to match. What fails is logged, shown and tried again; it disturbs nothing else.
  */
+import type { Family } from "#base/exposition.ts";
 import type { Clock, Logger } from "#base/ports.ts";
 import { createInformer } from "#client/informer.ts";
 import type { IndexedInformer } from "#client/informer.ts";
@@ -113,6 +114,14 @@ export class AddonHost {
         ...(this.#running.get(name)?.report?.().notes ?? notes).map((note) => `${name}: ${note}`),
         ...(trouble === "" ? [] : [`${name} is in trouble: ${trouble}`]),
       ]);
+  }
+
+  warnings(): string[] {
+    return [...this.#running.values()].flatMap((each) => each.warnings?.() ?? []);
+  }
+
+  metrics(): Family[] {
+    return [...this.#running.values()].flatMap((each) => each.metrics?.() ?? []);
   }
 
   /** Changes the cluster's state; resolves once this node has followed (or has noted its trouble). */

@@ -309,6 +309,7 @@ async function startApi(
     ],
     moreMetrics: async () =>
       exposition([...options.files.reloader.families(), encryption.transformer.family()]) +
+      exposition(serving.addons?.metrics() ?? []) +
       (serving.backups?.metrics() ?? "") +
       (await replica
         .metrics()
@@ -326,7 +327,10 @@ async function startApi(
       options.verifyNode,
     ),
   });
-  serving.warnings = () => encryptionWarnings(encryption, server.registry);
+  serving.warnings = () => [
+    ...encryptionWarnings(encryption, server.registry),
+    ...(serving.addons?.warnings() ?? []),
+  ];
   const listening = await server.listen({
     host: options.apiOnly ? "127.0.0.1" : anyAddress(identity.settings.serviceCidr),
     port: options.apiPort ?? ports.api,

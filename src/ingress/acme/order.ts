@@ -20,15 +20,22 @@ interface Authorization extends Resource {
   challenges: (Resource & { type: string; url: string })[];
 }
 
+export interface Issued {
+  chain: string;
+  key: string;
+}
+
 const orderMs = 180_000;
 const pauseMs = 1_000;
 
+/** `beforeOrder` runs once the server has been reached. If it rejects, no order is placed. */
 export async function orderCertificate(
   server: AcmeServer,
   accountKey: string,
   hostnames: string[],
   stop: AbortSignal,
-): Promise<{ chain: string; key: string }> {
+  beforeOrder: () => Promise<void>,
+): Promise<Issued> {
   const signal = AbortSignal.any([stop, AbortSignal.timeout(orderMs)]);
   const session = new AcmeSession(server, accountKey, signal);
   async function after<T extends Resource>(status: string, url: string): Promise<T> {
@@ -39,7 +46,9 @@ export async function orderCertificate(
     }
   }
   const identifiers = hostnames.map((value) => ({ type: "dns", value }));
-  const placed = await session.post(await session.open(), { identifiers });
+  const newOrderUrl = await session.open();
+  await beforeOrder();
+  const placed = await session.post(newOrderUrl, { identifiers });
   const { authorizations, finalize } = parsed<Order>(placed);
   // The challenges' routes were published just now. A failed check counts against the account.
   await delay(pauseMs, undefined, { signal });

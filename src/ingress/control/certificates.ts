@@ -6,14 +6,19 @@ import { parseBundle } from "#trust/certificate.ts";
 import { isSlowToSign, maxRsaBits, parsePrivateKey } from "#trust/private-key.ts";
 import type { KeyPair, Objects } from "../plan/view.ts";
 
+export interface DatedKeyPair extends KeyPair {
+  notBeforeMs: number;
+  notAfterMs: number;
+}
+
 const maxChainLength = 32;
 /** About three times the number of public CAs. */
 const maxBundleLength = 500;
 
-const known = new WeakMap<Objects["Secret"], KeyPair | string>();
+const known = new WeakMap<Objects["Secret"], DatedKeyPair | string>();
 
 /** Or the rest of a sentence that begins with the Secret's name. */
-export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
+export function keyPairOf(secret: Objects["Secret"]): DatedKeyPair | string {
   return known.getOrInsertComputed(secret, ({ data = {} }) => {
     if (blocksIn(data["tls.crt"] ?? "").length > maxChainLength)
       return `has more than ${maxChainLength} certificates in tls.crt`;
@@ -34,8 +39,16 @@ export function keyPairOf(secret: Objects["Secret"]): KeyPair | string {
     } catch (error) {
       return `has a certificate that TLS refuses (${(error as Error).message.split(":").at(-1)})`;
     }
+    const [notBeforeMs, notAfterMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)];
+    if (Number.isNaN(notBeforeMs + notAfterMs)) return "has a certificate with an invalid validity period";
     const names = (leaf.subjectAltName ?? "").matchAll(/(?<=^|, )DNS:([\w*.-]+)(?=$|, )/g);
-    return { chain, key, hostnames: [...names].map(([, name = ""]) => name.toLowerCase()) };
+    return {
+      chain,
+      key,
+      notBeforeMs,
+      notAfterMs,
+      hostnames: [...names].map(([, name = ""]) => name.toLowerCase()),
+    };
   });
 }
 

@@ -5,14 +5,19 @@
 import type { AddonContext, RunningAddon } from "#addons/addon.ts";
 import { enabledIn, stateName, stateNamespace } from "#addons/state.ts";
 import type { Backend } from "#base/backend.ts";
+import type { Family } from "#base/exposition.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import { Issuer } from "../acme/issuer.ts";
-import { addonName, feedPath, sliceManager } from "../names.ts";
+import { readLedger } from "../acme/ledger.ts";
+import { PendingCertificates } from "../acme/pending.ts";
+import { addonName, feedPath, ownKey, sliceManager } from "../names.ts";
 import { plan } from "../plan/plan.ts";
 import type { Plan } from "../plan/plan.ts";
-import { keyOf } from "../plan/view.ts";
+import { keyOf, namespaceOf } from "../plan/view.ts";
 import type { Kind, View } from "../plan/view.ts";
 import { Applier } from "./applier.ts";
+import { certificateMetrics, certificateWarnings } from "./certificate-health.ts";
+import type { CertificateFacts } from "./certificate-health.ts";
 import { Feed } from "./feed.ts";
 import { decideDefaultClass, installDefinitions, installGatewayClass } from "./install.ts";
 import { Reading } from "./reading.ts";
@@ -47,6 +52,7 @@ class Controller implements RunningAddon {
   readonly #options: ControllerOptions;
   readonly #watched: Watched;
   readonly #feed: Feed;
+  readonly #pending: PendingCertificates;
   readonly #planner: Reconciler;
   readonly #installer: Reconciler;
   readonly #subscriptions = new DisposableStack();
@@ -65,6 +71,7 @@ class Controller implements RunningAddon {
       if (resource) await installGatewayClass(options.client, resource);
     });
     this.#watched = new Watched(options, this.#onChange);
+    this.#pending = new PendingCertificates(options, this.#watched);
     this.#subscriptions.defer(
       options.addRoute({ prefix: feedPath, handler: async (each) => this.#feed.answer(each) }),
     );
@@ -75,6 +82,14 @@ class Controller implements RunningAddon {
 
   report(): { trouble: string; notes: string[] } {
     return { trouble: this.#latest?.plan.troubles.join("; ") ?? "", notes: [] };
+  }
+
+  warnings(): string[] {
+    return certificateWarnings(this.#certificateFacts(), this.#options.clock.nowMs());
+  }
+
+  metrics(): Family[] {
+    return certificateMetrics(this.#certificateFacts());
   }
 
   async close(): Promise<void> {
@@ -110,6 +125,7 @@ class Controller implements RunningAddon {
       changed.metadata.labels?.[sliceManager.label] === sliceManager.value
     )
       this.#tellLeader();
+    else if (kind === "ConfigMap" && keyOf(changed) === ownKey) this.#tellLeader();
   };
 
   #plan(): void {
@@ -123,6 +139,15 @@ class Controller implements RunningAddon {
     this.#latest = { reading, plan: next };
     this.#feed.publish(this.#latest.plan.table);
     this.#tellLeader();
+  }
+
+  #certificateFacts(): CertificateFacts {
+    const { wishes = [] } = this.#latest?.plan ?? {};
+    return {
+      secrets: [...(this.#latest?.reading.tlsSecrets ?? [])],
+      requested: wishes.map(({ owner, secretName }) => `${namespaceOf(owner)}/${secretName}`),
+      failures: readLedger(this.#watched).failures,
+    };
   }
 
   #tellLeader(): void {
@@ -149,7 +174,12 @@ class Controller implements RunningAddon {
     const reporter = new Reporter(this.#options, this.#watched, term);
     const recorder = new SeniorityRecorder(this.#options, this.#watched, term);
     const parts = [this.#options, this.#watched, reporter.events, term] as const;
-    this.#leading = { reporter, applier: new Applier(...parts), issuer: new Issuer(...parts), recorder };
+    this.#leading = {
+      reporter,
+      applier: new Applier(...parts),
+      issuer: new Issuer(...parts, this.#pending),
+      recorder,
+    };
     this.#tellLeader();
   }
 

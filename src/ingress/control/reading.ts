@@ -5,13 +5,14 @@ import { equalJson } from "#base/json.ts";
 import type { KubeObject } from "#kinds/object.ts";
 import { accountKey, thumbprintOf } from "../acme/account.ts";
 import { keyOf, oldestFirst } from "../plan/view.ts";
-import type { Kind, Objects, View } from "../plan/view.ts";
+import type { KeyPair, Kind, Objects, View } from "../plan/view.ts";
 import { trustAnchorsIn, keyPairOf } from "./certificates.ts";
 import { serviceOf } from "./watched.ts";
 import type { Watched } from "./watched.ts";
 
 export class Reading implements View {
-  readonly keyPairOf = keyPairOf;
+  /** The Secrets whose certificates the plan has read. */
+  readonly tlsSecrets = new Set<Objects["Secret"]>();
   readonly isReserved: View["isReserved"];
   readonly #watched: Watched;
   readonly #lists = new Map<Kind, KubeObject[]>();
@@ -40,6 +41,11 @@ export class Reading implements View {
     this.#asked.add(`EndpointSlice ${serviceKey}`);
     return (this.#watched.informerOf("EndpointSlice")?.byIndex("service", serviceKey) ??
       []) as Objects["EndpointSlice"][];
+  }
+
+  keyPairOf(secret: Objects["Secret"]): KeyPair | string {
+    this.tlsSecrets.add(secret);
+    return keyPairOf(secret);
   }
 
   trustAnchorsIn(text: string): string | undefined {

@@ -2,6 +2,7 @@
  * Answers ACME's HTTP challenges for the hostnames that want a certificate. The answer is the token and the account's
  * thumbprint (RFC 8555, 8.1), so every node can give it without being told of an order.
  */
+import { dnsSubdomainErrors } from "#kinds/names.ts";
 import { httpPort } from "../names.ts";
 import type { CertificateWish, Draft } from "./draft.ts";
 import { namespaceOf, Problem } from "./view.ts";
@@ -17,6 +18,10 @@ export function serveChallenges(draft: Draft): CertificateWish[] {
   const wishes = [...bySecret.values()].flatMap((group) => {
     const hostnames = [...new Set(group.flatMap((each) => each.hostnames))].sort();
     const { owner, secretName } = group[0]!;
+    if (dnsSubdomainErrors(secretName).length > 0) {
+      draft.warn(owner, new Problem("AcmeFailed", "the name of the certificate's Secret is not valid"));
+      return [];
+    }
     // The proxies would prove anybody's hostname, and the key would be handed to this namespace.
     if (!hostnames.every((each) => draft.mayDecide(owner, each))) return [];
     if (hostnames.length > 0 && !hostnames.some((each) => each.includes("*")))

@@ -1,0 +1,52 @@
+/**
+ * The issuer's durable state, in a ConfigMap: the quota that each namespace has used, and the certificates that are failing.
+ * The leader writes it. Every control-plane node reads it for `trivet status` and metrics.
+ */
+import { equalJson } from "#base/json.ts";
+import type { Client, WriteOptions } from "#client/types.ts";
+import { builtIn } from "../control/resources.ts";
+import type { Watched } from "../control/watched.ts";
+import { ownObject } from "../names.ts";
+import type { Objects } from "../plan/view.ts";
+import type { Usage } from "./quota.ts";
+
+export interface Ledger {
+  usage: Usage;
+  /** The last error, by the Secret's "namespace/name". */
+  failures: Record<string, string>;
+}
+
+const metadata = { namespace: ownObject.namespace, name: `${ownObject.name}-acme` };
+const field = "acme-ledger";
+
+export function readLedger(watched: Watched): Ledger {
+  const stored = watched.informerOf("ConfigMap")?.get(`${metadata.namespace}/${metadata.name}`);
+  const text = (stored as Objects["ConfigMap"] | undefined)?.data?.[field] ?? "{}";
+  let parsed: Partial<Record<keyof Ledger, object>> | null = null;
+  try {
+    parsed = JSON.parse(text) as object | null;
+  } catch {
+    // Only an administrator's edit can corrupt it. That resets the quotas, as deleting it does, and must not stop renewals.
+  }
+  const entriesOf = (name: keyof Ledger, type: string) =>
+    Object.fromEntries(Object.entries(parsed?.[name] ?? {}).filter(([, value]) => typeof value === type));
+  return { usage: entriesOf("usage", "number"), failures: entriesOf("failures", "string") };
+}
+
+/** Writes nothing if the ledger is unchanged. */
+export async function writeLedger(
+  client: Client,
+  watched: Watched,
+  change: Partial<Ledger>,
+  options: WriteOptions,
+): Promise<void> {
+  const old = readLedger(watched);
+  const ledger = { ...old, ...change };
+  if (equalJson(ledger, old)) return;
+  const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { [field]: JSON.stringify(ledger) } };
+  const stored = await client.patch(builtIn.ConfigMap, metadata.namespace, metadata.name, "apply", object, {
+    ...options,
+    force: true,
+  });
+  watched.informerOf("ConfigMap")?.apply(stored);
+}
