@@ -6,6 +6,7 @@ import type { Agent, ClientRequest } from "node:http";
 import type { AgentOptions } from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
+import { callbackify } from "node:util";
 import { VerifyingAgent } from "./agent.ts";
 import { connectVerified } from "./connect.ts";
 import { machineEnvironment } from "./machine-environment.ts";
@@ -60,9 +61,8 @@ export class HttpClient {
     const agent: Agent = isTls ? new VerifyingAgent(this.#options) : new http.Agent(this.#options);
     if (proxy !== undefined)
       agent.createConnection = (options, done) =>
-        void connectThrough(proxy, isTls, options as ConnectOptions).then(
-          (socket) => done?.(null, socket.setTimeout(options.timeout ?? 0)),
-          done as (error: unknown) => void,
+        void callbackify(connectThrough)(proxy, isTls, options as ConnectOptions, (error, socket) =>
+          done?.(error, error ? socket : socket.setTimeout(options.timeout ?? 0)),
         );
     return agent;
   }
