@@ -60,10 +60,12 @@ export class HttpClient {
   #createAgent(isTls: boolean, proxy: URL | undefined): Agent {
     const agent: Agent = isTls ? new VerifyingAgent(this.#options) : new http.Agent(this.#options);
     if (proxy !== undefined)
-      agent.createConnection = (options, done) =>
-        void callbackify(connectThrough)(proxy, isTls, options as ConnectOptions, (error, socket) =>
+      agent.createConnection = (options, done) => {
+        callbackify(connectThrough)(proxy, isTls, options as ConnectOptions, (error, socket) =>
           done?.(error, error ? socket : socket.setTimeout(options.timeout ?? 0)),
         );
+        return undefined;
+      };
     return agent;
   }
 }
