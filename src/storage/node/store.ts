@@ -92,22 +92,24 @@ export class VolumeStore {
   }
 
   async inventory(): Promise<Inventory> {
-    const inventory: Inventory = { volumes: [], unreadable: [] };
-    for (const id of await this.#shelf.ids()) {
-      try {
-        const volume = await this.#shelf.read(id).catch(ignoring("ENOTDIR"));
-        if (volume?.state !== "ready") continue;
-        inventory.volumes.push({
-          ...this.#facts(volume),
-          id,
-          owner: volume.owner,
-          isSnapshot: volume.isSnapshot,
-        });
-      } catch (error) {
-        inventory.unreadable.push({ id, message: (error as Error).message });
-      }
-    }
-    return inventory;
+    const { volumes, unreadable } = await this.#shelf.scan();
+    return {
+      volumes: volumes
+        .filter(({ state }) => state === "ready")
+        .map((each) => ({
+          ...this.#facts(each),
+          id: each.id,
+          owner: each.owner,
+          isSnapshot: each.isSnapshot,
+        })),
+      unreadable: [
+        ...unreadable.map(({ id, error }) => ({ id, message: error.message })),
+        ...(await this.#shelf.absent()).map((path) => ({
+          id: basename(path),
+          message: `${path} is missing: is its disk mounted?`,
+        })),
+      ],
+    };
   }
 
   create(request: NewVolume): Promise<VolumeFacts> {
