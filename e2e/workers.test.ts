@@ -114,6 +114,9 @@ describe("a worker", { skip }, () => {
       readFileSync(`/var/lib/trivet-lab/logs/${worker}-trivet.log`, "utf8"),
       /this node was removed from the cluster/,
     );
+    const status = await lab.exec(worker, "status");
+    assert.match(status.stdout, /is revoked, because the node was removed/);
+    assert.equal(status.code, 1);
     assert.equal(await lab.kubectl.ok(["get", "node", worker, "--ignore-not-found"]), "");
   });
 });

@@ -17,7 +17,7 @@ import { restartsLine, restartsSeen, silenceReason } from "./restarts.ts";
 import { sharingLists } from "./shared-lists.ts";
 import { releaseLines, releaseStatus } from "./upgrade/release-status.ts";
 import { readWitnessStatus, witnessNotReadyReason } from "./witness-status.ts";
-import { workerNotReadyReason } from "./worker-status.ts";
+import { workerApiProblem, workerNotReadyReason } from "./worker-status.ts";
 import { parseTimeoutMs } from "./system.ts";
 import type { NodeStatus } from "./node-status.ts";
 
@@ -148,6 +148,7 @@ async function workerStatus(
   const { name } = identity;
   const running = findNode(options.dataDir) !== undefined;
   const restarts = restartsSeen(options.dataDir);
+  const problem = running ? await workerApiProblem(options.dataDir, identity) : undefined;
   const value = {
     node: name,
     role: "worker",
@@ -156,17 +157,18 @@ async function workerStatus(
     version: runningVersion(options.dataDir) ?? context.version,
     ...(await releaseStatus(options.dataDir, identity, context.version, false)),
     ...(restarts === undefined ? {} : { restarts }),
+    ...(problem && { warnings: [problem.message] }),
   };
   if (options.format === "json") context.print(JSON.stringify(value, undefined, 2));
   else if (options.format === "yaml") context.print(stringify(value).trimEnd());
   else
     context.print(
       running
-        ? `worker ${name} is running; ask a control-plane node for the cluster's status`
+        ? `worker ${name} is running; ${problem?.message ?? "ask a control-plane node for the cluster's status"}`
         : `worker ${name} is not running: ${value.reason}`,
     );
   if (options.format === "pretty") for (const line of releaseLines(value)) context.print(line);
-  if (!running) process.exitCode = 1;
+  if (!running || problem?.isRevoked) process.exitCode = 1;
 }
 
 function withRestarts(status: NodeStatus, dataDir: string): NodeStatus {

@@ -1,5 +1,6 @@
 /** What a worker knows of itself: it has no API of its own, so it asks a control-plane node, as itself, for its Node. */
 import { StatusError } from "#base/errors.ts";
+import { revokedNodeCause } from "#base/node-users.ts";
 import type { ResourceName } from "#client/types.ts";
 import type { NodeIdentity } from "#cluster/identity.ts";
 import type { KubeObject } from "#kinds/object.ts";
@@ -7,6 +8,7 @@ import { listens } from "./listens.ts";
 import { clockProblem } from "./machine-problem.ts";
 import { withClient } from "./node-access.ts";
 import { kubeletStarting } from "./node-status.ts";
+import { withOwnApi } from "./upgrade/own-api.ts";
 
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
 
@@ -28,5 +30,25 @@ export async function workerNotReadyReason(dataDir: string, identity: NodeIdenti
     return error.reason === "NotFound"
       ? "the node has not registered yet"
       : (clockProblem(dataDir) ?? error.message);
+  }
+}
+
+/** Returns why a running worker cannot use the API, or undefined if it can. */
+export async function workerApiProblem(
+  dataDir: string,
+  identity: NodeIdentity,
+): Promise<{ message: string; isRevoked: boolean } | undefined> {
+  try {
+    await withOwnApi(dataDir, identity, ({ client }) => client.getPath("/version"), { deadlineMs: 2_000 });
+    return undefined;
+  } catch (error) {
+    const isRevoked =
+      error instanceof StatusError &&
+      error.details?.causes?.some(({ reason }) => reason === revokedNodeCause) === true;
+    const { message } = error as Error;
+    return {
+      isRevoked,
+      message: isRevoked ? message : `failed to reach the API: ${clockProblem(dataDir) ?? message}`,
+    };
   }
 }
