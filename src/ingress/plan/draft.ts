@@ -2,6 +2,7 @@
 import type { KubeObject } from "#kinds/object.ts";
 import { httpPort, httpsPort } from "../names.ts";
 import { Budgets, fairShare } from "./budgets.ts";
+import { CertificateLoads } from "./certificate-loads.ts";
 import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
 import { Owners, routesOf } from "./owners.ts";
 import type { Seniority } from "./owners.ts";
@@ -47,12 +48,15 @@ export const portsMax = 100;
 const streamsMax = 1000;
 /** A stream counts once more for this many endpoints, since they are listed in the configuration. */
 const endpointsPerStream = 50;
+/** And once more for this many certificates that nginx loads for it. */
+const certificatesPerStream = 20;
 const causesMax = 5;
 
 export class Draft {
   readonly view: View;
   readonly owners: Owners;
   readonly budgets = new Budgets();
+  readonly certificateLoads = new CertificateLoads((file) => this.#entries.get(`file ${file}`) as string);
   readonly troubles = new Set<string>();
   readonly reports: Report[] = [];
   readonly warnings: Warning[] = [];
@@ -215,7 +219,10 @@ export class Draft {
           a.distance - b.distance ||
           this.owners.compare(routesOf(a.stream.hostname), a.object, b.object),
       )[0]!;
-      const cost = 1 + Math.floor(best.stream.endpoints.length / endpointsPerStream);
+      const cost =
+        1 +
+        Math.floor(best.stream.endpoints.length / endpointsPerStream) +
+        Math.floor(this.certificateLoads.ofStream(best.stream) / certificatesPerStream);
       return { ...best, key, namespace: namespaceOf(best.object), cost };
     });
     const granted = fairShare(demands, streamsMax);

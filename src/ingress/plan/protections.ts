@@ -6,6 +6,7 @@ import { httpPort, httpsPort } from "../names.ts";
 import type { Backends } from "./backends.ts";
 import { entryBytes, fairShare, sizeOf, sumOf } from "./budgets.ts";
 import type { Demand } from "./budgets.ts";
+import { certificateLoadsMax } from "./certificate-loads.ts";
 import type { Draft } from "./draft.ts";
 import { HostGuards } from "./host-guards.ts";
 import { Logins } from "./logins.ts";
@@ -156,12 +157,18 @@ function grantProfiles(draft: Draft, sites: Map<string, Candidate[]>): Frame["pr
       }
   const limit = Math.min(profilesMax, Math.floor(locationsMax / draft.ports.size));
   const granted = fairShare(demands, limit - profiles.size);
-  const message = `routes need more than ${limit} combinations of backend TLS, mirrors, retries and body sizes`;
+  const loads = demands
+    .filter(({ key }) => granted.has(key))
+    .map((each) => ({ ...each, cost: draft.certificateLoads.ofProfile(each.profile) * draft.ports.size }));
+  const loadable = fairShare(loads, certificateLoadsMax);
+  const tooManyLoads = `backend TLS needs nginx to load more than ${certificateLoadsMax} certificates`;
+  const tooManyProfiles = `routes need more than ${limit} combinations of backend TLS, mirrors, retries and body sizes`;
   for (const { key, profile, site, index } of demands) {
-    if (granted.has(key)) {
+    if (loadable.has(key)) {
       profiles.set(key, profile);
       continue;
     }
+    const message = granted.has(key) ? tooManyLoads : tooManyProfiles;
     const candidates = sites.get(site)!;
     candidates[index] = closed(candidates[index]!);
     draft.reportClosed(objectAt(site, index), new Problem("BudgetExceeded", message));
