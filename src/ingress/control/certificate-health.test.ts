@@ -1,12 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createAuthority } from "#cluster/certificates.ts";
+import { createAuthority, createRequest, signAsRequested } from "#cluster/certificates.ts";
 import { statusProblems } from "#problems/datastore.ts";
 import type { ClusterStatus } from "#problems/datastore.ts";
 import { acmeAnnotation } from "../names.ts";
 import { certificateWarnings } from "./certificate-health.ts";
 
-const { certificate, key } = await createAuthority("test", 40);
+const { key, request } = await createRequest("shop.test");
+const certificate = await signAsRequested(await createAuthority("test", 365), {
+  pem: request,
+  usages: ["server auth"],
+  validSeconds: 40 * 86_400,
+});
 
 function warningsOnDay(day: number, annotations = {}, failures = {}): string[] {
   const secret = {
