@@ -56,6 +56,7 @@ await Promise.all([
   import("#addons/registry/node-access.ts"),
   import("./mesh.ts"),
   import("#network/foreign/start.ts"),
+  import("#dns/shared-slice.ts"),
   import("#balancer/start.ts"),
   import("#balancer/api-bearer.ts"),
   import("#ingress/control/controller.ts"),
