@@ -160,6 +160,25 @@ for (const { families, nodes, workers, skip } of clusters)
       await lab.kubectl.ok(["delete", "networkpolicy", "web"]);
     });
 
+    test("a selected pod is isolated from its first init container on", async () => {
+      await lab.kubectl.apply({
+        apiVersion: "networking.k8s.io/v1",
+        kind: "NetworkPolicy",
+        metadata: { name: "isolated" },
+        spec: { podSelector: { matchLabels: { app: "isolated" } }, policyTypes: ["Egress"] },
+      });
+      const attempts = client.map((ip) => `(timeout 3 nc ${ip} 8080 </dev/null && echo reached) &`);
+      const initContainers = [
+        { name: "init", image: demoImageName, command: ["sh", "-c", `${attempts.join(" ")} wait`] },
+      ];
+      const pods = [pod("isolated", "n2"), pod("free", "n2")];
+      await lab.kubectl.apply(...pods.map((each) => ({ ...each, spec: { ...each.spec, initContainers } })));
+      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod/isolated", "pod/free", "--timeout=120s"]);
+      assert.match(await lab.kubectl.ok(["logs", "free", "-c", "init"]), /reached/);
+      assert.doesNotMatch(await lab.kubectl.ok(["logs", "isolated", "-c", "init"]), /reached/);
+      await lab.kubectl.ok(["delete", "pod/isolated", "pod/free", "networkpolicy/isolated", "--now"]);
+    });
+
     test("the bandwidth annotations limit each direction", async () => {
       const [slow] = await podIPsOf("slow");
       for (const [from, to] of [

@@ -54,7 +54,7 @@ export interface AgentContext {
   paths: AgentPaths;
   clusterDns: ClusterDns;
   /** The pod has its network, and no container yet. A rejection keeps it from starting. */
-  onSandbox?: ((pod: Pod, sandboxId: string) => Promise<void>) | undefined;
+  onSandbox?: ((pod: Pod, sandboxId: string, ips: readonly string[]) => Promise<void>) | undefined;
   /** The node's own resolver, read anew at each use. */
   hostDns: () => Promise<DnsConfig>;
   node: () => NodeFacts;

@@ -9,6 +9,7 @@ import type { NodeFencing } from "#agent/fencing/node-fencing.ts";
 import { readHostDns } from "#agent/host-dns.ts";
 import { ensureDemoImage } from "#agent/images/images.ts";
 import { machineKubeletDir } from "#agent/paths.ts";
+import { isStatic } from "#agent/plan/static-pod.ts";
 import { Reconciler } from "#client/reconciler.ts";
 import type { Client } from "#client/types.ts";
 import { systemClock, systemRandom } from "#client/system-clock.ts";
@@ -19,7 +20,7 @@ import { startDns } from "#dns/start.ts";
 import { addressInBlock, anyAddress } from "#kinds/ip-families.ts";
 import { limitBandwidth } from "#network/bandwidth.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
-import { startNetwork } from "#network/start.ts";
+import { type Network, startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
 import { closeInReverse } from "./close-components.ts";
@@ -82,6 +83,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const unit = process.env["TRIVET_UNIT"];
   await prepareImages(containerd, paths, logger);
   const storage = nodeStorage(paths.storage, logger);
+  const networkStarted = Promise.withResolvers<Pick<Network, "protect">>();
   const agent = await startAgent({
     client: clientOver(options.agentTransport, "kubelet", metrics.agent),
     metrics: metrics.agent,
@@ -121,7 +123,11 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
       }),
     },
     clusterDns: [dnsServiceIP],
-    onSandbox: ({ metadata }, sandboxId) => limitBandwidth(metadata.annotations ?? {}, sandboxId),
+    async onSandbox(pod, sandboxId, ips) {
+      if (!pod.spec.hostNetwork)
+        await (await networkStarted.promise).protect(pod, { ips, isStatic: isStatic(pod) });
+      await limitBandwidth(pod.metadata.annotations ?? {}, sandboxId);
+    },
     clusterDomain: settings.clusterDomain,
     fencing: options.fencing,
     settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
@@ -163,6 +169,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clock,
     logger,
   });
+  networkStarted.resolve(network);
   if (settings.cni === "none") dns.moveTo(dnsServiceIP);
   const registry = followRegistry(options, agent.services, network);
   const ingress = followIngress(

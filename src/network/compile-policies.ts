@@ -157,7 +157,7 @@ function directionsOf({ spec }: NetworkPolicy): Direction[] {
   return (["egress", "ingress"] as const).filter((each) => types.some((type) => type.toLowerCase() === each));
 }
 
-function selects(policy: NetworkPolicy, pod: Pod): boolean {
+export function selects(policy: NetworkPolicy, pod: Pod): boolean {
   return matchesLabelSelector(policy.spec?.podSelector ?? {}, pod.metadata.labels ?? {});
 }
 

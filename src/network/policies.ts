@@ -11,14 +11,15 @@ import type { Client, Informer } from "#client/types.ts";
 import { type IpFamily, ipFamilies } from "#kinds/ip-families.ts";
 import { attemptAll } from "./command.ts";
 import type { RunCommand } from "./command.ts";
-import { compileIPv6Ban, compilePolicies, policyTable } from "./compile-policies.ts";
+import { compileIPv6Ban, compilePolicies, policyTable, selects } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
-import { listTables } from "./kernel/nftables.ts";
+import { type filledTableHandle, listTables } from "./kernel/nftables.ts";
 import { oldestFirst, resources } from "./objects.ts";
 import type { Namespace, NetworkPolicy, Node, Pod } from "./objects.ts";
 import { ProblemReporter } from "./problem-reporter.ts";
-import { Quarantine } from "./quarantine.ts";
+import { Quarantine, summarizeRefusal } from "./quarantine.ts";
 import { RulesetApplier, removeTable } from "./ruleset-applier.ts";
+import { SandboxAddresses } from "./sandbox-addresses.ts";
 import { kernelHasIPv6 } from "./sysctls.ts";
 
 export interface PoliciesOptions {
@@ -28,16 +29,30 @@ export interface PoliciesOptions {
   clock: Clock;
   logger: Logger;
   run: RunCommand;
+  readHandle?: typeof filledTableHandle;
 }
 
-/** `repair` writes the rules again if someone has taken them away. */
-export function startPolicies(options: PoliciesOptions): { repair(): void; close(): Promise<void> } {
+export interface Policies {
+  /**
+   * Call it for each new sandbox in the pod network. Resolves when the pod's containers may start: no policy selects
+   * the pod, or its rules are applied. A static pod must run without the API, so it may also start if the policies are unknown.
+   */
+  protect(this: void, pod: Pod, sandbox: { ips: readonly string[]; isStatic: boolean }): Promise<void>;
+  /** Writes the rules again if another process has removed them. */
+  repair(): void;
+  close(): Promise<void>;
+}
+
+/** Short, because the pod cannot be stopped while it waits. The agent retries. */
+const protectTimeoutMs = 5_000;
+
+export function startPolicies(options: PoliciesOptions): Policies {
   const { client, clock, logger, node, run } = options;
   const tables = ipFamilies
     .filter((family) => node.families.includes(family) || (family === "IPv6" && kernelHasIPv6()))
     .map((family) => ({
       family,
-      applier: new RulesetApplier(run, logger),
+      applier: new RulesetApplier(run, logger, options.readHandle),
       quarantine: new Quarantine(run, clock),
     }));
   const policies = createInformer<NetworkPolicy>({
@@ -53,6 +68,9 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
     options,
   );
   const changed = new Set<string>();
+  const sandboxes = new SandboxAddresses();
+  /** Settled by the next run that reads the pods. */
+  let nextRun: PromiseWithResolvers<void> | undefined;
 
   const reconciler = new Reconciler(
     { name: "network policies", clock, logger, gatherMs: 20, resyncMs: 30_000 },
@@ -68,7 +86,9 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
       if (!pods.synced || !namespaces.synced) return;
       for (const key of changed) for (const { quarantine } of tables) quarantine.release(key);
       changed.clear();
-      const objects = [policies.list(), pods.list(), namespaces.list()] as const;
+      const objects = [policies.list(), sandboxes.merge(pods.list()), namespaces.list()] as const;
+      const thisRun = nextRun;
+      nextRun = undefined;
       const rejected = new Map<string, string>();
       await attemptAll(
         tables.map(({ family, ...table }) => async () => {
@@ -77,7 +97,11 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
             for (const each of await applyPolicies(table, objects, { ...node, family }))
               rejected.set(...each);
         }),
-      ).catch((error: unknown) => reporter.failed(error));
+      ).catch((error: unknown) => {
+        thisRun?.reject(protectionError(`nftables refused the rules: ${summarizeRefusal(error)}`));
+        reporter.failed(error);
+      });
+      thisRun?.resolve();
       reporter.applied(rejected);
     },
   );
@@ -90,6 +114,7 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
     const namespaces = createInformer<Namespace>({ ...common, resource: resources.namespaces });
     subjects = { pods, namespaces };
     pods.onChange((pod, old) => {
+      if (old !== undefined && old.metadata.uid !== pod?.metadata.uid) sandboxes.remove(old);
       if (JSON.stringify(pod && essence(pod)) !== JSON.stringify(old && essence(old))) trigger();
     });
     namespaces.onChange(trigger);
@@ -105,6 +130,21 @@ export function startPolicies(options: PoliciesOptions): { repair(): void; close
   policies.whenSynced().then(trigger, () => {});
 
   return {
+    async protect(pod, { ips, isStatic }) {
+      const areKnown = policies.synced || (await resolvesInTime(policies.whenSynced(), clock));
+      sandboxes.release(ips);
+      if (!areKnown && !isStatic) throw protectionError("the node has not yet read them from the API server");
+      if (areKnown && subjects === undefined) return;
+      sandboxes.add(essentialPod(pod), ips);
+      trigger();
+      if (!areKnown)
+        logger.warn("starting a static pod before NetworkPolicies are known", { pod: objectKey(pod) });
+      if (!policies.list(pod.metadata.namespace).some((policy) => selects(policy, pod))) return;
+      if (ips.length === 0) throw protectionError("the sandbox has no IP address");
+      nextRun ??= Promise.withResolvers();
+      if (!(await resolvesInTime(nextRun.promise, clock)))
+        throw protectionError("timed out waiting for the rules");
+    },
     repair() {
       if (tables.some(({ applier }) => applier.isLost())) trigger();
     },
@@ -136,6 +176,16 @@ export function applyPolicies(
       return compilePolicies(...objects, node, (key) => (included.has(key) ? undefined : "not checked"));
     },
   });
+}
+
+function protectionError(cause: string): Error {
+  return new Error(`failed to apply NetworkPolicies: ${cause}`);
+}
+
+function resolvesInTime(promise: Promise<void>, clock: Clock): Promise<boolean> {
+  const timeout = Promise.withResolvers<boolean>();
+  const timer = clock.setTimer(protectTimeoutMs, () => timeout.resolve(false));
+  return Promise.race([promise.then(() => true), timeout.promise]).finally(() => timer.cancel());
 }
 
 function essence({ metadata, spec, status }: Pod): unknown[] {

@@ -37,7 +37,7 @@ import { watchNetfilter } from "./netfilter-watch.ts";
 import { resources } from "./objects.ts";
 import type { Node } from "./objects.ts";
 import { unroutableNodes } from "./pod-cidrs.ts";
-import { startPolicies } from "./policies.ts";
+import { type Policies, startPolicies } from "./policies.ts";
 import { ProblemReporter } from "./problem-reporter.ts";
 import { startProxy } from "./proxy.ts";
 import { removeTable } from "./ruleset-applier.ts";
@@ -92,6 +92,7 @@ export interface NodeNetwork {
 export interface Network {
   /** Resolves when pods can be started: bridge, overlay, Service rules and CNI configuration stand. */
   readonly ready: Promise<NodeNetwork>;
+  protect: Policies["protect"];
   /** Ports like `servedPorts` that come and go; in place of those of the last call. */
   serveAlso(ports: readonly number[]): void;
   /** Stops following changes. What the kernel holds stays, so that pods keep their network. */
@@ -260,6 +261,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   return {
     ready: ready.promise,
+    protect: policies.protect,
     serveAlso(ports) {
       alsoServed = ports;
       firewall.trigger();

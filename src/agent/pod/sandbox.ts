@@ -46,7 +46,9 @@ export async function prepareSandbox(
   const podIps = podAddresses(context, pod);
   // Also where an earlier agent got no further than the sandbox.
   if (!containers.some((each) => each.sandboxId === sandboxId)) {
-    await context.onSandbox?.(pod, sandboxId).catch((error: unknown) => failSandbox(context, pod, error));
+    await context
+      .onSandbox?.(pod, sandboxId, podIps)
+      .catch((error: unknown) => failSandbox(context, pod, error));
     const own = pod.spec.hostNetwork ? await readFile("/etc/hosts", "utf8") : "";
     await writeHosts(paths.hosts(uid), hostsFile(pod, podIps, clusterDns.domain, own));
     // Now that the address is known, files that show it can be right.

@@ -76,6 +76,8 @@ export async function startForeignNetwork(options: NetworkOptions): Promise<Fore
   });
   return {
     ready: Promise.resolve(proxy?.ready).then(() => routeLocalnet(localhostNodePorts)),
+    // The plugin enforces NetworkPolicies.
+    async protect() {},
     // Host firewalls are the plugin's and the administrator's.
     serveAlso() {},
     async close() {

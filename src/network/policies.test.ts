@@ -1,0 +1,129 @@
+/** When the containers of a new pod may start. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+
+import { jsonClient, testServer } from "#api/server.test-suite.ts";
+import { controlPlaneNodeUser } from "#base/node-users.ts";
+import { until } from "#base/until.test-suite.ts";
+import { createClient } from "#client/client.ts";
+import { createInformer } from "#client/informer.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
+import { resources } from "./objects.ts";
+import type { Node, Pod } from "./objects.ts";
+import { startPolicies } from "./policies.ts";
+import { SandboxAddresses } from "./sandbox-addresses.ts";
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+test("a selected pod waits for its own rules, and other pods do not wait", async (t) => {
+  const { state, protect, pass } = await start(t, true);
+  const nft = Promise.withResolvers<void>();
+  state.nft = () => nft.promise;
+  const first = protect("selected", "10.42.0.2");
+  await pass(100);
+  const second = protect("selected", "10.42.0.3");
+  const other = await protect("other", "10.42.0.4");
+  nft.resolve();
+  await pass(100);
+  assert.equal(other, "");
+  assert.match(await first, /goto ingress-pod\/10\.42\.0\.2/);
+  assert.match(await second, /goto ingress-pod\/10\.42\.0\.3/);
+});
+
+test("a selected pod does not start while nftables refuses the table", async (t) => {
+  const { state, protect, pass } = await start(t, true);
+  state.nft = () => Promise.reject(new Error("out of memory"));
+  const attempt = async (app: string) => (await Promise.all([protect(app, "10.42.0.2"), pass(100)]))[0];
+  await assert.rejects(attempt("selected"), /NetworkPolicies: nftables refused the rules: out of memory/);
+  assert.equal(await attempt("other"), "");
+  state.nft = async () => {};
+  assert.match(await attempt("selected"), /goto ingress-pod\/10\.42\.0\.2/);
+});
+
+test("only static pods start before the policies are known, and are isolated afterwards", async (t) => {
+  const { state, protect, pass } = await start(t, false);
+  await Promise.all([
+    assert.rejects(protect("selected", "10.42.0.2"), /not yet read them/),
+    protect("selected", "10.42.0.3", true),
+    pass(6000),
+  ]);
+  state.isReachable = true;
+  await until(async () => {
+    await pass(1000);
+    return state.written.includes("goto ingress-pod/10.42.0.3");
+  }, "the rules of the static pod");
+});
+
+test("a sandbox's address overrides stale statuses, and its labels follow the API", () => {
+  const sandboxes = new SandboxAddresses();
+  const listed = (uid: string, app: string, ip: string, version: string) => ({
+    ...pod(uid, app, version),
+    status: { podIPs: [{ ip }] },
+  });
+  const merged = (...pods: Pod[]) =>
+    sandboxes
+      .merge(pods)
+      .map(({ metadata, status }) => `${metadata.labels!["app"]} ${status!.podIPs![0]!.ip}`);
+  sandboxes.add(pod("a", "started", "5"), ["10.42.0.2"]);
+  assert.deepEqual(merged(listed("a", "older", "10.42.0.9", "4"), listed("b", "stale", "10.42.0.2", "3")), [
+    "started 10.42.0.2",
+  ]);
+  assert.deepEqual(merged(listed("a", "newer", "10.42.0.9", "6")), ["newer 10.42.0.2"]);
+  sandboxes.add(pod("c", "deleted"), ["10.42.0.3"]);
+  sandboxes.remove(pod("c", "deleted"));
+  sandboxes.release(["10.42.0.2"]);
+  assert.deepEqual(merged(), []);
+});
+
+function pod(uid: string, app: string, resourceVersion = "1"): Pod {
+  return {
+    metadata: { namespace: "default", name: uid, uid, resourceVersion, labels: { app } },
+    spec: { nodeName: "n1", containers: [] },
+  };
+}
+
+async function start(t: TestContext, isReachable: boolean) {
+  const clock = new SimulatedClock();
+  const api = testServer({ clock });
+  await api.ready();
+  const state = { isReachable: true, written: "", nft: async () => {} };
+  const user = controlPlaneNodeUser("n1");
+  const client = createClient({
+    transport: async (request) => {
+      if (!state.isReachable) throw new Error("unreachable");
+      return api.handler({ ...request, user });
+    },
+    userAgent: "test",
+  });
+  await jsonClient(api)("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {
+    metadata: { namespace: "default", name: "deny" },
+    spec: { podSelector: { matchLabels: { app: "selected" } } },
+  });
+  state.isReachable = isReachable;
+  const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const policies = startPolicies({
+    client,
+    clock,
+    logger,
+    nodes,
+    node: { name: "n1", families: ["IPv4"], ownServiceIPs: [] },
+    readHandle: () => 1n,
+    async run(_command, _args, input = "") {
+      await state.nft();
+      state.written += input;
+      return "";
+    },
+  });
+  t.after(async () => {
+    nodes.stop();
+    await policies.close();
+    await api.close();
+  });
+  return {
+    state,
+    pass: (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0),
+    /** Resolves with what nftables has accepted when the pod may start. */
+    protect: (app: string, ip: string, isStatic = false) =>
+      policies.protect(pod(ip, app), { ips: [ip], isStatic }).then(() => state.written),
+  };
+}

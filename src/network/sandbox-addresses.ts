@@ -1,0 +1,52 @@
+/**
+ * The addresses of the sandboxes that this process has started. They take precedence over pod statuses: a status gets
+ * its address late, and after a reboot it can still show an address that now belongs to another pod. Pure.
+ */
+import type { Pod } from "./objects.ts";
+
+export class SandboxAddresses {
+  /** By UID. */
+  readonly #pods = new Map<string | undefined, Pod>();
+
+  add(pod: Pod, ips: readonly string[]): void {
+    this.#pods.set(pod.metadata.uid, { ...pod, status: { podIPs: ips.map((ip) => ({ ip })) } });
+  }
+
+  /** Forgets the previous holders of these addresses. */
+  release(ips: readonly string[]): void {
+    for (const [uid, pod] of this.#pods)
+      if (addressesOf(pod).some((ip) => ips.includes(ip))) this.#pods.delete(uid);
+  }
+
+  /** The pod was deleted from the API. */
+  remove(deleted: Pod): void {
+    for (const [uid, pod] of this.#pods)
+      if (uid === deleted.metadata.uid || isMirrorOf(deleted, pod)) this.#pods.delete(uid);
+  }
+
+  /** Corrects the addresses of the API's pods, and adds the pods that the API does not show. */
+  merge(listed: readonly Pod[]): Pod[] {
+    const own = new Map(this.#pods);
+    const taken = new Set(own.values().flatMap(addressesOf));
+    const others: Pod[] = [];
+    for (const pod of listed) {
+      const { uid, resourceVersion } = pod.metadata;
+      const started = own.get(uid);
+      if (started === undefined) {
+        if (!addressesOf(pod).some((ip) => taken.has(ip))) others.push(pod);
+      } else if (Number(resourceVersion) > Number(started.metadata.resourceVersion))
+        own.set(uid, { ...pod, status: { ...pod.status, ...started.status } });
+    }
+    return [...others, ...own.values()];
+  }
+}
+
+function addressesOf({ status }: Pod): string[] {
+  return (status?.podIPs ?? []).flatMap(({ ip }) => ip ?? []);
+}
+
+/** A static pod has no resourceVersion, and its mirror pod has a different UID. */
+function isMirrorOf(mirror: Pod, pod: Pod): boolean {
+  const identity = (each: Pod) => [each.metadata.namespace, each.metadata.name, ...addressesOf(each)].join();
+  return pod.metadata.resourceVersion === undefined && identity(mirror) === identity(pod);
+}
