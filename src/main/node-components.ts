@@ -20,6 +20,7 @@ import { startDns } from "#dns/start.ts";
 import { addressInBlock, anyAddress } from "#kinds/ip-families.ts";
 import { limitBandwidth } from "#network/bandwidth.ts";
 import type { KnownMachines } from "#network/liveness/known-machines.ts";
+import type { Pod } from "#network/objects.ts";
 import { type Network, startNetwork } from "#network/start.ts";
 import type { KeyAndCertificate } from "#cluster/signing.ts";
 import { doorProtocol, openDoor } from "#upgrade/door.ts";
@@ -125,7 +126,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     clusterDns: [dnsServiceIP],
     async onSandbox(pod, sandboxId, ips) {
       if (!pod.spec.hostNetwork)
-        await (await networkStarted.promise).protect(pod, { ips, isStatic: isStatic(pod) });
+        await (await networkStarted.promise).protect(pod as Pod, { ips, isStatic: isStatic(pod) });
       await limitBandwidth(pod.metadata.annotations ?? {}, sandboxId);
     },
     clusterDomain: settings.clusterDomain,
