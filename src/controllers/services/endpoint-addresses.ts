@@ -22,12 +22,12 @@ export function selectedPods(view: View, service: Service): Pod[] {
     .filter((pod) => selectsMap(service.spec.selector, pod.metadata.labels));
 }
 
-/** The controllers' work for a Service grows with the product of its ports and its pods. */
-const portPodPairsMax = 100_000;
+/** The controllers' work for a Service grows with the product of its ports and its addresses. */
+export const portAddressPairsMax = 100_000;
 
 /** How many pods can be endpoints of this Service. */
 export function podBudget({ spec }: Service): number {
-  return Math.floor(portPodPairsMax / Math.max(1, spec.ports?.length ?? 0));
+  return Math.floor(portAddressPairsMax / Math.max(1, spec.ports?.length ?? 0));
 }
 
 /** Those of them that have an address and have not ended, in a fixed order. */

@@ -6,7 +6,8 @@ import type { EndpointSlice as DiscoverySlice } from "kubernetes-types/discovery
 import { create, on, record, remove, self, splitKey, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { managedByLabel, serviceNameLabel } from "./endpoint-slice.ts";
-import { repack } from "./endpoint-subsets.ts";
+import { portAddressPairsMax } from "./endpoint-addresses.ts";
+import { repack, withinBudget } from "./endpoint-subsets.ts";
 import type { Address, Subset } from "./endpoint-subsets.ts";
 import { equal } from "../equality.ts";
 import { canonicalJson } from "../hash.ts";
@@ -56,7 +57,12 @@ export function* planMirror(view: View, key: string): Plan {
       annotations: annotationsFor(source),
       ownerReferences: [controllerReference(endpoints, source)],
     };
-    const subsets = repack(source.subsets ?? []);
+    const limited = withinBudget(source.subsets ?? []);
+    if (limited.skipped > 0) {
+      const message = `At most ${portAddressPairsMax} pairs of address and port are mirrored. ${limited.skipped} addresses were skipped`;
+      yield* record(source, "Warning", "TooManyAddressesToMirror", message);
+    }
+    const subsets = repack(limited.subsets);
     yield* tellSkipped(source, subsets);
     for (const wanted of slicesOf(subsets)) {
       const found = findSlice(unused, wanted);

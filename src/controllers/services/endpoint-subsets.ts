@@ -1,10 +1,33 @@
 /** The one way to write a set of endpoints: each address once per port, ports with the same addresses together. */
 import type { Endpoints } from "kubernetes-types/core/v1.d.ts";
+import { portAddressPairsMax } from "./endpoint-addresses.ts";
 import { canonicalJson } from "../hash.ts";
 
 export type Subset = NonNullable<Endpoints["subsets"]>[number];
 export type Address = NonNullable<Subset["addresses"]>[number];
 export type Port = NonNullable<Subset["ports"]>[number];
+
+/** Bounds the cost of `repack` for subsets that a user wrote. `skipped` counts addresses. Each subset keeps its ready addresses first. */
+export function withinBudget(all: readonly Subset[]): { subsets: Subset[]; skipped: number } {
+  const subsets: Subset[] = [];
+  let pairsLeft = portAddressPairsMax;
+  let skipped = 0;
+  for (const { addresses = [], notReadyAddresses = [], ports = [] } of all) {
+    const cost = Math.max(1, ports.length);
+    const count = addresses.length + notReadyAddresses.length;
+    const kept = Math.min(count, Math.floor(pairsLeft / cost));
+    pairsLeft -= kept * cost;
+    skipped += count - kept;
+    if (kept === 0) continue;
+    const ready = addresses.slice(0, kept);
+    subsets.push({
+      ports,
+      addresses: ready,
+      notReadyAddresses: notReadyAddresses.slice(0, kept - ready.length),
+    });
+  }
+  return { subsets, skipped };
+}
 
 /** Who is ready once and not ready elsewhere for the same port is not ready. What is said of an address first counts everywhere. */
 export function repack(subsets: readonly Subset[]): Subset[] {

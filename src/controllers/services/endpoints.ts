@@ -15,7 +15,7 @@ import {
   targetPort,
   targetReference,
 } from "./endpoint-addresses.ts";
-import { repack } from "./endpoint-subsets.ts";
+import { repack, withinBudget } from "./endpoint-subsets.ts";
 import type { Address, Port, Subset } from "./endpoint-subsets.ts";
 import { TriggerTimes, withTriggerTime } from "./endpoint-trigger-time.ts";
 import { equal } from "../equality.ts";
@@ -84,6 +84,7 @@ function* planEndpoints(view: View, key: string, times: TriggerTimes): Plan {
     return;
   }
   const same =
+    withinBudget(current.subsets ?? []).skipped === 0 &&
     equal(repack(current.subsets ?? []), subsets) &&
     equal(current.metadata.labels, labels) &&
     equal(current.metadata.annotations, annotations);
