@@ -15,7 +15,7 @@ import { createClient } from "#client/client.ts";
 import { createInformer } from "#client/informer.ts";
 import { systemClock as clock } from "#client/system-clock.ts";
 import type { ResourceName } from "#client/types.ts";
-import { createAuthority, issue } from "#cluster/certificates.ts";
+import { createAuthority, issue } from "#cluster/signing.ts";
 import { ingressAddon } from "#ingress/addon.ts";
 import { builtIn, gatewayKinds } from "#ingress/control/resources.ts";
 import { ownKey, portsAnnotation } from "#ingress/names.ts";
@@ -106,7 +106,8 @@ export async function startStage() {
     });
   let keeper = newKeeper();
   services.onChange(() => keeper.look());
-  const authority = await createAuthority("test", 2);
+  // Certificates inherit the CA's start, and ACME renews by the share of the lifetime that has passed.
+  const authority = await createAuthority("test", 2, undefined, Date.now() - 300_000);
   const created: KubeObject[] = [];
 
   async function get<T = KubeObject>(kind: Kind, key: string): Promise<T> {

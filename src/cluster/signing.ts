@@ -22,12 +22,13 @@ export async function createAuthority(
   commonName: string,
   validDays: number,
   key?: string,
+  notBeforeMs = Math.max(0, Math.min(Date.now() - authorityBackdateMs, earliestTimeMs)),
 ): Promise<KeyAndCertificate> {
   const keys = key === undefined ? await newKeys() : await importKeys(key);
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: randomBytes(16).toString("hex"),
     name: [{ CN: [commonName] }],
-    notBefore: new Date(Math.max(0, Math.min(Date.now() - authorityBackdateMs, earliestTimeMs))),
+    notBefore: new Date(notBeforeMs),
     notAfter: new Date(Date.now() + validDays * dayMs),
     signingAlgorithm: algorithm,
     keys,

@@ -6,7 +6,7 @@ import type { HttpHandler } from "#base/http.ts";
 import { until } from "#base/until.test-suite.ts";
 import { createClient } from "#client/client.ts";
 import { systemClock } from "#client/system-clock.ts";
-import { createAuthority, issue } from "#cluster/certificates.ts";
+import { createAuthority, issue } from "#cluster/signing.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { builtIn } from "../control/resources.ts";
 import { Watched } from "../control/watched.ts";
@@ -17,7 +17,8 @@ import type { orderCertificate } from "./order.ts";
 import { PendingCertificates } from "./pending.ts";
 
 const hosts = ["a.shop.test", "b.shop.test", "c.shop.test", "a.other.test"];
-const pair = await issue(await createAuthority("ca", 90), {
+// Certificates inherit the CA's start, and ACME renews by the share of the lifetime that has passed.
+const pair = await issue(await createAuthority("ca", 90, undefined, Date.now() - 300_000), {
   commonName: "shop",
   hosts,
   usages: ["server"],
