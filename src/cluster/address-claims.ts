@@ -50,7 +50,8 @@ export async function claimAddress(
       `node "${shadowed.name}" has the address ${shadowed.host}, which this machine has too: on that node, run "trivet restart --address ADDRESS" with an address that this machine can reach`,
     );
   const node = await options.nodes.readyNodeAt(own.host);
-  if (node !== undefined && !members.some((member) => member.name === node))
+  // After a restore, the Node of a rejoining member still looks Ready. The name check decides who may take it over.
+  if (node !== undefined && node !== name && !members.some((member) => member.name === node))
     requireFree(own, [{ name: node, host: own.host }]);
   const nowMs = options.nowMs();
   await changeStored<Claim[]>(options.backend, claimsKey, (claims = []) => {

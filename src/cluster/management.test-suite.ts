@@ -32,7 +32,7 @@ export async function cluster(settings = defaultSettings): Promise<Cluster> {
     nodes: {
       exists: (name) => Promise.resolve(name === "object-only" || name === "restored"),
       isControlPlane: async (name) => name === "restored",
-      readyNodeAt: async (address) => (address === "10.0.0.99" ? "ready-worker" : undefined),
+      readyNodeAt: async (address) => ({ "10.0.0.98": "restored", "10.0.0.99": "ready-worker" })[address],
       serviceRanges: async () => ["10.44.0.0/24", "2001:db8::/64"],
       hostsExcept: async (name) => (name === "object-only" ? [] : ["object-only", "10.0.0.7"]),
       remove: () => Promise.resolve(),
