@@ -12,6 +12,8 @@ import { needs } from "#lib/testing/needs.test-support.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
+import { nginxRulesKey } from "#kube/contracts/settings.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { ResourceName } from "#kube/client/types.ts";
@@ -71,6 +73,7 @@ export async function startStage() {
     conditions: [{ type: "Ready", status: "True" }],
   };
   await client.create(builtIn.Node, { metadata: { name: "one" }, status });
+  await writeSetting(client, nginxRulesKey, "on");
   const addon = ingressAddon({
     dir,
     clusterDomain: "cluster.local",

@@ -9,6 +9,9 @@ export const apiAddressKey = "apiAddress";
 /** "on" if FlowSchemas and priority levels are enforced. */
 export const flowControlKey = "priority-and-fairness";
 
+/** "on" if the ingress applies the rules of ingress-nginx that admit requests which release 0.2.0 rejected. */
+export const nginxRulesKey = "ingress-nginx-rules";
+
 /** The ConfigMap that configures the cluster's DNS, which every node may read. */
 export const dnsSettingsNamespace = "kube-system";
 export const dnsSettingsName = "kube-dns";

@@ -13,7 +13,7 @@ import {
 import type { Client } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { retentionKey, retentionOfNewClusters } from "#ops/undo/journal/retention.ts";
-import { flowControlKey } from "#kube/contracts/settings.ts";
+import { flowControlKey, nginxRulesKey } from "#kube/contracts/settings.ts";
 import { volumeTrashKey, volumeTrashOfNewClusters } from "#kube/contracts/volume-trash.ts";
 
 const enabledAddons = [
@@ -41,6 +41,7 @@ export async function applyNewClusterDefaults(
   await writeSetting(client, volumeTrashKey, volumeTrashOfNewClusters);
   await writeSetting(client, auditKey, "on");
   await writeSetting(client, flowControlKey, "on");
+  await writeSetting(client, nginxRulesKey, "on");
   await writeSetting(client, privateImagesKey, "on");
   await writeSetting(client, hugePageLimitsKey, "on");
   await updateEnabledAddons(client, (enabled) => new Set([...enabled, ...enabledAddons]));

@@ -29,10 +29,22 @@ export function checkAccess(draft: Draft, enforcesRbac: boolean): void {
 function checkNetworkPolicies(draft: Draft): void {
   draft.reportLostProtection(
     draft.source.objects.filter((each) =>
-      /NetworkPolicy\.(crd\.projectcalico\.org|cilium\.io|policy\.networking\.k8s\.io)$/.test(typeOf(each)),
+      /NetworkPolicy\.((crd\.)?projectcalico\.org|cilium\.io|policy\.networking\.k8s\.io)$/.test(
+        typeOf(each),
+      ),
     ),
     "Trivet does not enforce these policies, so THE TRAFFIC THAT THEY BLOCK WILL BE ALLOWED.",
     "Before you migrate, rewrite them as NetworkPolicies of networking.k8s.io.",
+  );
+  draft.reportLostProtection(
+    [
+      ...draft.source
+        .list<{ spec?: { private?: boolean; acls?: unknown[] } }>("Subnet.kubeovn.io")
+        .filter(({ spec }) => spec?.private || spec?.acls?.length),
+      ...draft.source.list("SecurityGroup.kubeovn.io"),
+    ],
+    "Trivet does not enforce the isolation of Kube-OVN, so THE TRAFFIC THAT IT BLOCKS WILL BE ALLOWED.",
+    "Before you migrate, add NetworkPolicies with the same effect.",
   );
   const oldAddresses = draft.source
     .list<Pod>("Pod")

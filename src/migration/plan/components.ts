@@ -4,6 +4,7 @@
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isBuiltIn } from "#ops/undo/plan/catalog.ts";
+import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { definedType, typeOf } from "#ops/undo/plan/identity.ts";
 import { helmStatusOf } from "#ops/undo/plan/special-kinds.ts";
 import { nameOf } from "./inventory.ts";
@@ -33,9 +34,10 @@ const components: Component[] = [
   },
   {
     title: "the pod network",
-    names: /^(calico|cilium|hubble|tigera|(kube-)?flannel|kube-proxy|kindnet)($|-)/,
+    names:
+      /^(calico|cilium|hubble|tigera|(kube-)?flannel|kube-(proxy|router)|kindnet|canal|weave-net|(system:)?(kube-|ovs-)?ovn)($|-)/,
     namespaces: ["calico-system", "calico-apiserver", "tigera-operator", "kube-flannel"],
-    types: /\.(projectcalico\.org|tigera\.io|cilium\.io)$/,
+    types: /\.(projectcalico\.org|tigera\.io|cilium\.io|kubeovn\.io)$/,
   },
   {
     title: "the volume provisioner",
@@ -80,6 +82,12 @@ export function componentOf(object: KubeObject, distribution: Distribution): str
   return components.find(
     (each) => (each.distribution ?? distribution) === distribution && belongsTo(object, each),
   )?.title;
+}
+
+/** k3s serves its bundled charts itself. */
+export function isBundledChart(chart: KubeObject): boolean {
+  const { chart: url = "" } = specOf<{ chart: string }>(chart);
+  return url.includes("%{KUBERNETES_API}%") && /^(traefik|gateway-api)/.test(nameOf(chart));
 }
 
 /** k3s records in annotations which manifest file (an Addon) or HelmChart made it create an object. */

@@ -37,14 +37,8 @@ export function translateDns(draft: Draft): void {
 function checkDnsAddress(draft: Draft): void {
   const [old, current = "10.43.0.10"] = [dnsAddressOf(draft.source), dnsAddressOf(draft.target)];
   if (old === undefined || old === current) return;
-  const pattern = new RegExp(`\\b${RegExp.escape(old)}\\b`);
   draft.report(
-    [
-      ...draft.workloadsWhere(({ spec }) => pattern.test(JSON.stringify(spec))),
-      ...draft
-        .objects("ConfigMap")
-        .filter((each) => Object.values(dataOf(each)).some((text) => pattern.test(text))),
-    ],
+    draft.objectsContaining(old),
     `These objects contain ${old}, the address of the source's DNS.`,
     `Replace it with ${current}.`,
   );

@@ -6,7 +6,7 @@ import { isBuiltIn } from "#ops/undo/plan/catalog.ts";
 import { creatableCopyOf } from "#ops/undo/plan/content.ts";
 import { crdType, idOf, ownersOf, typeOf } from "#ops/undo/plan/identity.ts";
 import { isFinishedJob } from "#ops/undo/plan/special-kinds.ts";
-import { nameOf, objectNameOf, templateOf } from "./inventory.ts";
+import { dataOf, nameOf, objectNameOf, templateOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
 import { isMigratedFrom, migratedFromAnnotation } from "./marks.ts";
 import { stageFor } from "./order.ts";
@@ -108,6 +108,17 @@ export class Draft {
     return this.workloads()
       .filter(matches)
       .map(({ object }) => object);
+  }
+
+  /** Returns the workloads and ConfigMaps that mention an address or a hostname. */
+  objectsContaining(host: string): KubeObject[] {
+    const pattern = new RegExp(`\\b${RegExp.escape(host)}(\\.svc|(?!\\.?\\w))`);
+    return [
+      ...this.workloadsWhere(({ spec }) => pattern.test(JSON.stringify(spec))),
+      ...this.objects("ConfigMap").filter((each) =>
+        Object.values(dataOf(each)).some((text) => pattern.test(text)),
+      ),
+    ];
   }
 
   /** Records a problem unless `objects` is empty. Problems with the same text are merged. */

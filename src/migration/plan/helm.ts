@@ -12,6 +12,7 @@ import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { crdType } from "#ops/undo/plan/identity.ts";
 import { helmStatusOf } from "#ops/undo/plan/special-kinds.ts";
 import { isServed } from "./apis.ts";
+import { isBundledChart } from "./components.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf, nameOf } from "./inventory.ts";
 import type { Copy } from "./plan.ts";
@@ -24,8 +25,7 @@ export function translateHelm(draft: Draft): void {
   for (const record of releases.values()) if (draft.copyOf(record)) checkRelease(draft, record, catalog);
   for (const chart of draft.source.list("HelmChart.helm.cattle.io")) {
     const spec = specOf<Record<"chart" | "repo" | "version" | "targetNamespace", string>>(chart);
-    // k3s serves its bundled charts itself.
-    if (spec.chart?.includes("%{KUBERNETES_API}%") && /^(traefik|gateway-api)/.test(nameOf(chart))) continue;
+    if (isBundledChart(chart)) continue;
     const namespace = spec.targetNamespace || chart.metadata.namespace;
     const record = releases.get(`${namespace}/${nameOf(chart)}`);
     const flags = Object.entries({ repo: spec.repo, version: spec.version, namespace }).flatMap(

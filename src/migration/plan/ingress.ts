@@ -1,54 +1,80 @@
 /** Enables Trivet's ingress controller in place of the distribution's, and reports the settings that it lacks. */
-import { addonName, className, ignoreAnnotation } from "#addons/ingress/names.ts";
-import { parseIngress } from "#addons/ingress/plan/parsed-ingress.ts";
+import { addonName, className } from "#addons/ingress/names.ts";
+import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Ingress, NetworkPolicy, NetworkPolicyPeer } from "#kube/kinds/types/networking-v1.d.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import type { Draft } from "./draft.ts";
+import { previewRoutes } from "./ingress-preview.ts";
+import { checkControllerServices } from "./ingress-services.ts";
 import { containersOf, dataOf, groupOf, nameOf, templateOf } from "./inventory.ts";
 import { translateNginxSettings } from "./nginx-settings.ts";
+import { translateTraefik } from "./traefik.ts";
 
+const classType = "IngressClass.networking.k8s.io";
 const gatewayGroup = "gateway.networking.k8s.io";
 
 export function checkIngress(draft: Draft): void {
-  const classes = draft.objects("IngressClass.networking.k8s.io");
-  const adopted = draft.objects<Ingress>("Ingress.networking.k8s.io").filter(({ spec, metadata }) => {
-    const name =
-      spec?.ingressClassName ??
-      metadata.annotations?.["kubernetes.io/ingress.class"] ??
-      defaultIngressClass(classes);
-    return !classes.some((each) => nameOf(each) === name);
-  });
+  const controllers = draft.source.objects.filter(
+    (each) =>
+      templateOf(each) &&
+      /^(traefik|nginx-ingress-microk8s-controller)$/.test(nameOf(each)) &&
+      !draft.copyOf(each),
+  );
+  const adopted = adoptIngresses(draft, controllers);
+  if (adopted.length > 0) draft.enable(addonName);
   translateNginxSettings(draft, adopted);
-  for (const ingress of adopted) {
-    draft.enable(addonName);
-    const { unenforceable, problems } = parseIngress(ingress).annotations;
-    for (const { message } of unenforceable.values())
-      draft.report(
-        [ingress],
-        `These Ingresses will return 503, because their access control cannot be enforced: ${message}.`,
-        `Use a supported ingress-nginx annotation. If the annotation protects nothing, list it in ${ignoreAnnotation}.`,
-      );
-    for (const { message } of problems)
-      draft.report([ingress], `${message}.`, "Check whether the application needs the annotation.");
-  }
-  checkPolicies(draft);
-  checkTraefik(draft);
-  if (adopted.length > 0 || draft.objects(`HTTPRoute.${gatewayGroup}`).length > 0)
+  translateTraefik(draft, controllers.some((each) => nameOf(each) === "traefik") ? adopted : []);
+  previewRoutes(draft, adopted);
+  checkPolicies(draft, controllers);
+  if (adopted.length > 0 || draft.objects(`HTTPRoute.${gatewayGroup}`).length > 0) {
     checkGlobalProtections(draft);
+    checkControllerServices(draft, controllers);
+  }
   checkNginx(draft);
   checkGateways(draft);
 }
 
-function checkPolicies(draft: Draft): void {
-  const controllers = draft.source.objects.filter(
-    (each) =>
-      templateOf(each) &&
-      /^(traefik$|nginx-ingress-microk8s-controller$)/.test(nameOf(each)) &&
-      !draft.copyOf(each),
+/** Returns the Ingresses that Trivet takes over from `controllers`. */
+function adoptIngresses(draft: Draft, controllers: readonly KubeObject[]): (KubeObject & Ingress)[] {
+  const classes = draft.objects(classType);
+  const classOf = ({ spec, metadata }: Ingress): string | undefined =>
+    spec?.ingressClassName ??
+    metadata.annotations?.["kubernetes.io/ingress.class"] ??
+    defaultIngressClass(classes);
+  const classless = draft
+    .objects<Ingress>("Ingress.networking.k8s.io")
+    .filter((ingress) => !classes.some((each) => nameOf(each) === classOf(ingress)));
+  // Trivet's proxy would take ports 80 and 443 from the user's own controller.
+  const hasOnlyOwnController = controllers.length === 0 && classes.length > 0;
+  if (hasOnlyOwnController && !draft.target.get(classType, undefined, className)) return [];
+  const provided = [
+    undefined,
+    className,
+    ...compatibilityClasses.IngressClass.names,
+    ...draft.target.list(classType).map(nameOf),
+  ];
+  const adopted = classless.filter((each) => provided.includes(classOf(each)));
+  draft.report(
+    classless.filter((each) => !provided.includes(classOf(each))),
+    "Trivet does not serve these Ingresses, because their IngressClass will not exist.",
+    `Unless your own controller serves them, set ingressClassName to ${className}.`,
   );
+  const isDormant = (ingress: Ingress): boolean =>
+    ![undefined, className, ...controllers.map(nameOf)].includes(classOf(ingress)) &&
+    !draft.source.get(classType, undefined, classOf(ingress)) &&
+    !ingress.status?.loadBalancer?.ingress?.length;
+  draft.reportLostProtection(
+    adopted.filter(isDormant),
+    "These Ingresses have neither an IngressClass nor an address in the source, but TRIVET WILL PUBLISH THEM.",
+    "Before you migrate, delete them, or give them a class that the source has.",
+  );
+  return adopted;
+}
+
+function checkPolicies(draft: Draft, controllers: readonly KubeObject[]): void {
   const selectsController = ({ namespaceSelector, podSelector }: NetworkPolicyPeer): boolean =>
     controllers.some(
       (each) =>
@@ -63,27 +89,6 @@ function checkPolicies(draft: Draft): void {
       .filter(({ spec }) => spec?.ingress?.some(({ from }) => from?.some(selectsController))),
     "These NetworkPolicies admit the pods of the old ingress controller, but Trivet's proxy runs on the nodes.",
     'With several nodes, add a rule as in "Allow the ingress proxy" in the manual.',
-  );
-}
-
-function checkTraefik(draft: Draft): void {
-  const ownTraefik = draft.workloadsWhere(({ spec }) =>
-    containersOf(spec).some(({ image = "" }) => /(^|[/-])traefik($|[:@])/.test(image)),
-  );
-  if (ownTraefik.length > 0) return;
-  const remedy =
-    'Use Ingresses or HTTPRoutes instead, or run "trivet disable ingress" and install Traefik\'s Helm chart.';
-  draft.report(
-    draft.plan.copies
-      .map(({ object }) => object)
-      .filter((each) => /^traefik\.(io|containo\.us)$/.test(groupOf(each))),
-    "Traefik's own resources are copied, but have no effect without Traefik.",
-    remedy,
-  );
-  draft.report(
-    draft.source.list("HelmChartConfig.helm.cattle.io").filter((each) => nameOf(each) === "traefik"),
-    "Traefik's settings, such as entry points and certificate resolvers, are not translated.",
-    remedy,
   );
 }
 

@@ -3,6 +3,7 @@ import * as v from "valibot";
 import { errorMessage } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
 import { readYaml } from "#kube/config-file/yaml-text.ts";
+import { requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
 import { parseRanges, rangeContains } from "#kube/kinds/ip-ranges.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -37,6 +38,11 @@ export function translateLoadBalancers(draft: Draft): void {
       );
     }
   draft.report(source.list("BGPPeer.metallb.io"), ...bgpProblem);
+  draft.report(
+    source.list("Node").filter(({ metadata }) => metadata.labels?.["svccontroller.k3s.cattle.io/enablelb"]),
+    "The labels of these nodes limit where ServiceLB opens ports, but Trivet's load balancer and ingress use every node.",
+    "Label nodes that must not serve with node.kubernetes.io/exclude-from-external-load-balancers, and block their ports 80 and 443.",
+  );
   for (const copy of draft.copies("Service")) keepAddress(draft, copy);
 }
 
@@ -77,14 +83,24 @@ function keepAddress(draft: Draft, { object, past, notes }: Copy): void {
   }
   if (spec.loadBalancerClass !== undefined) return;
   draft.enable("loadbalancer");
-  const ranges = draft.plan.settings.loadBalancerPool.flatMap(parseRanges);
-  const addresses = ((past as Service).status?.loadBalancer?.ingress ?? []).flatMap(({ ip = "" }) => {
-    const parsed = parseIp(ip);
-    return parsed && ranges.some((range) => rangeContains(range, parsed)) ? ip : [];
-  });
+  const addresses = poolAddressesOf(draft, past as Service);
+  if (spec.loadBalancerIP && draft.plan.settings.loadBalancerPool.length === 0)
+    draft.report(
+      [object],
+      "These Services stay pending unless their loadBalancerIP belongs to a Trivet node or to Trivet's pool.",
+      'Remove the field, or run "trivet enable loadbalancer FIRST-LAST".',
+    );
   const requestsAddress =
     spec.loadBalancerIP || Object.keys(annotations).some((key) => key.endsWith("/loadBalancerIPs"));
   if (addresses.length === 0 || requestsAddress) return;
-  annotations["trivet.dev/load-balancer-ips"] = addresses.join();
+  annotations[requestedIpsAnnotation] = addresses.join();
   notes.push(`requests its present address, ${addresses.join(" and ")}`);
+}
+
+export function poolAddressesOf(draft: Draft, { status }: Service): string[] {
+  const ranges = draft.plan.settings.loadBalancerPool.flatMap(parseRanges);
+  return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip = "" }) => {
+    const parsed = parseIp(ip);
+    return parsed && ranges.some((range) => rangeContains(range, parsed)) ? ip : [];
+  });
 }

@@ -12,6 +12,8 @@ import { dataOf } from "./inventory.ts";
 /** Settings that are the default of the annotation with the same name. */
 const defaults =
   /^((white|deny)list-source-range|proxy-body-size|proxy-(connect|read|send)-timeout|(force-)?ssl-redirect|server-snippet|enable-modsecurity)$/;
+/** ingress-nginx applies this setting in addition to the annotation. */
+const additive = "server-snippet";
 
 export function translateNginxSettings(draft: Draft, ingresses: readonly KubeObject[]): void {
   const origin = draft.source.get("ConfigMap", "ingress", "nginx-load-balancer-microk8s-conf");
@@ -29,7 +31,8 @@ export function translateNginxSettings(draft: Draft, ingresses: readonly KubeObj
     const own = { ...ingress.metadata.annotations };
     for (const [key, value] of inherited.filter(([each]) => !isOverridden(each, own))) {
       const name = key.replace(/^global-/, "");
-      ingress.metadata.annotations![nginxPrefix + name] = value;
+      const ownSnippet = key === additive && own[nginxPrefix + name];
+      ingress.metadata.annotations![nginxPrefix + name] = ownSnippet ? `${ownSnippet}\n${value}` : value;
       draft.copyOf(ingress)!.notes.push(`gets the annotation ${name} from the global settings`);
     }
   }
@@ -45,5 +48,5 @@ function isOverridden(key: string, annotations: Readonly<Record<string, string>>
   const read = (name: string): string | undefined => annotations[nginxPrefix + name];
   if (key.startsWith("global-auth-"))
     return Boolean(read("auth-url")) || read("enable-global-auth") === "false";
-  return Boolean(read(key) ?? read(key.replace("whitelist", "allowlist")));
+  return key !== additive && Boolean(read(key) ?? read(key.replace("whitelist", "allowlist")));
 }

@@ -65,6 +65,16 @@ const ofK3s = (group: string, kind: string, name: string) => ({
 });
 const k3s = node("old", { "node.kubernetes.io/instance-type": "k3s" });
 const microk8s = node("old", { "microk8s.io/cluster": "true" });
+const traefikChart = make("HelmChart.helm.cattle.io kube-system/traefik", {
+  spec: { chart: "https://%{KUBERNETES_API}%/static/charts/traefik.tgz" },
+});
+const prefix = "nginx.ingress.kubernetes.io/";
+
+/** Routes the host NAME to port 443 of the Service NAME. */
+function ingress(name: string, annotations: Record<string, string> = {}): KubeObject {
+  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name, port: { number: 443 } } } }];
+  return make(`Ingress a/${name}`, { spec: { rules: [{ host: name, http: { paths } }] } }, { annotations });
+}
 
 function planFor(objects: KubeObject[], inputs: Partial<PlanInputs> = {}): MigrationPlan {
   const before = structuredClone(objects);
@@ -86,6 +96,7 @@ test("k3s' components stay behind with their pods, but the user's objects next t
     workload("ReplicaSet kube-system/coredns-1", {}, ownedBy("Deployment kube-system/coredns")),
     make("Pod kube-system/coredns-1-a", {}, ownedBy("ReplicaSet kube-system/coredns-1")),
     workload("DaemonSet kube-system/svclb-web-1234"),
+    traefikChart,
     release("kube-system", "traefik"),
     crd("TLSStore", "traefik.io", ofRelease("kube-system", "traefik-crd")),
     crd("Middleware", "traefik.io", ofRelease("kube-system", "traefik-crd")),
@@ -327,7 +338,6 @@ test("an existing name is a conflict, or leaves the object behind with its depen
 });
 
 test("the global access control of ingress-nginx still protects each Ingress", () => {
-  const prefix = "nginx.ingress.kubernetes.io/";
   const planWith = (data: object) =>
     planFor([
       microk8s,
@@ -419,8 +429,11 @@ test("protections that Trivet would not enforce are singled out", () => {
     make("Ingress a/web", { spec: {} }),
     make("Pod a/web", { spec: { containers: [] }, status: { podIP: "10.1.0.5" } }),
     make("GlobalNetworkPolicy.crd.projectcalico.org deny"),
+    make("Subnet.kubeovn.io private", { spec: { private: true } }),
+    make("Subnet.kubeovn.io open", { spec: {} }),
     excluding("old-range", "10.1.0.0/16"),
     excluding("both-ranges", "10.1.0.0/16", "10.42.0.0/16"),
+    traefikChart,
     workload("Deployment kube-system/traefik", {
       containers: [{ args: ["--entryPoints.web.http.middlewares=a-sso@kubernetescrd"] }],
     }),
@@ -428,6 +441,86 @@ test("protections that Trivet would not enforce are singled out", () => {
   ]);
   assert.deepEqual(
     lostProtections.map(({ name }) => name),
-    ["deny", "old-range", "traefik", "default"],
+    ["deny", "private", "old-range", "traefik", "default"],
   );
+});
+
+test("a global server-snippet also protects an Ingress that has its own", () => {
+  const key = `${prefix}server-snippet`;
+  const plan = planFor([
+    microk8s,
+    make("ConfigMap ingress/nginx-load-balancer-microk8s-conf", { data: { "server-snippet": "deny all;" } }),
+    ingress("web", { [key]: "gzip on;" }),
+  ]);
+  assert.equal(fieldOf(plan, "web", "metadata", "annotations", key), "gzip on;\ndeny all;");
+});
+
+test("the report names the routes that Trivet's ingress would not serve", () => {
+  const objects = [
+    ingress("sso", { [`${prefix}auth-url`]: "https://sso.example/" }),
+    ingress("nas"),
+    make("Service a/nas", { spec: { type: "ExternalName", externalName: "nas.example" } }),
+    ingress("private", { "kubernetes.io/ingress.class": "internal" }),
+    ingress("web", { [`${prefix}auth-secret`]: "users", [`${prefix}satisfy`]: "any" }),
+    make("Service a/web", { spec: { ports: [{ port: 443 }] } }),
+    make("Secret a/users", { data: { auth: btoa("ann:{SHA}x") } }),
+    make("Ingress a/secure", {
+      spec: { rules: [{ host: "h" }], tls: [{ hosts: ["h"], secretName: "users" }] },
+    }),
+  ];
+  assert.deepEqual(reported(planFor(objects), /./), ["private", "sso", "nas"]);
+  const upgraded = snapshot(make("ConfigMap kube-system/trivet-settings"));
+  assert.deepEqual(reported(planFor(objects, { target: upgraded }), /ingress-nginx-rules/), ["web"]);
+});
+
+test("what relied on the bundled Traefik is translated or reported, and the user's own Traefik is copied", () => {
+  const objects = [
+    k3s,
+    workload("Deployment kube-system/traefik"),
+    make("IngressClass traefik"),
+    make("Service kube-system/traefik", {
+      spec: { selector: { app: "traefik" }, loadBalancerSourceRanges: ["192.0.2.0/24"] },
+      status: { loadBalancer: { ingress: [{ ip: "192.0.2.20" }] } },
+    }),
+    make("IPAddressPool.metallb.io metallb-system/lan", { spec: { addresses: ["192.0.2.16/28"] } }),
+    make("ConfigMap a/tunnel", { data: { origin: "http://traefik.kube-system.svc:80" } }),
+    ingress("vault", { "traefik.ingress.kubernetes.io/router.entrypoints": "websecure" }),
+    make("Service a/vault", { spec: { ports: [{ port: 443 }] } }),
+    ingress("pasted", { [`${prefix}rewrite-target`]: "/" }),
+    ingress("dormant", { "kubernetes.io/ingress.class": "nginx" }),
+  ];
+  const plan = planFor([...objects, traefikChart]);
+  assert.deepEqual(
+    [/at 192.0.2.20/, /contain traefik/, /plain HTTP/, /rewrite-target/].map((text) =>
+      reported(plan, text).join(),
+    ),
+    ["traefik", "tunnel", "vault", "pasted"],
+  );
+  assert.equal(fieldOf(plan, "vault", "metadata", "annotations", `${prefix}force-ssl-redirect`), "true");
+  assert.deepEqual(
+    plan.lostProtections.map(({ name }) => name),
+    ["dormant", "traefik"],
+  );
+  const own = planFor(objects);
+  assert.deepEqual(
+    own.leftBehind.map(({ name }) => name),
+    ["old", "lan"],
+  );
+  assert.ok(!own.settings.addons.includes("ingress"));
+});
+
+test("Kube-OVN stays behind, and tools and settings for the old cluster are reported", () => {
+  const plan = planFor([
+    node("edge", { "svccontroller.k3s.cattle.io/enablelb": "true" }),
+    ...["kube-ovn-cni", "ovs-ovn", "ovn-central"].map((name) => workload(`DaemonSet kube-system/${name}`)),
+    workload(
+      "DaemonSet metallb-system/speaker",
+      {},
+      { labels: { "helm.toolkit.fluxcd.io/name": "metallb" } },
+    ),
+    workload("DaemonSet kube-system/vip", { containers: [{ image: "ghcr.io/kube-vip/kube-vip:v1" }] }),
+    make("Service a/fixed", { spec: { type: "LoadBalancer", loadBalancerIP: "192.0.2.9" } }),
+  ]);
+  assert.deepEqual(copied(plan), ["vip", "fixed"]);
+  assert.deepEqual(reported(plan, /./), ["edge", "fixed", "vip", "speaker"]);
 });

@@ -3,6 +3,7 @@ import { compatibilityAddonName } from "#kube/contracts/compatibility-classes.ts
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { checkAccess } from "./access.ts";
 import { findUnservedObjects, translateApis } from "./apis.ts";
+import { checkClusterTools } from "./cluster-tools.ts";
 import { detectDistribution } from "./distribution.ts";
 import { translateDns } from "./dns.ts";
 import { Draft } from "./draft.ts";
@@ -72,6 +73,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   translateDns(draft);
   translateHelm(draft);
   checkIngress(draft);
+  checkClusterTools(draft);
   listImages(draft);
   return draft;
 }

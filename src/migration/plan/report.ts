@@ -38,7 +38,7 @@ export function formatProblems(problems: readonly Problem[]): string[] {
   return problems
     .flatMap(({ cause, objects, remedy }) => [
       `- ${cause}`,
-      ...objects.map((each) => `    ${formatName(each)}`),
+      ...new Set(objects.map((each) => `    ${formatName(each)}`)),
       `  What to do: ${remedy}`,
     ])
     .map(sanitize);

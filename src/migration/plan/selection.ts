@@ -6,7 +6,7 @@ import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { crdType, definedType, isControlled, typeOf } from "#ops/undo/plan/identity.ts";
 import { accountOfToken, isFinishedPod } from "#ops/undo/plan/special-kinds.ts";
 import { isTrackedName } from "#ops/undo/plan/tracked.ts";
-import { componentOf } from "./components.ts";
+import { componentOf, isBundledChart } from "./components.ts";
 import { detectDistribution } from "./distribution.ts";
 import { containersOf, Inventory, nameOf, templateOf } from "./inventory.ts";
 import type { Distribution } from "./plan.ts";
@@ -71,12 +71,12 @@ export class Selection {
 
   /** Reports whether the pod, or a replacement from its controller, will run in Trivet. */
   isMigratedPod(pod: KubeObject): boolean {
-    return componentOf(pod, this.#distribution) === undefined && this.#inheritedReason(pod) === undefined;
+    return this.#componentOf(pod) === undefined && this.#inheritedReason(pod) === undefined;
   }
 
   #ownReason(object: KubeObject): string | undefined {
     if (this.#isGenerated(object)) return generatedReason;
-    const component = componentOf(object, this.#distribution) ?? this.#componentOfClass(object);
+    const component = this.#componentOf(object);
     if (component !== undefined && !this.#isInUse(object))
       return `part of ${component}, which Trivet replaces`;
     // A deleted PVC or volume keeps serving its pods, sometimes for years.
@@ -129,6 +129,14 @@ export class Selection {
           "apf.kubernetes.io/autoupdate-spec" in annotations
         );
     }
+  }
+
+  #componentOf(object: KubeObject): string | undefined {
+    const component = componentOf(object, this.#distribution) ?? this.#componentOfClass(object);
+    if (component !== "Traefik") return component;
+    // After "--disable traefik", users may install their own release with the same name.
+    const chart = this.#source.get("HelmChart.helm.cattle.io", "kube-system", "traefik");
+    return chart && isBundledChart(chart) ? component : undefined;
   }
 
   /** MicroK8s' IngressClasses have common names. They are the user's if the user runs such a controller. */

@@ -11,6 +11,7 @@ import { httpPort, httpsPort } from "../names.ts";
 import { Budgets, fairShare } from "./budgets.ts";
 import { CertificateLoads } from "./certificate-loads.ts";
 import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
+import { hasNginxRules } from "./nginx-rules.ts";
 import { HostnameOwners, routeSubjectOf } from "./owners.ts";
 import type { Seniority } from "./owners.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
@@ -61,6 +62,7 @@ const causesMax = 5;
 
 export class Draft {
   readonly view: View;
+  readonly hasNginxRules: boolean;
   readonly owners: HostnameOwners;
   readonly budgets = new Budgets();
   readonly certificateLoads = new CertificateLoads((file) => this.#entries.get(`file ${file}`) as string);
@@ -81,6 +83,7 @@ export class Draft {
 
   constructor(view: View, seniority: Seniority) {
     this.view = view;
+    this.hasNginxRules = hasNginxRules(view);
     this.owners = new HostnameOwners(seniority);
     this.open(httpPort, false);
     this.open(httpsPort, true);

@@ -9,6 +9,7 @@ import { entryBytes, sizeOf, sumOf } from "./budgets.ts";
 import { accessControlOf } from "./ingress-auth.ts";
 import { parseIngressOptions } from "./ingress-options.ts";
 import type { IngressOptions } from "./ingress-options.ts";
+import { requiresNginxRules } from "./nginx-rules.ts";
 import { anyHostname } from "./patterns.ts";
 import { restrictsAccess } from "./sites.ts";
 import type { HostProtection, Protection } from "./sites.ts";
@@ -27,7 +28,9 @@ export interface ParsedIngress {
   bytes: number;
 }
 
-const cache = new WeakMap<Ingress, ParsedIngress>();
+/** Keyed by the setting of `nginx-rules.ts`. */
+const caches = new Map<boolean, WeakMap<Ingress, ParsedIngress>>();
+const relaxingAnnotations = ["satisfy", "limit-allowlist", "limit-whitelist"];
 
 /**
  * Checking one `tls` entry against one host counts as this many bytes, so that the size limit also bounds that work.
@@ -35,12 +38,14 @@ const cache = new WeakMap<Ingress, ParsedIngress>();
 const certificateCheckBytes = 16;
 const serverNameBytes = 200;
 
-export function parseIngress(object: Ingress): ParsedIngress {
-  return cache.getOrInsertComputed(object, parse);
+export function parseIngress(object: Ingress, hasNginxRules: boolean): ParsedIngress {
+  const cache = caches.getOrInsertComputed(hasNginxRules, () => new WeakMap());
+  return cache.getOrInsertComputed(object, () => parse(object, hasNginxRules));
 }
 
-function parse(object: Ingress): ParsedIngress {
+function parse(object: Ingress, hasNginxRules: boolean): ParsedIngress {
   const annotations = new Annotations(object);
+  if (!hasNginxRules) for (const name of relaxingAnnotations) annotations.ignore(name, requiresNginxRules);
   const options = parseIngressOptions(annotations, keyOf(object));
   const { hostGuards, ...access } = accessControlOf(annotations, namespaceOf(object));
   annotations.rejectUnread();
