@@ -1,4 +1,4 @@
-/** e2e/storage/replicated/shared.slow.ts tests the rules with real pods. */
+/** e2e/storage/shared-routes.test.ts tests the rules against the kernel. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileAllowRules } from "#network/firewall/allow-rules.ts";

@@ -45,6 +45,7 @@ export function compileStorageGuard(
     // A hard mount retries until its port is forwarded, and no process may respond meanwhile.
     input: [...dropTranslated, `${ip} daddr @nodes tcp dport ${nfsPorts} drop`],
     postrouting: [
+      // Only connections from privileged ports are translated. The NFS client's sockets have an owner, root.
       `${wasSentTo(nodeIP, nfsPorts)} ${toExport} accept`,
       `${wasSentTo(nodeIP, formatRange(mountPorts))} ${toStorage} accept`,
       `${toExport} drop`,

@@ -11,22 +11,20 @@ import { readIfExists } from "#lib/host/files.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { commandLineOf, sendSignal, waitForProcessExit } from "#lib/host/processes.ts";
 import { run, startProcess } from "#lib/host/subprocess.ts";
-import { familyOf, singleHostCidr } from "#kube/kinds/ip-families.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
 import { batch, familyFlags, hostRunner } from "#network/kernel/tools.ts";
-import { exportDevicePrefix } from "#network/storage-ports/ports.ts";
 import { sha256 } from "#node/volumes/layout.ts";
 import type { VolumeStore } from "../../node/store.ts";
 import { exportEntries } from "./export-table.ts";
 import type { Nfsdcld } from "./nfs-setup.ts";
-import { gatewayIP, nfsPort, serverAddress } from "./routes.ts";
+import { nfsPort } from "./routes.ts";
 import { recordPath } from "./run-directory.ts";
+import { addLinkCommand, configureLinkCommands, hostDeviceOf } from "./server-link.ts";
 
 /** An idle client notices a new server within a lease. It must then reclaim its locks within the grace period. */
 const leaseSeconds = 20;
 const graceSeconds = 30;
 const threads = 8;
-/** Clients derive their segment size from the loopback device, so the server's must suit any path. */
-const mtu = 1280;
 const processWait = { timeoutMs: 30_000, intervalMs: 50 };
 
 /**
@@ -61,7 +59,7 @@ export class NfsServer {
     this.#id = id;
     this.#minor = minor;
     this.#record = recordPath(runDir, "server", id, minor);
-    this.#device = `${exportDevicePrefix}${minor}`;
+    this.#device = hostDeviceOf(minor);
   }
 
   get isConnected(): boolean {
@@ -83,10 +81,9 @@ export class NfsServer {
   }
 
   async connect(): Promise<void> {
-    // udev would replace a random MAC address.
-    await batch(hostRunner, "ip", [
-      `link add ${this.#device} address 02:74:6e:66:73:01 mtu ${mtu} up type veth peer name eth0 mtu ${mtu} netns ${this.#pid}`,
-    ]);
+    const pid = this.#pid;
+    if (pid === undefined) throw new Error("failed to connect the NFS server: nfsdcld has exited");
+    await batch(hostRunner, "ip", [addLinkCommand(this.#minor, pid)]);
   }
 
   /** Exports the volume to these nodes. The server has a route to no other address. */
@@ -94,23 +91,10 @@ export class NfsServer {
     const entries = exportEntries(this.#id, await this.#store.open(this.#id, false, []), clientIPs);
     const input = entries.map((entry) => `${entry.join(" ")}\n`).join("");
     await run("sh", ["-ec", cacheScript, "sh", `/proc/${this.#pid}/net/rpc`], { input });
-    const [family, gateway, server] = [
-      familyOf(nodeIP),
-      gatewayIP(nodeIP),
-      serverAddress(nodeIP, this.#minor).ip,
-    ];
-    const pointToPoint = (device: string, own: string, peer: string): string[] => [
-      `addr replace ${singleHostCidr(own)} dev ${device} ${family === "IPv6" ? "nodad preferred_lft 0" : "scope link"}`,
-      `route replace ${peer} dev ${device}`,
-    ];
-    const inside = [
-      "link set eth0 up",
-      ...pointToPoint("eth0", server, gateway),
-      `route flush via ${gateway}`,
-      ...clientIPs.map((ip) => `route replace ${ip} via ${gateway} dev eth0`),
-    ];
-    await this.#enter(["ip", familyFlags[family], "-batch", "-"], `${inside.join("\n")}\n`);
-    await batch(hostRunner, "ip", pointToPoint(this.#device, gateway, server), family);
+    const family = familyOf(nodeIP);
+    const { server, host } = configureLinkCommands(nodeIP, this.#minor, clientIPs);
+    await this.#enter(["ip", familyFlags[family], "-batch", "-"], `${server.join("\n")}\n`);
+    await batch(hostRunner, "ip", host, family);
   }
 
   /** Afterwards, no response reaches a client. This never waits for the volume's I/O. */

@@ -8,7 +8,13 @@ import { familySyntax } from "#network/kernel/family-syntax.ts";
 import type { Address } from "#network/kernel/flows.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
-import { exportCidrs, exportPorts, isInRange } from "#network/storage-ports/ports.ts";
+import {
+  exportCidrs,
+  exportPorts,
+  formatRange,
+  isInRange,
+  mountPorts,
+} from "#network/storage-ports/ports.ts";
 
 export const routeTable = "inet trivet-shared-volumes";
 export const nfsPort = 2049;
@@ -65,11 +71,18 @@ export function compileRoutes(nodeIP: string, routes: readonly Route[]): Ruleset
       routes.map(({ source, port, target }) => [`${source} . ${port}`, `${target.ip} . ${target.port}`]),
     ),
   });
-  // Only root can use the source ports. The chains run before those of Services and host ports.
-  const rules = [
-    `${ip} daddr ${nodeIP} tcp sport < 1024 dnat ${ip} addr . port to ${ip} saddr . tcp dport map @routes`,
-  ];
-  for (const hook of ["prerouting", "output"])
-    ruleset.chains.set(hook, { hook: `type nat hook ${hook} priority -115; policy accept;`, rules });
+  // Only root can use the source ports.
+  const translate = (key: "saddr" | "daddr"): string =>
+    `${ip} daddr ${nodeIP} tcp sport < 1024 dnat ${ip} addr . port to ${ip} ${key} . tcp dport map @routes`;
+  const fromMount = `meta l4proto tcp ct original ${ip} daddr ${nodeIP} ct original proto-dst ${formatRange(mountPorts)}`;
+  const ruleByHook = {
+    prerouting: translate("saddr"),
+    // If the node's address is a secondary one, the kernel connects to it from the device's primary address.
+    output: translate("daddr"),
+    postrouting: `ct status dnat ${fromMount} ${ip} saddr != ${nodeIP} meta skuid 0 snat ${ip} to ${nodeIP}`,
+  };
+  // The chains run before those of Services and host ports.
+  for (const [hook, rule] of Object.entries(ruleByHook))
+    ruleset.chains.set(hook, { hook: `type nat hook ${hook} priority -115; policy accept;`, rules: [rule] });
   return ruleset;
 }
