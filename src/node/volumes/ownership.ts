@@ -23,6 +23,9 @@ export const ignoreOwnershipErrors = ignoreErrorCodes(
   "EDQUOT",
 );
 
+/** On NFS, a descriptor does not keep another node from deleting the file. */
+const ignoreDeleted = ignoreErrorCodes("ENOENT", "ESTALE");
+
 /** Makes all files owned, readable and writable by the group, and makes new files inherit the group. */
 export async function setVolumeOwnership(
   volume: PinnedFile,
@@ -39,8 +42,8 @@ export async function setVolumeOwnership(
     if ((await file.mountId()) !== mountId) return;
     if (depth > maxDepth) throw new Error(`applyFSGroup failed: more than ${maxDepth} levels of directories`);
     for (const name of stats.isDirectory() ? await file.names() : []) {
-      await using entry = await file.entry(name).catch(ignoreErrorCodes("ENOENT"));
-      if (entry) await visit(entry, depth + 1);
+      await using entry = await file.entry(name).catch(ignoreDeleted);
+      if (entry) await visit(entry, depth + 1).catch(ignoreDeleted);
     }
     // Change a directory after its contents, so that a matching root proves that the walk completed.
     await chown(file.path, -1, group).catch(ignoreOwnershipErrors);
