@@ -1,4 +1,4 @@
-/** Tests ReadWriteMany volumes in three guests. The same pods and one lock must survive every fault, so steps build on each other. */
+/** Tests shared volumes in three guests. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -7,6 +7,7 @@ import { GuestCluster } from "../../guests/cluster.ts";
 import type { Guest } from "../../guests/guest.ts";
 import { heal, partition } from "../../guests/network.ts";
 import { skipUnlessRoot, waitFor } from "../../harness/harness.ts";
+import { postgresImage } from "../../harness/postgres.ts";
 import { Scenario } from "./scenario.ts";
 import { sharedClaims, SharedClients } from "./shared-clients.ts";
 import { enableReplication } from "./volume.ts";
@@ -14,6 +15,7 @@ import { enableReplication } from "./volume.ts";
 const skip = skipUnlessRoot || (!postgresPrograms.isInstalled && needs.condaForge);
 const cluster = new GuestCluster();
 
+// The same pods and one lock must survive every fault, so the steps build on each other.
 test("shared volumes keep their writes and locks when the primary changes", { skip }, () =>
   cluster.use(async () => {
     await enableReplication(cluster);
@@ -29,6 +31,27 @@ test("shared volumes keep their writes and locks when the primary changes", { sk
       await step("connecting from pods", () => assertPortsClosed(app, clients));
       await surviveFaults(app, clients);
       await step("deleting the volumes", () => deleteVolumes(app));
+    });
+  }),
+);
+
+test("a node without a copy mounts a ReadOnlyMany volume read-only", { skip }, () =>
+  cluster.use(async () => {
+    await enableReplication(cluster);
+    await new Scenario(cluster).run(async (app) => {
+      await app.start({ accessModes: ["ReadOnlyMany"] });
+      const { third } = await app.healthy();
+      const command = ["sh", "-c", "cat /data/file; touch /data/new 2>&1; echo done"];
+      const volumeMounts = [{ name: "data", mountPath: "/data" }];
+      await app.apply("v1", "Pod", "reader", {
+        restartPolicy: "Never",
+        nodeSelector: { "kubernetes.io/hostname": third.name },
+        securityContext: { runAsUser: 0 },
+        containers: [{ name: "app", image: postgresImage, command, volumeMounts }],
+        volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data", readOnly: true } }],
+      });
+      await waitFor("the reader", async () => (await app.kubectl("logs reader")).includes("done"));
+      assert.match(await app.kubectl("logs reader"), /^first\n.*Read-only file system/);
     });
   }),
 );
