@@ -106,7 +106,7 @@ async function adoptVolume(client: Client, orphan: Orphan, owner: Owner): Promis
   const capacity = { storage: formatVolumeSize(orphan.stored.sizeBytes) };
   const volumeMode = orphan.stored.isBlock ? "Block" : "Filesystem";
   const defaults = {
-    accessModes: ["ReadWriteOnce"],
+    accessModes: orphan.stored.accessModes ?? ["ReadWriteOnce"],
     storageClassName: orphan.replication?.spec.storageClassName ?? (await localClassName(client)),
   };
   // The annotation promotes nothing. Without a ReplicatedVolume, the nodes first verify which copy is current.

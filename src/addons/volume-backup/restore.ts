@@ -64,6 +64,7 @@ async function restoreVolume(
     {
       id,
       owner: target,
+      accessModes: step.claim?.spec.accessModes ?? saved.accessModes,
       parameters: localParametersOf(storageClass, step.shouldReplicate),
       sizeBytes,
       isBlock: saved.isBlock,

@@ -88,6 +88,19 @@ for (const source of ["restore", "undelete --from", "adopt"])
     await assert.rejects(purgeVolume(client, entries[0]!), /restored in the meantime/);
   });
 
+test("an adopted volume keeps its access modes", async (t) => {
+  const accessModes = ["ReadWriteMany", "ReadOnlyMany"];
+  const { metadata, spec } = claim("data");
+  const { cluster, client, id, remove, assertRestored } = await start(t, claims, {
+    metadata,
+    spec: { ...(spec as object), accessModes },
+  });
+  await remove(claims, "data");
+  await adoptOrphan(client, id);
+  await assertRestored();
+  assert.deepEqual((await cluster.list(claims))[0]?.spec.accessModes, accessModes);
+});
+
 test("a purge after the plan stops the run, and the next plan says that the data is gone", async (t) => {
   const { cluster, states, bindings, remove } = await start(t);
   await remove(claims, "data");

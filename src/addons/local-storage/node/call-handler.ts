@@ -3,12 +3,13 @@
  * (get the free capacity). A slow operation continues after its call has returned, and a repeated call picks up the
  * result.
  */
+import * as v from "valibot";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { validate } from "#lib/base/validate.ts";
-import { copyTemplateSchema, isVolumeId } from "../plan/calls.ts";
+import { accessModesSchema, copyTemplateSchema, isVolumeId } from "../plan/calls.ts";
 import type { CallResponse, NewVolume, Placement } from "../plan/calls.ts";
 import { parsePlacement } from "../plan/placement.ts";
 import type { VolumeStore } from "./store.ts";
@@ -100,6 +101,7 @@ export class StorageCallHandler {
         return this.#create({
           id: parseId(request),
           owner,
+          accessModes: parseAccessModes(request),
           placement: parseRequestPlacement(request),
           sizeBytes: parseSize(request),
           isBlock: request["isBlock"] === true,
@@ -171,6 +173,11 @@ function parseId(request: JsonObject, field = "id"): string {
 function parseSize({ sizeBytes }: JsonObject): number {
   if (typeof sizeBytes === "number" && sizeBytes > 0) return sizeBytes;
   throw new StatusError("BadRequest", '"sizeBytes" must be a positive number');
+}
+
+function parseAccessModes({ accessModes }: JsonObject): string[] | undefined {
+  if (v.is(accessModesSchema, accessModes)) return accessModes;
+  throw new StatusError("BadRequest", '"accessModes" must be a list of strings');
 }
 
 function parseKeepFor({ keepForMs = 0 }: JsonObject): number {

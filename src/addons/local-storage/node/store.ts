@@ -146,6 +146,7 @@ export class VolumeStore {
           ...this.#info(each),
           id: each.id,
           owner: each.owner,
+          ...(each.accessModes && { accessModes: each.accessModes }),
           isSnapshot: each.isSnapshot,
         })),
       unreadable: [
@@ -159,7 +160,7 @@ export class VolumeStore {
   }
 
   create(request: NewVolume, state: InitialState = "ready"): Promise<VolumeInfo> {
-    const { id, owner, placement, isBlock } = request;
+    const { id, owner, accessModes, placement, isBlock } = request;
     return this.#createVolume(id, request.source, state, async (source) => {
       const format = await chooseVolumeFormat(this.#context, request, source);
       const sizeBytes = volumeSize(request.sizeBytes, format.fsType);
@@ -178,6 +179,7 @@ export class VolumeStore {
       const record = {
         ...format,
         owner,
+        ...(accessModes && { accessModes }),
         isBlock,
         isSnapshot: false,
         sizeBytes,

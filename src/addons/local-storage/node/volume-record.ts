@@ -6,6 +6,7 @@
  */
 import * as v from "valibot";
 import { parseJson } from "#lib/base/validate.ts";
+import { accessModesSchema } from "../plan/calls.ts";
 import type { Enforcement } from "../plan/calls.ts";
 
 const bytes = v.pipe(v.number(), v.safeInteger());
@@ -15,6 +16,7 @@ const storedRecordSchema = v.object({
   state: v.picklist(["making", "ready", "removing"]),
   /** "namespace/name" of the PVC or VolumeSnapshot. */
   owner: v.string(),
+  accessModes: accessModesSchema,
   /** The mechanism that limits the volume's size. */
   enforcement: v.picklist(["quota", "image", "lvm", "none", "replicated"]),
   sizeBytes: bytes,

@@ -50,10 +50,14 @@ export const volumeInfoSchema = v.object({
 });
 export type VolumeInfo = v.InferOutput<typeof volumeInfoSchema>;
 
+/** The access modes of a volume's PVC. A node only records them, for adoption. Releases up to 0.2.0 do not. */
+export const accessModesSchema = v.optional(v.array(v.string()));
+
 export interface NewVolume {
   id: string;
   /** "namespace/name" of the PVC, for display. */
   owner: string;
+  accessModes?: string[] | undefined;
   placement: Placement;
   sizeBytes: number;
   isBlock: boolean;
@@ -67,6 +71,7 @@ const storedVolumeSchema = v.object({
   id: v.string(),
   /** "namespace/name" of the PVC or VolumeSnapshot that it was created for. */
   owner: v.string(),
+  accessModes: accessModesSchema,
   isSnapshot: v.boolean(),
 });
 export type StoredVolume = v.InferOutput<typeof storedVolumeSchema>;
@@ -81,6 +86,7 @@ export type Inventory = v.InferOutput<typeof inventorySchema>;
 /** What a node needs to create another copy of a replicated volume. */
 export const copyTemplateSchema = v.object({
   owner: v.string(),
+  accessModes: accessModesSchema,
   sizeBytes: v.number(),
   grownBytes: v.number(),
   imageBytes: v.number(),

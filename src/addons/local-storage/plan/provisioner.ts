@@ -162,6 +162,7 @@ function* createVolume(view: View, original: PersistentVolumeClaim, request: Pro
   const outcome = yield* callNode(view, nodeName, "create", {
     id,
     owner: keyOf(claim),
+    accessModes: claim.spec.accessModes,
     placement,
     sizeBytes: requestedBytes(claim),
     isBlock: claim.spec.volumeMode === "Block",

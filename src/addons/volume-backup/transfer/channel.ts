@@ -12,7 +12,7 @@ import { withTimeout } from "#lib/async/wait.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { BufferedStreamReader } from "#cluster/recovery/backup.ts";
-import { isVolumeId } from "#addons/local-storage/plan/calls.ts";
+import { accessModesSchema, isVolumeId } from "#addons/local-storage/plan/calls.ts";
 
 const volumeId = v.custom<string>(isVolumeId);
 const exportSchema = v.object({ type: v.literal("export"), id: volumeId, backup: v.string() });
@@ -20,6 +20,7 @@ const importSchema = v.object({
   type: v.literal("import"),
   id: volumeId,
   owner: v.string(),
+  accessModes: accessModesSchema,
   /** The parameters of the StorageClass. */
   parameters: v.record(v.string(), v.string()),
   sizeBytes: v.pipe(v.number(), v.safeInteger(), v.minValue(1)),

@@ -90,11 +90,14 @@ export class TransferServer {
 
   async #import(
     channel: Channel,
-    { id, owner, parameters, sizeBytes, isBlock }: ImportRequest,
+    { id, owner, accessModes, parameters, sizeBytes, isBlock }: ImportRequest,
   ): Promise<VolumeInfo> {
     const placement = parsePlacement(parameters);
     if (typeof placement === "string") throw new Error(placement);
-    const info = await this.#store.create({ id, owner, placement, sizeBytes, isBlock }, "making");
+    const info = await this.#store.create(
+      { id, owner, accessModes, placement, sizeBytes, isBlock },
+      "making",
+    );
     await this.#store.finishDraft(id, "keep", (path) => writeVolume(path, info, channel.receiveData()));
     return info;
   }

@@ -67,12 +67,13 @@ export async function createFirstCopy(
 
 /** Describes the copy to a node that is to store another one. */
 export async function templateOf(volume: Volume): Promise<CopyTemplate> {
-  const { owner, sizeBytes, grownBytes, fsType } = volume;
+  const { owner, accessModes, sizeBytes, grownBytes, fsType } = volume;
   const { secret, zeroGeneration, peer } = await readCopyFile(volume);
   const imageBytes = (await stat(imageOf(volume))).size;
   // The first sync clears the bitmap.
   return {
     owner,
+    accessModes,
     sizeBytes,
     grownBytes,
     fsType,

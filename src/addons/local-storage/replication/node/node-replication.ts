@@ -139,13 +139,16 @@ export class NodeReplication {
   /** Creates an empty second copy. An obsolete copy is replaced, because the primary's bitmap has since served another peer. */
   async createCopy({ id, placement, template }: RequestOf<"createCopy">): Promise<void> {
     const { store } = this.#context;
-    const { owner, imageBytes } = template;
+    const { owner, accessModes, imageBytes } = template;
     if (this.hasCopy(id) && (await isUnusedCopyOf(await store.get(id), template))) return;
     await this.remove(id);
     await this.#locks.runExclusive(id, async () => {
       if ((await store.inspect(id)) !== null)
         throw new Error(`a local volume with the id ${id} already exists`);
-      await store.create({ id, owner, placement, sizeBytes: imageBytes, isBlock: true }, "making");
+      await store.create(
+        { id, owner, accessModes, placement, sizeBytes: imageBytes, isBlock: true },
+        "making",
+      );
       await this.#addCopy(id, (copy) => createSecondCopy(copy, template));
     });
   }
