@@ -20,6 +20,9 @@ import { Semaphore } from "#lib/async/semaphore.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { CgroupFiles } from "./stats/cgroup-usage.ts";
 
+/** The parent cgroup of all pods on a node. */
+export const podsCgroup = "/kubepods";
+
 const qosDirectories = ["", "burstable", "besteffort"];
 
 /** Omitted fields are left unchanged. A limit of zero or less means unlimited. */
@@ -36,7 +39,7 @@ export class Cgroups {
   #weightLock = new Semaphore(1);
   #pendingRequests: readonly PodRequests[] | undefined;
 
-  /** @param parent absolute path within the cgroup tree, for example "/kubepods". */
+  /** @param parent absolute path within the cgroup tree, normally `podsCgroup`. */
   constructor(parent: string, root = "/sys/fs/cgroup") {
     this.#root = root;
     this.parent = parent;

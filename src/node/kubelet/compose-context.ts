@@ -12,7 +12,7 @@ import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
 import { PluginVolumes } from "#node/volumes/on-demand.ts";
-import { Cgroups } from "./cgroups.ts";
+import { Cgroups, podsCgroup } from "./cgroups.ts";
 import type { AgentContext } from "./context.ts";
 import { bundlesIn } from "./containerd-processes.ts";
 import { UnconfirmedStarts } from "./cri/unconfirmed-starts.ts";
@@ -111,7 +111,7 @@ export function composeContext(core: AgentCore, options: AgentOptions, owner: Co
       onWarning: (pod, name, reason, message) =>
         recordContainerEvent(core, pod, name, { type: "Warning", reason, message }),
     }),
-    cgroups: new Cgroups(options.cgroupParent ?? "/kubepods"),
+    cgroups: new Cgroups(options.cgroupParent ?? podsCgroup),
     startLimit: new Semaphore(4),
     fencing: options.fencing,
     rediscoverRuntimes: options.rediscoverRuntimes,

@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from "node:fs";
 import type { Dirent } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { Cgroups } from "#node/kubelet/cgroups.ts";
+import { Cgroups, podsCgroup } from "#node/kubelet/cgroups.ts";
 import { runtimeProcesses } from "#node/kubelet/containerd-processes.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
@@ -91,7 +91,7 @@ async function removeSharedDirectories(): Promise<void> {
 }
 
 async function removeCgroups(uids: readonly string[]): Promise<void> {
-  const cgroups = new Cgroups("/kubepods");
+  const cgroups = new Cgroups(podsCgroup);
   if (findNodeSharing("cgroup") === undefined) await cgroups.removeAll();
   else for (const uid of uids) await cgroups.remove(uid);
 }

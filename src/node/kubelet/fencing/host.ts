@@ -2,7 +2,7 @@
 import { uptime } from "node:os";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { Cgroups } from "../cgroups.ts";
+import { Cgroups, podsCgroup } from "../cgroups.ts";
 import { fileStateStore } from "./state-files.ts";
 import { FencingGuard } from "./guard.ts";
 import { FencingRenewer } from "./renewer.ts";
@@ -18,7 +18,7 @@ const killWaitMs = 300;
 const killPollMs = 5;
 
 export function startGuard(marker: string, logger: Logger): FencingGuard {
-  const cgroups = new Cgroups("/kubepods");
+  const cgroups = new Cgroups(podsCgroup);
   const kill = (uid: string) => killAndWait(cgroups, uid);
   return new FencingGuard({
     clock,

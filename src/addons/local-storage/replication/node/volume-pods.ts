@@ -1,5 +1,5 @@
 /** Finds and kills the pods that use a volume on this node. It needs neither the API server nor containerd. */
-import { Cgroups } from "#node/kubelet/cgroups.ts";
+import { Cgroups, podsCgroup } from "#node/kubelet/cgroups.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { VolumeLayout } from "#node/volumes/layout.ts";
 import { readRecords } from "#node/volumes/records.ts";
@@ -15,7 +15,7 @@ export interface VolumePods {
 }
 
 export function volumePods(layout: VolumeLayout, fencing: Pick<NodeFencing, "expiredPods">): VolumePods {
-  const cgroups = new Cgroups("/kubepods");
+  const cgroups = new Cgroups(podsCgroup);
   const list = async (id: string): Promise<string[]> =>
     (await readRecords(layout.records))
       .filter(({ plugin, handle }) => plugin === localPluginName && handle === id)
