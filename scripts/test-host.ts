@@ -2,11 +2,14 @@
  * Runs end-to-end tests on an isolated lab host. The tests get unused ports, firewall, cgroups, /run and /var/lib, even
  * if the real host runs a node, a lab or Docker. No packet leaves the test host, and everything that the tests leave
  * behind is removed with it, also after an interrupt.
+ *
+ * Only the empty mount points /etc/cni and /etc/trivet stay on the real host. Concurrent test runs share them, and
+ * removing a mount point detaches what other hosts have mounted on it.
  */
 import { mkdtempSync } from "node:fs";
-import { rm, rmdir } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { removeCgroups } from "#ops/lab/cgroups.ts";
-import { attachOn, boot, createMountPoints, powerOff } from "#ops/lab/host.ts";
+import { attachOn, boot, powerOff } from "#ops/lab/host.ts";
 import { initialLabState } from "#ops/lab/layout.ts";
 import { signal } from "#ops/lab/processes.ts";
 import type { LabState } from "#ops/lab/state.ts";
@@ -54,12 +57,9 @@ export async function runOnTestHosts(commands: readonly (readonly string[])[]): 
   const labs = commands.map(() =>
     initialLabState(mkdtempSync("/var/tmp/trivet-tests-"), { nodes: 1, subnet: "192.0.2.0/24" }),
   );
-  const first = labs[0]!;
-  await createMountPoints(first);
   const runs = commands.map((argv, index) => runOn(labs[index]!, argv));
-  // Wait for all hosts: removing a mount point also detaches what other hosts have mounted on it.
+  // Let every host clean up before one host's failure ends the process.
   await Promise.allSettled(runs);
-  for (const path of first.madePaths) await rmdir(path);
   return Math.max(...(await Promise.all(runs)));
 }
 
