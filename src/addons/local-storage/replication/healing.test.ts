@@ -8,7 +8,7 @@ import { nodes, persistentVolumes, pods, statefulSets } from "#control-plane/con
 import { nodeAffinityFor } from "../plan/new-volume.ts";
 import { ReplicationTestCluster as Cluster } from "./cluster.test-support.ts";
 import { replicatedVolumes } from "./plan/resources.ts";
-import { rebuildAfterMs } from "./plan/secondary.ts";
+import { rebuildAfterMs, reregistrationMs } from "./plan/secondary.ts";
 
 /** The pod and PVC "db" are on n1, with the second copy on n2. */
 async function healthyVolume(t: TestContext): Promise<[Cluster, string]> {
@@ -73,6 +73,44 @@ test("a lost copy is rebuilt after a delay or its node's removal, also with the 
   await cluster.waitForState(id, /^Healthy n1,n2/);
   cluster.node("n2").volumes.clear();
   await until(() => cluster.node("n2").volumes.has(id), "a new copy on the emptied node");
+});
+
+test("a current copy outlives its deleted Node, unless the node does not register again", async (t) => {
+  const [cluster, id] = await healthyVolume(t);
+  await cluster.addNode("n3");
+  async function deleteSecondary(missingSinceMs: number): Promise<void> {
+    await cluster.waitUntilQuiet(id);
+    await cluster.delete(nodes, "n2");
+    assert.ok((await cluster.waitForState(id, /^Degraded n1,n2: .*no longer in the cluster/)).degradedSince);
+    const status = { degradedSince: new Date(missingSinceMs).toISOString() };
+    await cluster.client.patch(
+      replicatedVolumes,
+      undefined,
+      id,
+      "merge",
+      { status },
+      { subresource: "status" },
+    );
+  }
+  await deleteSecondary(Date.now());
+  await cluster.addNode("n2");
+  assert.equal((await cluster.waitForState(id, /^Healthy n1,n2/)).degradedSince, undefined);
+  assert.deepEqual(cluster.nodesWithData(id), ["n1", "n2"]);
+  await deleteSecondary(Date.now() - reregistrationMs + 3000);
+  await cluster.waitForState(id, /^Healthy n1,n3/);
+});
+
+test("deleting the Node with the last current copy neither promotes nor removes a copy", async (t) => {
+  const [cluster, id] = await healthyVolume(t);
+  cluster.node("n2").report = { state: "Syncing" };
+  await cluster.waitForState(id, /^Rebuilding n1:/);
+  await cluster.delete(pods, "db");
+  await cluster.delete(nodes, "n1");
+  await cluster.waitUntilQuiet(id);
+  await cluster.waitForState(id, /^Unavailable n1:/);
+  assert.deepEqual(cluster.nodesWithData(id), ["n1", "n2"]);
+  await cluster.addNode("n1");
+  await cluster.waitForState(id, /^Rebuilding n1:/);
 });
 
 test("the second copy does not alternate between two failing disks", async (t) => {

@@ -73,7 +73,7 @@ export interface ReplicationStatus extends CopySet {
   message?: string | undefined;
   /** The progress of a rebuild, such as "42%". */
   progress?: string | undefined;
-  /** The time at which the volume stopped having two current copies. */
+  /** The time at which the volume stopped having two current copies in the cluster. */
   degradedSince?: string | undefined;
 }
 

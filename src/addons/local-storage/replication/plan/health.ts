@@ -57,7 +57,8 @@ export function verificationHealth(context: VolumeContext, waitingFor: readonly 
 
 export function* publishHealth(context: VolumeContext, { phase, message, progress }: Health): Plan {
   const { status: old, claim, nowMs } = context;
-  const degradedSince = old.current.length > 1 ? undefined : (old.degradedSince ?? timestamp(nowMs));
+  const hasTwoCopies = old.current.filter((node) => context.exists(node)).length > 1;
+  const degradedSince = hasTwoCopies ? undefined : (old.degradedSince ?? timestamp(nowMs));
   yield* context.update({ phase, message, progress, degradedSince });
   // The provisioner reports on a PVC that is not bound yet.
   if (phase === old.phase || !claim?.spec.volumeName) return;

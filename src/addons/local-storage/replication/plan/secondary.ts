@@ -4,6 +4,7 @@ import { patch, requeueAfter } from "#control-plane/controllers/controller.ts";
 import type { Plan } from "#control-plane/controllers/controller.ts";
 import { nodes, storageClasses } from "#control-plane/controllers/kubernetes.ts";
 import type { StorageClass } from "#control-plane/controllers/kubernetes.ts";
+import { timestamp } from "#control-plane/controllers/pod.ts";
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { CopyTemplate, Placement } from "../../plan/calls.ts";
 import { callNode } from "../../plan/nodes.ts";
@@ -15,6 +16,8 @@ import { replicatedVolumes } from "./resources.ts";
 
 /** A node that returns within this time catches up incrementally, which is much cheaper than a new copy. */
 export const rebuildAfterMs = 600_000;
+/** After `kubectl delete node`, a running node registers again within this time. */
+export const reregistrationMs = 15_000;
 /** Free space does not trigger the controller. */
 const retryMs = 15_000;
 const maxListedReasons = 3;
@@ -49,14 +52,22 @@ export function* ensureSecondary(context: VolumeContext): Plan<SecondaryResult> 
 
 function* isLost(context: VolumeContext, name: string): Plan<boolean> {
   const node = context.view.get(nodes, undefined, name);
-  if (node === undefined) return true;
+  const { current, degradedSince = timestamp(context.nowMs) } = context.status;
+  // Replacing a current copy would leave the volume with one copy for a whole rebuild.
+  if (node === undefined)
+    return !current.includes(name) || (yield* hasElapsed(context, degradedSince, reregistrationMs));
   // DRBD keeps replicating while Trivet is stopped on the node.
-  if (context.status.current.includes(name)) return false;
+  if (current.includes(name)) return false;
   const report = reportOf(context.status, name);
   if (context.isReady(name)) return report?.state === "Missing" || keepsFailing(report);
   const since =
     findCondition(node.status.conditions, "Ready")?.lastTransitionTime ?? node.metadata.creationTimestamp;
-  const remainingMs = Date.parse(since ?? "") + rebuildAfterMs - context.nowMs;
+  return yield* hasElapsed(context, since ?? "", rebuildAfterMs);
+}
+
+/** Requeues the volume for the end of a delay that has not elapsed yet. */
+function* hasElapsed({ nowMs }: VolumeContext, since: string, delayMs: number): Plan<boolean> {
+  const remainingMs = Date.parse(since) + delayMs - nowMs;
   if (remainingMs > 0) yield* requeueAfter(remainingMs);
   return remainingMs <= 0;
 }
