@@ -4,6 +4,7 @@
  */
 import { copyOf, deepEqual } from "#kube/kinds/equality.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { isReplicated, primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { snapshotContentType } from "./data-graph.ts";
 import { toId, idOf, typeOf } from "./identity.ts";
 import { accountOfToken, accountUidAnnotation, jobUidLabels } from "./special-kinds.ts";
@@ -59,7 +60,10 @@ function assignedFields(live: KubeObject, past: KubeObject): Path[] {
     case "PersistentVolumeClaim":
       return spec("volumeName", "storageClassName");
     case "PersistentVolume":
-      return spec("claimRef");
+      // The former nodes of a replicated volume may have a stale copy, or none.
+      return [live, past].some(isReplicated)
+        ? [...spec("claimRef", "nodeAffinity"), ["metadata", "annotations", primaryAnnotation]]
+        : spec("claimRef");
     case snapshotContentType:
       return spec("volumeSnapshotRef");
     case "Job.batch":

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject, ObjectMeta } from "#kube/kinds/object.ts";
 import { reportDeletions } from "../report.ts";
+import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
+import { contentDiffers } from "./content.ts";
 import { Catalog } from "./catalog.ts";
 import { idOf } from "./identity.ts";
 import { groupIntoStages } from "./order.ts";
@@ -144,6 +146,16 @@ test("a PVC is restored with its volume only if the volume still has its data", 
     );
     assert.match(steps[0]!.notes.join(), /its data cannot be restored/);
   }
+});
+
+test("a rollback undoes neither the failover nor the conversion of a replicated volume", () => {
+  function volumeOn(node: string, annotations: Record<string, string> = { [primaryAnnotation]: node }) {
+    const matchExpressions = [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }];
+    const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
+    return object("PersistentVolume", "disk", { spec: { nodeAffinity } }, { annotations });
+  }
+  for (const past of [volumeOn("n1"), volumeOn("n1", {})])
+    assert.equal(contentDiffers(volumeOn("n2"), past, timelineOf()), false);
 });
 
 test("a bulk undelete does not restore a deleted bootstrap token", () => {
