@@ -49,6 +49,7 @@ export function planPromotion(inputs: PromotionInputs): Promotion | { refusal: s
       since === undefined
         ? `All writes that reached only ${others} are lost. The time of the first one is unknown.`
         : `All writes since about ${since} are lost.`,
+      `If ${node} has lost power, the data in its disk's write cache is lost too.`,
       `If ${node} was interrupted while it was catching up, its copy is inconsistent, and its files may be corrupt or missing.`,
       `${others} must be powered off or have lost the data. A copy that returns is overwritten.`,
     ],
