@@ -1,12 +1,13 @@
 /**
  * Gives `trivet upgrade` access to the cluster, depending on the local node's role. A control-plane node can inspect
- * and upgrade all nodes. A worker sees only the Kubernetes version. A witness, which only votes in the datastore, sees
- * only the datastore's members.
+ * and upgrade all nodes. A worker sees only the Kubernetes version and its replicated volumes. A witness, which only
+ * votes in the datastore, sees only the datastore's members.
  */
 import { splitHostPort } from "#lib/base/host-port.ts";
-import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
+import { listReplicatedVolumes, listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { readAuthorities } from "#cluster/pki/pki.ts";
 import { nodeHealth } from "./health.ts";
 import type { Health } from "./health.ts";
@@ -45,7 +46,8 @@ export async function openClusterView(dataDir: string, identity: NodeIdentity): 
   )) as {
     gitVersion: string;
   };
-  if (identity.role === "worker") return { ...emptyClusterView, kubernetesVersion: gitVersion };
+  if (identity.role === "worker")
+    return { health: () => workerHealth(dataDir, identity), kubernetesVersion: gitVersion };
   const { members } = (await readStatus(dataDir)).highAvailability;
   // Use all API servers, because each one restarts during the upgrade.
   const endpoints = members.filter(({ online }) => online).flatMap(({ apiAddress }) => apiAddress || []);
@@ -78,6 +80,14 @@ export async function openClusterView(dataDir: string, identity: NodeIdentity): 
     },
     close: () => api.close(),
   };
+}
+
+async function workerHealth(dataDir: string, identity: NodeIdentity): Promise<Health> {
+  if (listCopyIds(dataDir).length === 0) return emptyHealth;
+  const volumes = await withNodeApiClient(dataDir, identity, ({ client }) =>
+    listReplicatedVolumesOn(client, identity.name),
+  );
+  return { ...emptyHealth, volumes };
 }
 
 async function witnessHealth(dataDir: string): Promise<Health> {

@@ -17,7 +17,7 @@ export interface Health {
   }[];
   nodes: NodeHealth[];
   pods: PodHealth[];
-  /** Known only on a control-plane node. */
+  /** A worker knows only those of which it has a copy, and a witness none. */
   volumes?: ReplicatedVolume[];
 }
 

@@ -1,5 +1,6 @@
 /** Decides when replicated volumes hold up an upgrade, a downgrade or a rollback. */
 import { describeReplication } from "#kube/kinds/storage/last-copy.ts";
+import { phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { compareVersions } from "#release/versions.ts";
 import type { Health } from "./health.ts";
@@ -17,8 +18,7 @@ export function downgradeRisk(version: string): string | undefined {
  * since the upgrade began. The text changes while they make progress.
  */
 export function describeRecoveringVolumes(initial: Health, now: Health): string | undefined {
-  const isHealthy = ({ status }: ReplicatedVolume): boolean =>
-    status?.phase === "Healthy" && status.current.length > 1;
+  const isHealthy = (volume: ReplicatedVolume): boolean => phaseOf(volume) === "Healthy";
   const wasHealthy = new Set(initial.volumes?.filter(isHealthy).map(({ metadata }) => metadata.name));
   const recovering = (now.volumes ?? []).filter(
     (each) => each.status?.phase === "Rebuilding" || (wasHealthy.has(each.metadata.name) && !isHealthy(each)),

@@ -9,6 +9,7 @@ import {
   persistentVolumes,
   pods,
 } from "#control-plane/controllers/kubernetes.ts";
+import { listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import { findLastCopies } from "#ops/setup/last-copies.ts";
 import { takeInventory } from "../../inventory.ts";
 import { adoptOrphan, removeOrphan } from "../../orphans.ts";
@@ -77,7 +78,7 @@ test("promote needs the current copy to be unavailable before and after the conf
   );
   await cluster.setPower("n1", false);
   await promote(async ({ consequences }) =>
-    assert.match(consequences.join(), /since about 2.*inconsistent.*n1 must be powered off/),
+    assert.match(consequences.join(), /since about 2.*write cache.*inconsistent.*n1 must be powered off/),
   );
   const status = await cluster.waitForState(id, /^\w+ n2:/);
   assert.equal(status.forcedEpoch, status.epoch);
@@ -162,6 +163,13 @@ test("a leftover copy is removed alone, and cannot be adopted", async (t) => {
   await assert.rejects(adoptOrphan(client, `n3/${id}`), /stale copy/);
   await removeOrphan(client, `n3/${id}`);
   assert.deepEqual(cluster.nodesWithData(id), ["n1", "n2"]);
+});
+
+test("a worker's credentials list the volumes that its upgrade waits for", async (t) => {
+  const { cluster, id } = await setUp(t);
+  const idsOn = async (node: string) =>
+    (await listReplicatedVolumesOn(cluster.clientOfNode(node), node)).map(({ metadata }) => metadata.name);
+  assert.deepEqual([await idsOn("n2"), await idsOn("n3")], [[id], []]);
 });
 
 test("the node with the last current copy can be neither drained nor removed", async (t) => {
