@@ -6,6 +6,8 @@ import type { AddonTeardown } from "#ops/reset/stop-pods.ts";
 
 export const addonTeardown: AddonTeardown = {
   stopProxy: async (directory) => (await import("#addons/ingress/node/processes.ts")).stopProxy(directory),
+  thawVolumes: async (dataDir) =>
+    (await import("#addons/local-storage/node/removal.ts")).thawVolumes(dataDir),
   stopSharedVolumes: async (dataDir) =>
     (await import("#addons/local-storage/node/removal.ts")).stopSharedVolumes(dataDir),
   closeVolumes: async (dataDir) =>

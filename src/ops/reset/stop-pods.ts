@@ -31,6 +31,7 @@ type Report = (detail: string) => void;
 /** The steps that belong to add-ons, which this package may not import. */
 export interface AddonTeardown {
   stopProxy(directory: string): Promise<void>;
+  thawVolumes(dataDir: string): Promise<void>;
   stopSharedVolumes(dataDir: string): Promise<void>;
   closeVolumes(dataDir: string): Promise<void>;
 }
@@ -47,6 +48,8 @@ export async function stopPods(
   const paths = nodePaths(dataDir);
   await disarmFencing(dataDir, report);
   await runBestEffort("stopping the ingress proxy", report, () => addons.stopProxy(paths.ingress));
+  // A process that writes to a frozen file system survives SIGKILL.
+  await runBestEffort("thawing volumes", report, () => addons.thawVolumes(dataDir));
   // containerd leaks a network namespace if its CNI plugin fails, for example because the plugin needs the API server.
   const networks = bundlesOf(paths).flatMap((bundle) => sharedNetworkOf(bundle) ?? []);
   if (findShims(paths.containerdSocket).length > 0)

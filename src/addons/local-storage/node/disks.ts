@@ -43,8 +43,15 @@ export interface DiskMedium extends Pick<
 
 /** Pods get this subdirectory, because databases reject a data directory that contains lost+found. */
 const dataName = "data";
-/** The trap thaws the file system even if the node process is killed during the copy. */
-const freezeScript = `point=$1; shift; trap 'fsfreeze --unfreeze "$point"' EXIT; trap exit TERM; fsfreeze --freeze "$point" && "$@"`;
+/**
+ * Thaws the file system even if the node process is killed during the copy. dash skips the EXIT trap after any untrapped
+ * signal, such as the SIGPIPE from reporting a killed copy to a dead node process.
+ */
+const freezeScript = `point=$1; shift; signals="HUP INT QUIT TERM"
+trap '' PIPE
+trap 'trap "" $signals; exit 1' $signals
+trap 'trap "" $signals; fsfreeze --unfreeze "$point"' EXIT
+fsfreeze --freeze "$point" && "$@"`;
 const sysResourceBit = 1n << 24n;
 /** The exit codes of e2fsck for errors that it has corrected. */
 const repairedExitCodes = [1, 2, 3];
@@ -183,9 +190,7 @@ class FileSystems {
   }
 
   async recover(volume: Volume): Promise<void> {
-    // fsfreeze exits with 1 if nothing was frozen.
-    if (await hasMount(workMountPointOf(volume)))
-      await this.run(volume, ["fsfreeze", "--unfreeze", workMountPointOf(volume)], [1]);
+    await thaw(this.#tools, volume);
     await this.unmount(volume);
   }
 
@@ -253,6 +258,13 @@ class FileSystems {
       throw new Error(`the file system check failed: ${errorMessage(cause)}. ${advice}`, { cause });
     }
   }
+}
+
+/** Does not wait for a copy that has outlived its node process, because that copy is discarded. */
+export async function thaw(tools: Tools, volume: Volume): Promise<void> {
+  // fsfreeze exits with 1 if nothing was frozen.
+  if (await hasMount(workMountPointOf(volume)))
+    await tools.run(["fsfreeze", "--unfreeze", workMountPointOf(volume)], { okExitCodes: [1] });
 }
 
 /** An xfs that has shut down fails with EIO, and must still be unmounted. */

@@ -9,6 +9,8 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { isMountedDirectory } from "#lib/host/host-mounts.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { formatVolumeSize } from "../plan/placement.ts";
+import { thaw } from "./disks.ts";
+import { hostTools } from "./tools.ts";
 import type { Volume } from "./volume-records.ts";
 import { VolumeStore } from "./store.ts";
 import { shutDownCopies } from "../replication/node/shut-down.ts";
@@ -38,6 +40,11 @@ export async function describeVolumeRemoval(
     ({ directory, error }) => `${directory} holds a volume or snapshot of unknown owner: ${error.message}`,
   );
   return [...volumeLines, ...missingDiskLines, ...unreadableLines];
+}
+
+/** Thaws the volumes of a node that stopped during a snapshot. */
+export async function thawVolumes(dataDir: string): Promise<void> {
+  for (const volume of await storeOf(dataDir).list()) await thaw(hostTools, volume);
 }
 
 export function stopSharedVolumes(dataDir: string): Promise<void> {

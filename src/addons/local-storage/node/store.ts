@@ -351,7 +351,6 @@ export class VolumeStore {
   /** Closes all volumes and removes the selected ones. The node and its pods must have stopped. */
   async closeAll(shouldRemove: (volume: Volume) => boolean): Promise<void> {
     for (const volume of (await this.#records.scan()).volumes) {
-      await this.#backend(volume).recover(volume);
       await this.#close(volume.id);
       if (shouldRemove(volume)) await this.remove(volume.id);
     }
@@ -480,6 +479,7 @@ export class VolumeStore {
     if (await this.#records.deferCloseIfDiskMissing(id)) return;
     const volume = await this.#records.read(id);
     if (volume === undefined) return;
+    await this.#backend(volume).recover(volume);
     if (await hasMount(mountPointOf(volume))) await this.#observeFileSystem(volume);
     await this.#backend(volume).close(volume, mountPointOf(volume));
     await rmdir(mountPointOf(volume)).catch(ignoreErrorCodes("ENOENT"));

@@ -1,0 +1,108 @@
+/** Tests that no failure during a snapshot leaves the volume's file system frozen. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import type { TestContext } from "node:test";
+import { systemClock } from "#lib/async/system-clock.ts";
+import { findExecutable } from "#lib/host/paths.ts";
+import { startProcess } from "#lib/host/subprocess.ts";
+import { needs } from "#lib/testing/needs.test-support.ts";
+import { quiet } from "#addons/local-storage/node/fakes.test-support.ts";
+import { storeOf, thawVolumes } from "#addons/local-storage/node/removal.ts";
+import { VolumeStore } from "#addons/local-storage/node/store.ts";
+import { hostTools } from "#addons/local-storage/node/tools.ts";
+import type { Tools } from "#addons/local-storage/node/tools.ts";
+import { mebibyte } from "#addons/local-storage/plan/placement.ts";
+import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+
+const skip = skipUnlessRoot || (!findExecutable("mkfs.ext4") && needs.debianPackages);
+
+/** Starts a snapshot whose copy never ends. As if its process had died, the store learns nothing until `fail` is called. */
+async function freeze(t: TestContext) {
+  const dataDir = mkdtempSync("/var/lib/volume-freezing-");
+  const [requested, result] = [Promise.withResolvers<string[]>(), Promise.withResolvers<string>()];
+  const tools: Tools = {
+    ...hostTools,
+    run(argv, options) {
+      if (!argv.includes("cp")) return hostTools.run(argv, options);
+      requested.resolve([options!.lock!, ...argv.slice(0, argv.indexOf("cp"))]);
+      return result.promise;
+    },
+  };
+  const store = new VolumeStore({
+    directory: join(dataDir, "storage"),
+    clock: systemClock,
+    logger: quiet,
+    tools,
+  });
+  await store.start();
+  const placement = { enforcement: "image", fsType: "ext4", overcommit: 2 } as const;
+  await store.create({ id: "source", owner: "a/b", placement, sizeBytes: 16 * mebibyte, isBlock: false });
+  const path = await store.open("source", false, []);
+  const snapshot = store.snapshot({ id: "snapshot", owner: "a/b", source: "source" });
+  const argv = ["--no-fork", ...(await requested.promise), "sh", "-c", "echo $$; exec sleep 300"];
+  const shell = startProcess("flock", argv, { detached: true });
+  const exited = once(shell, "exit");
+  /** A negative id selects the shell together with the copy. */
+  async function kill(signal: NodeJS.Signals, pid = -shell.pid!): Promise<void> {
+    if ((shell.exitCode ?? shell.signalCode) === null) process.kill(pid, signal);
+    await exited;
+  }
+  t.after(async () => {
+    await kill("SIGKILL");
+    await storeOf(dataDir).closeAll(() => true);
+    rmSync(dataDir, { recursive: true });
+  });
+  const copyPid = Number(String(await once(shell.stdout, "data")));
+  shell.stderr.destroy();
+  async function isThawed(): Promise<boolean> {
+    // Freezing fails if the file system is already frozen.
+    if ((await run("fsfreeze", ["--freeze", path])).code !== 0) return false;
+    await must("fsfreeze", ["--unfreeze", path]);
+    return true;
+  }
+  assert.ok(!(await isThawed()));
+  return { dataDir, snapshot, copyPid, kill, isThawed, fail: result.reject };
+}
+
+describe("a frozen volume is thawed", { skip }, () => {
+  test("if the node and then the copy are killed", async (t) => {
+    const { kill, copyPid, isThawed } = await freeze(t);
+    await kill("SIGKILL", copyPid);
+    assert.ok(await isThawed());
+  });
+
+  for (const signal of ["SIGTERM", "SIGHUP"] as const)
+    test(`if all processes receive ${signal}`, async (t) => {
+      const { kill, isThawed } = await freeze(t);
+      await kill(signal);
+      assert.ok(await isThawed());
+    });
+
+  test("by the node, if only the copy's processes are killed", async (t) => {
+    const { kill, fail, snapshot, isThawed } = await freeze(t);
+    await kill("SIGKILL");
+    fail(new Error("killed"));
+    await assert.rejects(snapshot, /killed/);
+    assert.ok(await isThawed());
+  });
+
+  test("before pods are stopped, if all processes were killed", async (t) => {
+    const { dataDir, kill, isThawed } = await freeze(t);
+    await kill("SIGKILL");
+    await thawVolumes(dataDir);
+    assert.ok(await isThawed());
+  });
+
+  test("at the next start, without waiting for the abandoned copy", async (t) => {
+    const { dataDir, kill, isThawed } = await freeze(t);
+    const restarted = storeOf(dataDir);
+    await restarted.start();
+    await waitFor("the thaw", isThawed);
+    await kill("SIGKILL");
+    for (const id of ["source", "snapshot"]) await restarted.close(id);
+    assert.equal(await restarted.inspect("snapshot"), null);
+  });
+});
