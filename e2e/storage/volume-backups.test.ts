@@ -107,6 +107,7 @@ describe("volume backups", { skip }, () => {
     await write("two");
     const restore = ["backups", "restore-volumes", "latest", "--pvc=default/data-db-0"];
     assert.match(await trivet(1, ...restore, "--replace"), /pod default\/db-0 uses the PVC/);
+    assert.match(await trivet(1, ...restore, "--as=default/copy-", "--dry-run"), /"copy-" is invalid/);
     await trivet(0, ...restore, "--as=audit/copy", "--node=n1");
     const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "copy" } }];
     const spec = { nodeName: "n1", terminationGracePeriodSeconds: 1, containers: [container], volumes };
@@ -149,6 +150,27 @@ describe("volume backups", { skip }, () => {
     await kubectl("scale", "statefulset/db", "--replicas=1");
     assert.equal(await read(), "one\none\n");
     assert.equal((await trivet(0, "volumes")).match(/orphaned/g)?.length, 2);
+  });
+
+  test("a PVC keeps its volume if admission rejects the restored one", async (t) => {
+    const [apiVersion, kind] = ["admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy"];
+    const metadata = { name: "no-volumes" };
+    const rule = {
+      apiGroups: [""],
+      apiVersions: ["v1"],
+      operations: ["CREATE"],
+      resources: ["persistentvolumes"],
+    };
+    const policy = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: "false" }] };
+    const binding = { policyName: metadata.name, validationActions: ["Deny"] };
+    await lab.kubectl.apply({ apiVersion, kind, metadata, spec: policy });
+    await lab.kubectl.apply({ apiVersion, kind: `${kind}Binding`, metadata, spec: binding });
+    t.after(() => kubectl("delete", `${kind},${kind}Binding`, metadata.name));
+    await kubectl("delete", "-n", "audit", "pod", "reader");
+    const oldHandles = await handles();
+    const flags = ["--pvc=default/data-db-0", "--as=audit/copy", "--replace"];
+    assert.match(await trivet(1, "backups", "restore-volumes", "latest", ...flags), /no-volumes.* denied/);
+    assert.equal(await handles(), oldHandles);
   });
 
   test("a schedule backs up to S3, and retention keeps the last copy while the node is down", async () => {

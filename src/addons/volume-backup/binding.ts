@@ -2,7 +2,6 @@
  * Binds a PVC to a completely restored volume. The PVC names its PersistentVolume first. If the command is interrupted
  * before that PersistentVolume exists, pods wait, and no empty volume is provisioned.
  */
-import { hasReason } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { keyOf, splitKey } from "#control-plane/controllers/controller.ts";
 import {
@@ -13,6 +12,7 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { PersistentVolumeClaim, Pod } from "#control-plane/controllers/kubernetes.ts";
 import { isPodReady } from "#control-plane/controllers/pod.ts";
+import { ignoreReasons } from "#ops/undo/object-client.ts";
 import { deleteKeepingData, find } from "#addons/local-storage/orphans.ts";
 import { formatHandle } from "#addons/local-storage/plan/calls.ts";
 import type { VolumeInfo } from "#addons/local-storage/plan/calls.ts";
@@ -22,8 +22,8 @@ import type { RestoreStep } from "./plan/restore-plan.ts";
 import { restoredClaim, restoredVolume } from "./plan/restored-objects.ts";
 
 /** Rejects if validation, a quota or a webhook would reject the new PVC, so that no data is transferred in vain. */
-export async function checkNewClaim(client: Client, step: RestoreStep, id: string): Promise<void> {
-  await createClaim(client, step, id, { dryRun: true });
+export async function checkNewClaim(client: Client, step: RestoreStep): Promise<void> {
+  if (step.claim === undefined) await createClaim(client, step, "pvc-dry-run", { dryRun: true });
 }
 
 export async function bindRestoredVolume(
@@ -42,9 +42,13 @@ export async function bindRestoredVolume(
   // The transfer may have taken hours. A pod can also still run on the data of a deleted PersistentVolume.
   const user = scheduled.find((pod) => isReplacement || (volume === undefined && isPodReady(pod)));
   if (user !== undefined) throw new Error(`pod ${keyOf(user)} uses the PVC: stop it first`);
-  if (volume !== undefined)
+  const restored = restoredVolume(step, claim, id, info);
+  if (volume !== undefined) {
+    // The PVC must keep its volume if admission rejects the new one. The name is checked after admission.
+    await client.create(persistentVolumes, restored, { dryRun: true }).catch(ignoreReasons("AlreadyExists"));
     await deleteKeepingData(client, persistentVolumes, volume, { persistentVolumeReclaimPolicy: "Retain" });
-  await client.create(persistentVolumes, restoredVolume(step, claim, id, info));
+  }
+  await client.create(persistentVolumes, restored);
   const previous = handleOf(volume);
   if (isReplacement && previous)
     report(`the previous data is kept; to delete it: trivet volumes remove ${formatHandle(previous)}`);
@@ -91,8 +95,8 @@ async function recreatePod(client: Client, pod: Pod): Promise<string> {
   const { namespace, name = "", uid = "", ownerReferences = [] } = pod.metadata;
   if (!ownerReferences.some(({ controller }) => controller))
     return `pod ${keyOf(pod)} was scheduled with the lost volume: recreate the pod`;
-  await client.delete(pods, namespace, name, { preconditions: { uid } }).catch((error: unknown) => {
-    if (!hasReason(error, "NotFound", "Conflict")) throw error;
-  });
+  await client
+    .delete(pods, namespace, name, { preconditions: { uid } })
+    .catch(ignoreReasons("NotFound", "Conflict"));
   return `deleted pod ${keyOf(pod)}, so that its controller recreates it with the restored volume`;
 }

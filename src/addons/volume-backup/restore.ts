@@ -31,7 +31,14 @@ export async function restoreVolumes(
   const print = (text: string): void => progress.line(`  ${text}`);
   progress.line(`${source.backup.name} in ${source.location}`);
   for (const note of notes) print(note);
-  if (request.dryRun) for (const step of steps) print(`would restore ${titleOf(step)}`);
+  const noteFailureOf = (step: RestoreStep) => (error: unknown) =>
+    problems.push(`${step.target}: ${errorMessage(error)}`);
+  if (request.dryRun)
+    for (const step of steps)
+      await checkNewClaim(client, step).then(
+        () => print(`would restore ${titleOf(step)}`),
+        noteFailureOf(step),
+      );
   else if (steps.length > 0)
     await withRepository({ ...source, report: print }, "read", async (repository) => {
       for (const [index, step] of steps.entries())
@@ -39,7 +46,7 @@ export async function restoreVolumes(
           .step(`volume ${index + 1} of ${steps.length}, ${titleOf(step)}`, (report) =>
             restoreVolume(step, { client, repository, dataDir: source.dataDir, report }),
           )
-          .catch((error: unknown) => problems.push(`${step.target}: ${errorMessage(error)}`));
+          .catch(noteFailureOf(step));
     });
   if (problems.length > 0) throw new Error(["failed to restore:", ...problems].join("\n  "));
   return steps.length;
@@ -58,7 +65,7 @@ async function restoreVolume(
 ): Promise<string> {
   const { saved, target, storageClass, sizeBytes, node } = step;
   const id = `pvc-${randomUUID()}`;
-  if (step.claim === undefined) await checkNewClaim(client, step, id);
+  await checkNewClaim(client, step);
   const info = await importVolume(
     kubeletPeer(dataDir, node),
     {

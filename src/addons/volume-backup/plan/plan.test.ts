@@ -79,6 +79,12 @@ test("a backup reads a volume on its primary, and distinguishes failures from un
   ]);
 });
 
+test("a backup reads the PVC's own volume, even if another one refers to the PVC", () => {
+  const surplus = volume("surplus", "old2");
+  surplus.spec.claimRef = { uid: "a" };
+  assert.equal(selectVolumes({ ...original, volumes: [...original.volumes, surplus] }).sources[0]?.id, "a");
+});
+
 test("the volumes of a lost node stay together, also when a restore is continued", () => {
   assert.equal(placements(plan({ all: true })), "shop/a@new1 shop/b@new1 shop/c@new2");
   assert.equal(
@@ -127,7 +133,10 @@ test("a converted volume stays replicated, unless a class is requested", () => {
   const classes = [local, { ...local, metadata: { name: "replicated" }, parameters: { replicas: "2" } }];
   assert.match(plan(flags, view).problems.join(), /trivet enable replicated-storage/);
   assert.equal(plan(flags, { ...view, classes }).steps[0]?.shouldReplicate, true);
-  assert.equal(plan({ ...flags, storageClass: "local" }, view).steps[0]?.shouldReplicate, false);
+  const [step] = plan({ ...flags, storageClass: "local" }, view).steps;
+  assert.equal(step?.shouldReplicate, false);
+  const { metadata } = restoredVolume(step, claim("a"), "fresh", { sizeBytes: 100 } as VolumeInfo);
+  assert.equal(metadata.annotations?.[primaryAnnotation], undefined);
 });
 
 test("mistaken flags restore nothing", () => {

@@ -37,9 +37,11 @@ export function selectVolumes({ claims, volumes, nodes, pods }: ClusterObjects):
   sources: Source[];
   omitted: Omission[];
 } {
-  const volumesByClaim = new Map(volumes.map((each) => [each.spec.claimRef?.uid, each]));
+  const volumesByName = new Map(volumes.map((each) => [keyOf(each), each]));
   const bound = claims.filter(({ spec }) => spec.volumeName);
-  const entries = bound.map((claim) => selectClaim(claim, volumesByClaim.get(claim.metadata.uid), nodes));
+  const entries = bound.map((claim) =>
+    selectClaim(claim, volumesByName.get(claim.spec.volumeName ?? ""), nodes),
+  );
   const released = volumes
     .filter(({ spec, status }) => status.phase !== "Bound" && spec.persistentVolumeReclaimPolicy === "Retain")
     .map((each) => excluded(`PersistentVolume ${keyOf(each)}`, "no PVC is bound to it"));
@@ -73,7 +75,7 @@ function selectClaim(
     )
   )
     return excluded(name, "the volume is ephemeral");
-  if (volume === undefined)
+  if (volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid)
     return { name, reason: "the PVC has no PersistentVolume", isFailure: claim.status.phase !== "Pending" };
   const handle = handleOf(volume);
   if (handle === undefined) return excluded(name, `Trivet does not manage this volume (${typeOf(volume)})`);
