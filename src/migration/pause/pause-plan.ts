@@ -9,7 +9,11 @@ import { parseJson } from "#lib/base/validate.ts";
 import { podSpecOf } from "#kube/kinds/core/pod-references.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type {
+  PersistentVolumeClaimSpec,
+  PersistentVolumeSpec,
+  ServiceSpec,
+} from "#kube/kinds/types/core-v1.d.ts";
 import { componentOf } from "#migration/plan/components.ts";
 import { dataOf, Inventory, nameOf } from "#migration/plan/inventory.ts";
 import { webhooksOf } from "#migration/plan/order.ts";
@@ -34,6 +38,8 @@ export interface PausePlan {
   save: KubeObject[];
   /** The UIDs of the distribution's own pods, which keep running. Every other pod stops. */
   spared: Set<string | undefined>;
+  /** The network volumes, by the UID of their pod. These pods stop first, because other pods may serve or detach them. */
+  first: Map<string | undefined, string[]>;
   /** The UIDs of the pods that stop last, because reading objects, deleting pods or unmounting volumes may need them. */
   last: Set<string | undefined>;
 }
@@ -58,6 +64,12 @@ export function planPause(snapshot: ClusterSnapshot): PausePlan {
     ),
     save: stopping.filter((pod) => !isControlled(pod) && pod.metadata.deletionTimestamp === undefined),
     spared: uids(source.list("Pod").filter((pod) => !mustStop(pod))),
+    first: new Map(
+      stopping
+        .filter((pod) => !isNeeded(pod))
+        .map((pod) => [pod.metadata.uid, networkVolumesOf(pod, source)] as const)
+        .filter(([, volumes]) => volumes.length > 0),
+    ),
     last: uids(stopping.filter(isNeeded)),
   };
 }
@@ -176,6 +188,22 @@ function withoutSuspension(object: KubeObject): KubeObject {
 
 function hasClaim(pod: KubeObject): boolean {
   return (podSpecOf(pod).volumes ?? []).some((each) => each.persistentVolumeClaim !== undefined);
+}
+
+/** Returns the names of the pod's PersistentVolumes that are not a path on its node. */
+function networkVolumesOf(pod: KubeObject, source: Inventory): string[] {
+  return (podSpecOf(pod).volumes ?? []).flatMap(({ persistentVolumeClaim }) => {
+    const claim = source.get(
+      "PersistentVolumeClaim",
+      pod.metadata.namespace,
+      persistentVolumeClaim?.claimName,
+    );
+    const volume =
+      claim && source.get("PersistentVolume", undefined, specOf<PersistentVolumeClaimSpec>(claim).volumeName);
+    if (volume === undefined) return [];
+    const { hostPath, local } = specOf<PersistentVolumeSpec>(volume);
+    return (hostPath ?? local) ? [] : nameOf(volume);
+  });
 }
 
 /** Returns the Services of an object's admission or conversion webhooks. */

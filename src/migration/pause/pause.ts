@@ -8,11 +8,13 @@ import {
   replicationControllers,
   secrets,
   statefulSets,
+  volumeAttachments,
 } from "#control-plane/controllers/kubernetes.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { podSpecOf } from "#kube/kinds/core/pod-references.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import type { VolumeAttachment } from "#kube/kinds/types/storage-v1.d.ts";
 import { retryUntilTimeout } from "#migration/objects/writer.ts";
 import type { WriteOptions } from "#migration/objects/writer.ts";
 import { nameOf, objectNameOf } from "#migration/plan/inventory.ts";
@@ -31,6 +33,10 @@ import {
 } from "./pause-plan.ts";
 import type { PausePlan } from "./pause-plan.ts";
 
+type PodUids = Pick<PausePlan["spared"], "has">;
+
+const detachTimeoutMs = 60_000;
+
 /** Stops all but the plan's last pods. The barrier must be raised. */
 export async function stopApplications(
   source: Client,
@@ -42,15 +48,15 @@ export async function stopApplications(
     await source.create(secrets, savePod(pod, migrationId)).catch(ignoreReasons("AlreadyExists"));
   });
   await forEachConcurrently(plan.suspend, (object) => setSuspended(source, object, true));
+  if (plan.first.size > 0) {
+    await stopPodsExcept(source, { has: (uid) => !plan.first.has(uid) }, options);
+    await awaitDetachment(source, [...plan.first.values()].flat(), options);
+  }
   await stopPodsExcept(source, plan.spared.union(plan.last), options);
 }
 
 /** Pods get their full grace period. They are not evicted, because a disruption budget would forbid it. */
-export async function stopPodsExcept(
-  source: Client,
-  kept: PausePlan["spared"],
-  options: WriteOptions,
-): Promise<void> {
+export async function stopPodsExcept(source: Client, kept: PodUids, options: WriteOptions): Promise<void> {
   const gracePeriods = (await runningPodsExcept(source, kept)).map(
     (pod) => podSpecOf(pod).terminationGracePeriodSeconds ?? 0,
   );
@@ -72,7 +78,7 @@ export async function stopPodsExcept(
     throw new PauseError(`failed to stop the source's pods (${obstacle}): check that their nodes are Ready`);
 }
 
-export async function runningPodsExcept(source: Client, kept: PausePlan["spared"]): Promise<KubeObject[]> {
+export async function runningPodsExcept(source: Client, kept: PodUids): Promise<KubeObject[]> {
   return (await source.list(pods)).items.filter((pod) => mayBeRunning(pod) && !kept.has(pod.metadata.uid));
 }
 
@@ -95,6 +101,23 @@ export async function resumeWorkloads(source: Client, options: WriteOptions): Pr
   });
   if (obstacle !== undefined)
     throw new PauseError(`failed to resume all of the source's workloads: ${obstacle}`);
+}
+
+/** Trivet cannot attach a disk that an old node still holds. A timeout only warns, because the applications are down. */
+async function awaitDetachment(
+  source: Client,
+  volumes: readonly string[],
+  options: WriteOptions,
+): Promise<void> {
+  const timeoutMs = Math.min(options.timeoutMs, detachTimeoutMs);
+  const obstacle = await retryUntilTimeout({ ...options, timeoutMs }, async () => {
+    const attached = (await source.list<VolumeAttachment>(volumeAttachments)).items
+      .flatMap(({ spec }) => spec.source.persistentVolumeName ?? [])
+      .filter((name) => volumes.includes(name));
+    return attached.length === 0 ? undefined : `still attached to the source's nodes: ${attached.join(", ")}`;
+  });
+  if (obstacle !== undefined)
+    options.onProgress(`warning: ${obstacle}; if their pods do not start, detach them in the storage system`);
 }
 
 async function setSuspended(source: Client, { kind, metadata }: KubeObject, suspend: boolean): Promise<void> {
