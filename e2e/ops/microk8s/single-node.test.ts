@@ -1,4 +1,4 @@
-/** Follows MicroK8s' getting-started tutorial, an Ansible role and a CI action on one host, and then resets it. */
+/** Follows MicroK8s' getting-started tutorial, Ansible roles and a CI action on one host, and then resets it. */
 import assert from "node:assert/strict";
 import { copyFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
@@ -55,6 +55,8 @@ configs:
       sudo trivet microk8s install`);
     await assert.rejects(host.sh("microk8s status"), /insufficient permissions.*usermod/);
     await host.sh("sudo usermod -a -G microk8s $USER; mkdir -p ~/.kube; chmod 0700 ~/.kube");
+    preinstallNginx(lab.pathOf("n1", "/var/lib/trivet/ingress"));
+    copyFileSync(registryBinary!, lab.pathOf("n1", "/var/lib/local/bin/docker-registry"));
   });
   after(() => stack.disposeAsync());
 
@@ -86,8 +88,6 @@ configs:
   });
 
   test("a role reconciles add-ons with the YAML status, and an action waits for their workloads", async () => {
-    preinstallNginx(lab.pathOf("n1", "/var/lib/trivet/ingress"));
-    copyFileSync(registryBinary!, lab.pathOf("n1", "/var/lib/local/bin/docker-registry"));
     const subnet = host.address.replace(/\d+$/, "");
     const wanted: Record<string, string> = {
       dashboard: "",
@@ -127,19 +127,32 @@ configs:
     );
   });
 
+  test("roles enable several add-ons at once, and a link replaces snap alias", async () => {
+    await host.sh(`microk8s disable registry ingress storage
+      sudo microk8s status --wait-ready
+      sudo microk8s enable dns registry ingress
+      microk8s enable registry dns storage metallb
+      microk8s kubectl get ingressclass/public storageclass/microk8s-hostpath
+      mkdir aliases
+      ln -s /usr/local/bin/microk8s.helm3 aliases/helm
+      PATH=~/aliases:$PATH KUBECONFIG=/dev/null helm list`);
+  });
+
   test("trivet itself accepts MicroK8s' forms", async () => {
     const upstream = "sudo trivet kubectl get configmap kube-dns -n kube-system -o jsonpath={.data}";
     await host.sh(`sudo trivet enable core/dns:${lab.machineAddress} rbac ha-cluster metrics-server`);
     await assert.rejects(host.sh(`sudo trivet enable dns:${host.address} cert-manager`), /--repo https:/);
+    await assert.rejects(host.sh("sudo trivet disable dns misspelt"), /unknown add-on/);
     assert.ok((await host.sh(upstream)).includes(`"${lab.machineAddress}\\"`));
     assert.equal(await host.sh("sudo trivet status -w -t 60 -a metrics-server"), "enabled");
-    await host.sh("sudo trivet disable dns metrics-server");
+    await host.sh("sudo trivet disable dns metrics-server ha-cluster --force");
     assert.equal(await host.sh(`${upstream}; sudo trivet status --addon metrics`), "disabled");
     assert.match(
       await host.sh("sudo trivet refresh-certs -c"),
       /^The CA certificate will expire in \d+ days\.$/m,
     );
     await assert.rejects(host.sh("sudo trivet refresh-certs -e ca.crt"), /CA cannot be replaced/);
+    await assert.rejects(host.sh(`sudo trivet remove-node ${host.address}:19001`), /"n1" is this node/);
   });
 
   test("a custom add-on takes precedence over MicroK8s' add-on of its name", async () => {

@@ -137,6 +137,9 @@ async function toggleAll(
   requests: readonly AddonRequest[],
 ): Promise<void> {
   const warn = (text: string): void => context.progress.line(text);
+  // The node rejects an unknown name. It must do so before any setting changes.
+  const unknown = names.filter((name) => !builtInAddons.includes(name));
+  if (unknown.length > 0 && requests.length > 0) await toggleAddons(dataDir, { [verb]: unknown });
   for (const request of requests) await applyAddonSettings(dataDir, request, warn);
   const all = [...names, ...requests.flatMap(({ addons }) => addons)];
   if (all.length > 0) await toggleBuiltIn(context, dataDir, verb, all);

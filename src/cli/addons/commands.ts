@@ -1,14 +1,14 @@
 /** Declares `trivet enable`, `disable` and `addons`. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { addonArgumentFlags } from "../microk8s/flags.ts";
+import { addonArgumentFlags, ignoredDisableFlags } from "../microk8s/flags.ts";
 import { dataDir, formatOption, timeout } from "../shared/flags.ts";
 
 export function addAddonCommands(program: Command, context: CommandContext): void {
   sourceFlags(addonArgumentFlags(dataDir(program.command("enable <addon...>"))))
     .description("enable built-in add-ons, a ./directory of manifests or a Helm chart")
     .action(async (names, flags) => (await import("./actions.ts")).enableCommand(context, names, flags));
-  customAddonFlags(dataDir(program.command("disable <addon...>")))
+  customAddonFlags(ignoredDisableFlags(dataDir(program.command("disable <addon...>"))))
     .description("disable add-ons in the whole cluster")
     .action(async (names, flags) => (await import("./actions.ts")).disableCommand(context, names, flags));
   dataDir(program.command("addons").description("list the add-ons"))

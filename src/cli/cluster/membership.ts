@@ -34,6 +34,7 @@ export async function addNodeCommand(
   const roleFlag = role === "control-plane" ? "" : ` --${role}`;
   if (flags.format === "json") context.print(json({ invitations: joinTokens, role, expiresAt }));
   else if (flags.format === "short") context.print(joinTokens[0] ?? "");
+  else if (flags.tokenTtl === 0) context.print("the token has expired, and admits no more nodes");
   else
     context.print(
       [

@@ -21,6 +21,7 @@ import {
   addonFlag,
   chosenTokenFlags,
   hiddenFlags,
+  ignoredDisableFlags,
   ignoredJoinFlags,
   loopbackFlag,
 } from "./flags.ts";
@@ -90,7 +91,7 @@ function addClusterCommands(parent: Command, context: CommandContext): void {
   addonArgumentFlags(declare(parent, "enable <addon...>", "enable add-ons")).action(async (words, flags) =>
     (await actions()).toggleCommand(context, "enable", words, flags),
   );
-  declare(parent, "disable <addon...>", "disable add-ons").action(async (words, flags) =>
+  ignoredDisableFlags(declare(parent, "disable <addon...>", "disable add-ons")).action(async (words, flags) =>
     (await actions()).toggleCommand(context, "disable", words, flags),
   );
   passThroughArguments(parent.command("addons", { hidden: true })).action(() => {

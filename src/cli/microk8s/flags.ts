@@ -23,6 +23,11 @@ export function ignoredJoinFlags(command: Command): Command {
   return hiddenFlags(command, "--skip-verify", "--disable-low-memory-guard");
 }
 
+/** MicroK8s needs this for `disable ha-cluster`. It has no effect. */
+export function ignoredDisableFlags(command: Command): Command {
+  return hiddenFlags(command, "-f, --force");
+}
+
 export interface AddonArgumentFlags {
   size?: string;
   storageclass?: string;

@@ -1,5 +1,5 @@
 /** Implements `dbctl` and `refresh-certs` with Trivet's `backup`, `rollback` and `certs`. */
-import { createReadStream, existsSync } from "node:fs";
+import { createReadStream, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { requireNode } from "#ops/admin-client/node-access.ts";
@@ -33,7 +33,8 @@ export async function dbctlRestoreCommand(
   file: string,
   { dataDir }: { dataDir: string },
 ): Promise<void> {
-  if (!existsSync(file)) throw new Error(`${file} does not exist`);
+  if (!statSync(file, { throwIfNoEntry: false })?.isFile())
+    throw new Error(`${file} does not exist, or is not a file`);
   if ((await buffer(createReadStream(file, { end: 1 }))).toString("hex") === "1f8b")
     throw new Error(`${file} was not written by Trivet: to move a MicroK8s cluster, use "trivet migrate"`);
   const { undoCommand } = await import("../undo/undo.ts");

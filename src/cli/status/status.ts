@@ -34,7 +34,7 @@ export async function statusCommand(
       timeoutMs: flags.timeout * 1000,
       report: (line) => progress.line(line),
     });
-  if (flags.addon !== undefined) {
+  if (flags.addon !== undefined && flags.addon !== "all") {
     requireControlPlane(dataDir);
     const { readAddonStatus } = await import("#migration/microk8s/addons.ts");
     return context.print(await readAddonStatus(dataDir, flags.addon, "trivet"));

@@ -48,7 +48,8 @@ test("an argument follows a colon, a space or a flag", () => {
 
 test("what cannot be done is rejected as a whole, with advice", () => {
   assert.throws(() => translate("enable", "dns cert-manager"), /trivet enable cert-manager --repo/);
-  assert.throws(() => translate("enable", "community/istio"), /Helm chart/);
+  for (const name of ["community/istio", "shifu"])
+    assert.throws(() => translate("enable", name), /Helm chart/);
   assert.throws(() => translate("enable", "dns:one.example"), /not a valid IP address/);
   assert.throws(() => translate("enable", "metallb:first-last"), /first/);
   assert.throws(() => translate("enable", "rbac:strict"), /does not take "strict"/);

@@ -68,7 +68,7 @@ const chart = (name: string, repository: string, namespace: string, flags = ""):
 const anyChart =
   'install its Helm chart with "trivet enable CHART --repo URL", or its manifests with "trivet enable ./DIRECTORY"';
 const each = (names: string, advice: string): [string, string][] =>
-  names.split(" ").map((name) => [name, advice]);
+  names.split(/\s+/).map((name) => [name, advice]);
 
 /** How to get the add-ons that Trivet lacks. */
 const alternatives: ReadonlyMap<string, string> = new Map([
@@ -92,7 +92,9 @@ const alternatives: ReadonlyMap<string, string> = new Map([
     chart("kube-prometheus-stack", "prometheus-community.github.io/helm-charts", "observability"),
   ),
   ...each(
-    "argocd cloudnative-pg falco fluentd istio jaeger keda knative kubeflow linkerd mayastor nfs openebs openfaas portainer traefik trivy",
+    `ambassador argocd cloudnative-pg dashboard-ingress easyhaproxy falco fluentd gopaddle inaccel istio jaeger keda
+    knative kubearmor kubeflow linkerd mayastor microcks nfs ngrok openebs openfaas osm-edge parking portainer shifu
+    sriov-device-plugin stunner traefik trivy`,
     anyChart,
   ),
 ]);

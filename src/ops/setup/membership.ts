@@ -86,7 +86,11 @@ export async function createChosenToken(
 
 /** Returns the name of the node that has this address. Any other argument, and a node's name, is returned as it is. */
 export async function resolveNodeName(dataDir: string, nameOrAddress: string): Promise<string> {
-  if (isIP(nameOrAddress) === 0) return nameOrAddress;
+  // "status" prints the members' addresses with their port.
+  const host = /^([\d.]+|\[.+\]):\d+$/.test(nameOrAddress)
+    ? splitHostPort(nameOrAddress).host
+    : nameOrAddress;
+  if (isIP(host) === 0) return nameOrAddress;
   const { members } = (await readStatus(dataDir)).highAvailability;
   const { items } = await withAdminClient(dataDir, (client) =>
     client.list<Node>({ group: "", version: "v1", plural: "nodes" }),
@@ -101,7 +105,7 @@ export async function resolveNodeName(dataDir: string, nameOrAddress: string): P
     })),
   ];
   if (nodes.some(({ name }) => name === nameOrAddress)) return nameOrAddress;
-  const holders = nodes.filter(({ addresses }) => addresses.includes(canonicalAddress(nameOrAddress)));
+  const holders = nodes.filter(({ addresses }) => addresses.includes(canonicalAddress(host)));
   const names = [...new Set(holders.map(({ name }) => name))];
   if (names.length > 1)
     throw new Error(`nodes ${names.join(" and ")} have the address ${nameOrAddress}: specify a name`);
