@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { launcher, skipUnlessSlow } from "../harness/harness.ts";
-import { assertExtrasRun, deployExtras } from "./extras.ts";
+import { assertExtrasRun, deployExtras, staticPath } from "./extras.ts";
 import {
   assertMigrated,
   assertServes,
@@ -19,6 +19,9 @@ import { Target } from "./target.ts";
 
 const phases = ["copy", "stop", "sync", "release", "start", "write"] as const;
 const firewallRule = ["INPUT", "-p", "tcp", "--dport", "2323", "-j", "DROP"];
+/** A volume that its CSI driver did not unmount, and the link of `snap alias`. */
+const leftovers = `for layer in 1 2; do mount --mkdir --bind "$0" /var/lib/kubelet/plugins/left-mounted; done
+  [ ! -e /snap/bin/microk8s ] || ln -s microk8s.kubectl /snap/bin/kubectl`;
 
 for (const distribution of ["microk8s", "k3s"] as const)
   describe(
@@ -41,6 +44,14 @@ for (const distribution of ["microk8s", "k3s"] as const)
         const entries = readdirSync(target.dataDir);
         assert.match(await target.migrate("--dry-run"), /space needed for volumes on n1/);
         assert.deepEqual(readdirSync(target.dataDir), entries);
+      });
+
+      it("does not store the copies among the source's data", async () => {
+        for (const path of [staticPath, source.distribution.storage.directory])
+          await target.assertRefuses(
+            ["--dry-run", "--volume-parameter", `directory=${path}`],
+            /belongs to the source/,
+          );
       });
 
       for (const phase of phases)
@@ -66,9 +77,11 @@ for (const distribution of ["microk8s", "k3s"] as const)
         for (const phase of phases) {
           await target.killIn(phase);
           await target.assertNotOnDisk(shop.password);
-          if (phase !== rebootPhase) continue;
-          await source.reboot("n1");
-          await source.mustRun("n1", ["iptables", "-A", ...firewallRule]);
+          if (phase === rebootPhase) {
+            await source.reboot("n1");
+            await source.mustRun("n1", ["iptables", "-A", ...firewallRule]);
+          }
+          if (phase === "sync") await source.mustRun("n1", ["sh", "-ec", leftovers, staticPath]);
         }
         const output = await target.migrate();
 
@@ -77,6 +90,8 @@ for (const distribution of ["microk8s", "k3s"] as const)
         assert.deepEqual(await source.serviceState("n1"), { isActive: false, isEnabled: false });
         assert.doesNotMatch(await source.mustRun("n1", ["iptables-save"]), /KUBE-/);
         await source.mustRun("n1", ["iptables", "-C", ...firewallRule]);
+        assert.doesNotMatch(await source.mustRun("n1", ["cat", "/proc/mounts"]), /left-mounted/);
+        await source.mustRun("n1", ["test", "!", "-L", "/snap/bin/kubectl"]);
         await assertMigrated(shop, target);
         await assertExtrasRun(target.kubectl);
         await assertSourceDataUnchanged(shop);

@@ -1,6 +1,6 @@
 /** Kills the containers that outlive a distribution's services. */
-import { readdirSync } from "node:fs";
-import { commandLineOf, waitForProcessExit } from "#lib/host/processes.ts";
+import { waitForProcessExit } from "#lib/host/processes.ts";
+import { findShims } from "#node/kubelet/containerd-processes.ts";
 import type { ContainerKiller } from "./distributions.ts";
 import { runOn } from "./host.ts";
 
@@ -12,13 +12,15 @@ export async function killContainers(
   try {
     await runOn({ name: "localhost" }, [program], { timeoutMs: 600_000 });
   } catch (error) {
-    if (!(await waitForProcessExit(() => hasShims(socket), exitTimeoutMs))) throw error;
+    if (!(await waitForProcessExit(() => findShims(socket).length > 0, exitTimeoutMs))) throw error;
   }
 }
 
-function hasShims(socket: string): boolean {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .map((pid) => commandLineOf(Number(pid)))
-    .some(([program = "", ...args]) => program.includes("containerd-shim") && args.includes(socket));
+/**
+ * Returns the line of k3s-killall.sh, if any, that would unmount a disk with k3s' data. Older versions have such a line,
+ * and also delete whatever the mount has hidden.
+ */
+export function findUnmountingLine(script: string, mountPoints: readonly string[]): string | undefined {
+  const [, line, prefix = ""] = /^[ \t]*(do_unmount\w* '(\/var\/lib\/rancher[^']*)')/m.exec(script) ?? [];
+  return mountPoints.some((point) => point.startsWith(prefix)) ? line : undefined;
 }

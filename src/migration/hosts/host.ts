@@ -111,8 +111,8 @@ export async function* streamFrom(host: Host, argv: readonly string[]): AsyncIte
   }
 }
 
-export async function hasProgram(host: Host, program: string): Promise<boolean> {
-  return (await runOn(host, ["sh", "-c", 'command -v "$0" || true', program])) !== "";
+export async function findProgram(host: Host, program: string): Promise<string | undefined> {
+  return (await runOn(host, ["sh", "-c", 'command -v "$0" || true', program])).trim() || undefined;
 }
 
 function ownMachine(): Machine {

@@ -121,13 +121,13 @@ async function initialState(request: MigrationRequest): Promise<MigrationState> 
   };
 }
 
-function describeState({ phase, distribution, isSameMachine }: MigrationState): string[] {
+function describeState({ phase, distribution, isSameMachine, uncopiedPaths = [] }: MigrationState): string[] {
   if (phase === "done")
     return [
       "The migration is complete. The source's applications are stopped, and the originals of the copied volumes are unchanged.",
       'To go back to the source, run "trivet migrate --abort".',
       "",
-      ...removalAdvice(distribution, isSameMachine),
+      ...removalAdvice(distribution, isSameMachine, uncopiedPaths),
     ];
   return [
     `The migration is in the phase "${phase}". The source's applications ${phase === "copy" ? "were not stopped" : "are down"}.`,

@@ -16,6 +16,7 @@ import { Inventory } from "#migration/plan/inventory.ts";
 import type { MigrationPlan } from "#migration/plan/plan.ts";
 import { planMigration } from "#migration/plan/planner.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
+import { uncopiedPaths } from "#migration/plan/uncopied-paths.ts";
 import { toggleAddons } from "#ops/admin-client/addons.ts";
 import { installPackages } from "#ops/service/preflight.ts";
 import { setPool } from "#ops/setup/addresses/pool.ts";
@@ -89,6 +90,7 @@ export function stopPhase(migration: Migration): Promise<void> {
 export async function syncPhase(migration: Migration): Promise<void> {
   const snapshot = await loadSnapshot(migration);
   const { plan, hosts, images } = requireFeasible(await surveyClusters(migration, snapshot));
+  migration.state.uncopiedPaths = uncopiedPaths(snapshot, plan);
   await prepareVolumes(migration, plan.volumes, hosts);
   await copyVolumes(migration, plan.volumes, hosts, passes.final);
   await copyImages(migration, images, hosts.source);

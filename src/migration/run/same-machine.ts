@@ -4,11 +4,12 @@ import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { readIfExists } from "#lib/host/files.ts";
+import { canonicalPath } from "#lib/host/paths.ts";
 import { installationOf, k3sRegistriesFile } from "#migration/hosts/distributions.ts";
-import { releaseMachine, thisMachine } from "#migration/hosts/handover.ts";
-import { hasProgram } from "#migration/hosts/host.ts";
+import { releaseMachine, requireReleasable } from "#migration/hosts/handover.ts";
 import { nameOf } from "#migration/plan/inventory.ts";
 import type { Distribution, MigrationPlan } from "#migration/plan/plan.ts";
+import { isWithin } from "#migration/plan/volumes.ts";
 import { k3sRegistryHosts } from "#ops/config/k3s-registries.ts";
 import type { SettingsInput, Sources } from "#ops/config/sources.ts";
 import { requireCgroups, requireDisk } from "#ops/service/preflight.ts";
@@ -42,14 +43,13 @@ export function planReplacement(
 /** Finds what would otherwise fail after the source has stopped. */
 export async function checkThisMachine(migration: Migration, plan: MigrationPlan): Promise<void> {
   const { dataDir, state } = migration;
-  const { title, stop, killer } = installationOf(state.distribution)!;
+  const installation = installationOf(state.distribution)!;
   if (readIdentity(dataDir) !== undefined)
     throw new MigrationError(
       `the source runs on this machine, so the migration creates its own node, but ${dataDir} already has one: if you do not need it, remove it with "trivet reset"`,
     );
-  for (const program of [stop[0], killer?.program])
-    if (program !== undefined && !(await hasProgram(thisMachine, program)))
-      throw new MigrationError(`${program} was not found, so ${title} cannot be stopped: add it to PATH`);
+  await requireReleasable(installation);
+  requireSeparate(migration, [...installation.directories, ...plan.volumes.map(({ path }) => path)]);
   requireCgroups();
   requireDisk(dataDir);
   await sealingKeyOf(migration);
@@ -76,6 +76,17 @@ export async function startPhase(migration: Migration): Promise<void> {
   if (!migration.state.isSameMachine) return;
   await setUp(migration, false, () => undefined);
   await importImages(migration);
+}
+
+/** Copies inside the source's directories would change its volumes, or be deleted by its uninstaller. */
+function requireSeparate({ dataDir, placement }: Migration, sourcePaths: readonly string[]): void {
+  for (const own of [dataDir, placement.directory].filter((each) => each !== undefined)) {
+    const outer = sourcePaths.find((path) => isWithin(canonicalPath(own), canonicalPath(path)));
+    if (outer !== undefined)
+      throw new MigrationError(
+        `cannot store the copies in ${own}, because ${outer} belongs to the source: choose a directory outside it`,
+      );
+  }
 }
 
 function setUp(

@@ -63,6 +63,8 @@ const stateSchema = v.object({
   images: v.array(imageSchema),
   /** The workloads that had a Ready pod before the source was stopped. */
   serving: v.array(v.string()),
+  /** The paths on the source's nodes whose data has no copy. */
+  uncopiedPaths: v.optional(v.array(v.string())),
   /** Trivet's load balancer pool before the migration extended it. */
   previousPool: text,
 });

@@ -7,7 +7,7 @@ import { errorMessage, FatalError, toError } from "#lib/base/errors.ts";
 import { freeBytesAt, isVacant, measureBytes } from "#migration/data/directories.ts";
 import type { ImageTransfer } from "#migration/data/image-plan.ts";
 import { k3sRegistriesFile } from "#migration/hosts/distributions.ts";
-import { executeOn, hasProgram, HostError, hostOf } from "#migration/hosts/host.ts";
+import { executeOn, findProgram, HostError, hostOf } from "#migration/hosts/host.ts";
 import type { Host } from "#migration/hosts/host.ts";
 import { readCluster } from "#migration/objects/read-cluster.ts";
 import { findObstacles } from "#migration/pause/pause-plan.ts";
@@ -124,12 +124,12 @@ function hostIn({ state }: Migration, cluster: ClusterSnapshot, name: string): H
 /** On this machine, rsync is installed when it is needed. */
 async function requireRsync(host: Host): Promise<void> {
   if (host.ssh === undefined) return;
-  const isInstalled = await hasProgram(host, "rsync").catch((cause: unknown) => {
+  const path = await findProgram(host, "rsync").catch((cause: unknown) => {
     const remedy =
       "Root on this machine must be able to log in without a prompt, as root or as a user with sudo: see --ssh-user and --ssh-key";
     throw new HostError(`${errorMessage(cause).replace(/\.$/, "")}. ${remedy}`, { cause });
   });
-  if (!isInstalled)
+  if (path === undefined)
     throw new HostError(`rsync is not installed on node ${host.name}: run "apt-get install rsync" there`);
 }
 
