@@ -137,6 +137,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
             singletons.assertNeverRanTwice();
             if (phase !== "write") return assert.equal(await target.trivet("volumes"), volumes);
             assert.match(await target.trivet("volumes"), /shop\/data-postgres-0/);
+            assert.doesNotMatch(await target.kubectl.ok(["get", "services", "-A"]), /LoadBalancer/);
             await source.mustRun(target.host, ["rm", `${staticPath}/note`]);
           },
         );

@@ -150,6 +150,9 @@ async function assertLoadBalancer(shop: Shop, { kubectl }: Cluster): Promise<voi
   if (shop.source.distribution.name === "microk8s")
     assert.equal(address, addressOf(shop.objects["Service/public"] as Service));
   await waitForPage(shop, address, 8088);
+  if (shop.source.distribution.name !== "microk8s") return;
+  // The source's Traefik had the first address of the pool.
+  await waitForPage(shop, address.replace(/\d+$/, "200"), 80);
 }
 
 async function assertNoSystemComponents({ kubectl }: Cluster): Promise<void> {

@@ -72,7 +72,9 @@ async function revertRound(
   await deleteAll(remove.filter((object) => !isAdmission(object)));
   await awaitDeletion(objects, [...remove, ...pods], options);
   if (remove.length > 0) return remove;
-  for (const object of ["Node", "Namespace", "ServiceAccount"].flatMap((type) => target.list(type))) {
+  for (const object of ["Node", "Namespace", "ServiceAccount", "Service"].flatMap((type) =>
+    target.list(type),
+  )) {
     const fields = revertingPatch(object, sourceId);
     if (fields !== undefined) await patch(object, fields);
   }

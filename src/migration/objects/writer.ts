@@ -3,6 +3,7 @@
  * object. A rejected object does not stop the others.
  */
 import assert from "node:assert/strict";
+import { ingressMetadata } from "#addons/ingress/names.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { ApiClient } from "#kube/client/types.ts";
@@ -10,6 +11,7 @@ import { formatLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Pod, ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { hasConversionWebhook } from "#migration/plan/apis.ts";
+import { ingressServicePatch } from "#migration/plan/ingress-services.ts";
 import { nameOf, objectNameOf } from "#migration/plan/inventory.ts";
 import { batchesOf } from "#migration/plan/order.ts";
 import type { Copy, MigrationPlan, Problem, Stage } from "#migration/plan/plan.ts";
@@ -91,8 +93,11 @@ class StageWriter {
   async write(): Promise<Problem[]> {
     await (this.#stage === "configuration" ? this.#labelNodes() : this.#loadConfiguration());
     for (const batch of batchesOf(this.#plan.copies, this.#stage))
-      if ("copies" in batch) await this.#writeBatch(batch.copies, (copy) => this.#isRace(copy));
-      else await forEachConcurrently(batch.services, (service) => this.#awaitPod(service, batch.until));
+      if ("copies" in batch) {
+        await this.#writeBatch(batch.copies, (copy) => this.#isRace(copy));
+        if (batch.copies.some(({ object }) => typeOf(object) === "Service"))
+          await this.#moveIngressAddresses();
+      } else await forEachConcurrently(batch.services, (service) => this.#awaitPod(service, batch.until));
     // A webhook's server may have been among the later batches.
     const isTransient = (copy: Copy): boolean => (this.#failures.get(copy)?.code ?? 0) >= 500;
     await this.#writeBatch([...this.#failures.keys()].filter(isTransient), isTransient);
@@ -103,6 +108,28 @@ class StageWriter {
     for (const [name, labels] of Object.entries(this.#plan.settings.nodeLabels)) {
       const node = await this.#client.get({ group: "", version: "v1", plural: "nodes" }, undefined, name);
       await this.#copier.amend(node, { metadata: { labels } });
+    }
+  }
+
+  /** This allocates node ports, so it must follow the copies of the Services. */
+  async #moveIngressAddresses(): Promise<void> {
+    const { ingressAddresses } = this.#plan.settings;
+    if (ingressAddresses === undefined) return;
+    const { namespace, name } = ingressMetadata;
+    try {
+      const service = await this.#client.get(
+        { group: "", version: "v1", plural: "services" },
+        namespace,
+        name,
+      );
+      await this.#copier.amend(service, ingressServicePatch(ingressAddresses));
+    } catch (error) {
+      if (!(error instanceof StatusError) || classifyApiError(error) === "outage") throw error;
+      this.#problems.push({
+        objects: [{ type: "Service", namespace, name }],
+        cause: `The ingress did not get the address ${ingressAddresses}: ${summarizeApiError(error)}`,
+        remedy: "Give this Service the type LoadBalancer, and set its loadBalancerIP.",
+      });
     }
   }
 

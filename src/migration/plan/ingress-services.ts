@@ -1,5 +1,5 @@
-/** Reports what depends on the Services in front of the distribution's ingress controller. */
-import { ingressMetadata } from "#addons/ingress/names.ts";
+/** Moves the address of the distribution's ingress controller to Trivet's, and reports what depends on its Services. */
+import { addonName, ingressMetadata } from "#addons/ingress/names.ts";
 import { requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -8,7 +8,7 @@ import type { Draft } from "./draft.ts";
 import { nameOf, templateOf } from "./inventory.ts";
 import { poolAddressesOf } from "./load-balancers.ts";
 
-export function checkControllerServices(draft: Draft, controllers: readonly KubeObject[]): void {
+export function translateControllerServices(draft: Draft, controllers: readonly KubeObject[]): void {
   const selectsController = ({ metadata, spec }: Service): boolean =>
     spec?.selector !== undefined &&
     controllers.some(
@@ -17,7 +17,7 @@ export function checkControllerServices(draft: Draft, controllers: readonly Kube
         matchesSelectorMap(spec.selector, templateOf(each)?.metadata?.labels),
     );
   for (const service of draft.source.list<Service>("Service").filter(selectsController)) {
-    checkAddress(draft, service);
+    moveAddress(draft, service);
     const hostname = `${nameOf(service)}.${service.metadata.namespace}`;
     draft.report(
       draft.objectsContaining(hostname),
@@ -33,15 +33,21 @@ export function checkControllerServices(draft: Draft, controllers: readonly Kube
   }
 }
 
-/** MicroK8s' users write such a Service themselves. Its copy has no endpoints, but holds the address. */
-function checkAddress(draft: Draft, service: KubeObject & Service): void {
-  const addresses = poolAddressesOf(draft, service).join();
-  const isCopied = draft.copyOf(service) !== undefined;
-  const patch = JSON.stringify({
+/** Returns the merge patch that gives pool addresses to the Service of Trivet's ingress. */
+export function ingressServicePatch(addresses: string): KubeObject {
+  return {
     metadata: { annotations: { [requestedIpsAnnotation]: addresses } },
     spec: { type: "LoadBalancer", externalTrafficPolicy: "Local" },
-  });
-  if (addresses !== "")
+  };
+}
+
+/** MicroK8s' users may have written the Service themselves. Its copy has no endpoints, but holds the address. */
+function moveAddress(draft: Draft, service: KubeObject & Service): void {
+  const addresses = poolAddressesOf(draft, service).join();
+  const isCopied = draft.copyOf(service) !== undefined;
+  const patch = JSON.stringify(ingressServicePatch(addresses));
+  if (addresses !== "" && canTakeOver(draft, addresses)) draft.plan.settings.ingressAddresses = addresses;
+  else if (addresses !== "")
     draft.report(
       [service],
       `Clients reach the old ingress controller at ${addresses}, but Trivet's listens on the nodes' addresses.`,
@@ -53,4 +59,18 @@ function checkAddress(draft: Draft, service: KubeObject & Service): void {
       "These Services lead to the old ingress controller, which is left behind.",
       "Point their clients at ports 80 and 443 of Trivet's nodes.",
     );
+}
+
+/** The addresses must not stay with a copied Service, and Trivet's ingress must not have others. */
+function canTakeOver(draft: Draft, addresses: string): boolean {
+  const live = draft.target.get("Service", ingressMetadata.namespace, ingressMetadata.name) as
+    | Service
+    | undefined;
+  return (
+    draft.plan.settings.addons.includes(addonName) &&
+    draft.plan.settings.ingressAddresses === undefined &&
+    ((live?.spec?.type ?? "ClusterIP") === "ClusterIP" ||
+      live?.metadata.annotations?.[requestedIpsAnnotation] === addresses) &&
+    draft.copies("Service").every(({ past }) => poolAddressesOf(draft, past as Service).join() !== addresses)
+  );
 }

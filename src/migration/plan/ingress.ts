@@ -8,7 +8,7 @@ import type { Ingress, NetworkPolicy, NetworkPolicyPeer } from "#kube/kinds/type
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import type { Draft } from "./draft.ts";
 import { previewRoutes } from "./ingress-preview.ts";
-import { checkControllerServices } from "./ingress-services.ts";
+import { translateControllerServices } from "./ingress-services.ts";
 import { containersOf, dataOf, groupOf, nameOf, templateOf } from "./inventory.ts";
 import { translateNginxSettings } from "./nginx-settings.ts";
 import { translateTraefik } from "./traefik.ts";
@@ -28,13 +28,13 @@ export function checkIngress(draft: Draft): void {
   translateNginxSettings(draft, adopted);
   translateTraefik(draft, controllers.some((each) => nameOf(each) === "traefik") ? adopted : []);
   previewRoutes(draft, adopted);
+  checkGateways(draft);
   checkPolicies(draft, controllers);
   if (adopted.length > 0 || draft.objects(`HTTPRoute.${gatewayGroup}`).length > 0) {
     checkGlobalProtections(draft);
-    checkControllerServices(draft, controllers);
+    translateControllerServices(draft, controllers);
   }
   checkNginx(draft);
-  checkGateways(draft);
 }
 
 /** Returns the Ingresses that Trivet takes over from `controllers`. */

@@ -65,6 +65,8 @@ interface TargetSettings {
   addons: string[];
   /** The addresses of MetalLB's pools, for `load-balancer-pool`. */
   loadBalancerPool: string[];
+  /** The pool addresses that Trivet's ingress takes over in the `workloads` stage, separated by commas. */
+  ingressAddresses?: string;
   /** The labels of the source's nodes, by Trivet node. The `configuration` stage adds them. */
   nodeLabels: Record<string, Record<string, string>>;
 }

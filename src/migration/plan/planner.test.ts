@@ -491,16 +491,17 @@ test("what relied on the bundled Traefik is translated or reported, and the user
   ];
   const plan = planFor([...objects, traefikChart]);
   assert.deepEqual(
-    [/at 192.0.2.20/, /contain traefik/, /plain HTTP/, /rewrite-target/].map((text) =>
-      reported(plan, text).join(),
-    ),
-    ["traefik", "tunnel", "vault", "pasted"],
+    [/contain traefik/, /plain HTTP/, /rewrite-target/].map((text) => reported(plan, text).join()),
+    ["tunnel", "vault", "pasted"],
   );
   assert.equal(fieldOf(plan, "vault", "metadata", "annotations", `${prefix}force-ssl-redirect`), "true");
   assert.deepEqual(
     plan.lostProtections.map(({ name }) => name),
     ["dormant", "traefik"],
   );
+  assert.equal(plan.settings.ingressAddresses, "192.0.2.20");
+  const target = snapshot(make("Service kube-system/trivet-ingress", { spec: { type: "LoadBalancer" } }));
+  assert.deepEqual(reported(planFor([...objects, traefikChart], { target }), /at 192.0.2.20/), ["traefik"]);
   const own = planFor(objects);
   assert.deepEqual(
     own.leftBehind.map(({ name }) => name),

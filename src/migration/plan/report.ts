@@ -80,6 +80,7 @@ function settingLines({ settings, nodeNames }: MigrationPlan): string[] {
     ),
     ...labelled("add-ons", settings.addons),
     ...labelled("load balancer pool, from MetalLB", settings.loadBalancerPool),
+    ...labelled("address of the ingress", settings.ingressAddresses?.split(",") ?? []),
     ...Object.entries(settings.nodeLabels).flatMap(([node, labels]) =>
       labelled(
         `labels of ${node}`,
