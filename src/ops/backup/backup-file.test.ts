@@ -22,3 +22,10 @@ test("if two backups write to one file, the first does not publish the second's 
   await second;
   assert.equal((await verifyBackupInput(fileInput(file))).header.node, "second");
 });
+
+test("a missing directory is named in the error", async () => {
+  await assert.rejects(
+    writeBackupFile("/nonexistent/a.backup", ReadableStream.from([]), () => {}),
+    { message: "directory /nonexistent does not exist" },
+  );
+});

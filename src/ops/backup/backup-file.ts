@@ -89,6 +89,7 @@ export async function writeBackupFile(
   onProgress: (sizeBytes: number) => void,
   passphrase?: string,
 ): Promise<BackupSummary> {
+  if (!existsSync(dirname(file))) throw new Error(`directory ${dirname(file)} does not exist`);
   const partial = `${file}.partial`;
   rmSync(partial, { force: true });
   const descriptor = openSync(partial, "wx", 0o600);
