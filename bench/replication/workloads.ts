@@ -1,4 +1,5 @@
 /** Runs pgbench from outside the guests, and fio in the file system of PostgreSQL's volume. */
+import { mountPointOnNode } from "../../e2e/guests/database.ts";
 import type { Database } from "../../e2e/guests/database.ts";
 import { logProgress } from "../datastore/options.ts";
 
@@ -13,9 +14,8 @@ const fioJobs = {
   "fio, 4 KiB writes with fsync/s": "--rw=write --bs=4k --fsync=1",
   "fio, sequential writes, MiB/s": "--rw=write --bs=1M --iodepth=4",
 };
-const fioFile = "/proc/$(pgrep --oldest --exact postgres)/root/var/lib/postgresql/fio";
 /** The file is larger than a small activity log covers, so that the cost of updating that log is included. */
-const fio = `fio --name=job --filename=${fioFile} --size=512M --direct=1 --ioengine=libaio --end_fsync=1 --thread`;
+const fio = `fio --name=job --filename=${mountPointOnNode}/fio --size=512M --direct=1 --ioengine=libaio --end_fsync=1 --thread`;
 
 /** Returns the rate of each workload in each round. */
 export async function runWorkloads(

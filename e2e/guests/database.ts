@@ -9,6 +9,8 @@ import { inNetwork } from "./network.ts";
 
 /** The name of the StatefulSet and of its PVC. */
 export const databaseName = "postgres";
+/** A shell expression for the root of the volume, on the node where PostgreSQL runs. */
+export const mountPointOnNode = "/proc/$(pgrep --oldest --exact postgres)/root/var/lib/postgresql";
 
 type Storage = { storageClass: string; size: string } | { hostPath: string };
 

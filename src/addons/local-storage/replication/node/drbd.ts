@@ -32,8 +32,9 @@ const netOptions = [
   "--csums-alg=sha256",
   "--ping-int=1",
   "--ping-timeout=20",
-  "--timeout=60",
-  "--ko-count=5",
+  // A send that blocks on a full socket delays the disconnect, and thus the end of a freeze, by three timeouts.
+  "--timeout=10",
+  "--ko-count=30",
   "--connect-int=2",
   // `--discard-my-data` alone trusts the bitmaps even if a sync with a third copy has cleared them. These two options
   // make DRBD synchronize everything in that case.
