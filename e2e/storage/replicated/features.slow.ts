@@ -150,17 +150,11 @@ function commandTests(): void {
 
   scenario("a volume backup is restored as a replicated volume", async (app) => {
     await app.start();
-    const [directory, passphrase] = [`/var/tmp/${app.namespace}`, "--passphrase-file /root/passphrase"];
-    for (const guest of cluster.guests)
-      await guest.must(
-        `umask 077; mkdir ${directory}; echo passphrase-of-${app.namespace} >/root/passphrase`,
-      );
-    await trivet(`backups schedule "0 3 1 1 *" --volumes --to ${directory} ${passphrase}`);
-    await trivet("backups now").finally(() => trivet("backups schedule off"));
+    const source = await app.backUp();
     await app.write("second");
     await app.stop();
     await trivet(
-      `backups restore-volumes latest --from ${directory} ${passphrase} --pvc ${app.namespace}/data --as ${app.namespace}/copy`,
+      `backups restore-volumes latest ${source} --pvc ${app.namespace}/data --as ${app.namespace}/copy`,
     );
     await app.deploy(["copy"]);
     await app.pod();

@@ -18,19 +18,11 @@ test("a backup replaces a replicated volume, and the previous one is kept", { sk
     await new Scenario(cluster).run(async (app) => {
       await app.start();
       const previousId = await app.volumeId();
-      const [directory, passphrase] = [`/var/tmp/${app.namespace}`, "--passphrase-file /root/passphrase"];
-      for (const guest of cluster.guests)
-        await guest.must(
-          `umask 077; mkdir ${directory}; echo passphrase-of-${app.namespace} >/root/passphrase`,
-        );
-      await trivet(`backups schedule "0 3 1 1 *" --volumes --to ${directory} ${passphrase}`);
-      await trivet("backups now").finally(() => trivet("backups schedule off"));
+      const source = await app.backUp();
       await app.write("second");
       await app.stop();
 
-      await trivet(
-        `backups restore-volumes latest --from ${directory} ${passphrase} --pvc ${app.namespace}/data --replace`,
-      );
+      await trivet(`backups restore-volumes latest ${source} --pvc ${app.namespace}/data --replace`);
       assert.notEqual(await app.volumeId(), previousId);
       await app.deploy(["data"]);
       assert.equal(await app.read(), "first");

@@ -159,6 +159,20 @@ export class Scenario {
     await this.write("second");
   }
 
+  /** Backs up all volumes, and returns the flags with which n1 reads that backup. */
+  async backUp(): Promise<string> {
+    const directory = `/var/tmp/${this.namespace}`;
+    const location = `${directory} --passphrase-file /root/passphrase`;
+    for (const guest of this.#cluster.guests)
+      await guest.must(
+        `umask 077; mkdir ${directory}; echo passphrase-of-${this.namespace} >/root/passphrase`,
+      );
+    const backups = (args: string) => this.#cluster.guest("n1").must(`trivet backups ${args}`);
+    await backups(`schedule "0 3 1 1 *" --volumes --to ${location}`);
+    await backups("now").finally(() => backups("schedule off"));
+    return `--from ${location}`;
+  }
+
   async waitForEvent(claim: string, expected: RegExp): Promise<void> {
     await waitFor(`an event of PVC ${claim}`, async () => {
       const { items } = await this.#cluster.get<{ items: Event[] }>(
