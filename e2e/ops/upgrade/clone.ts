@@ -41,13 +41,13 @@ export async function cloneRelease(commit: string, directory: string): Promise<C
   };
 }
 
-/** Tests have no network. Like `npm ci`, this script replaces node_modules with the packages of the lock file. */
+/** Tests have no network. Like `npm ci`, this script empties node_modules and installs the locked packages. */
 function offlineNpm(earlierPackages: string): string {
   return `#!/bin/sh -e
 from='${earlierPackages}'
 cmp -s package-lock.json "$from/package-lock.json" || from='${root}'
-rm -rf node_modules
-mkdir node_modules
+mkdir -p node_modules
+rm -rf node_modules/* node_modules/.[!.]*
 ln -s "$from"/node_modules/* node_modules
 rm -f node_modules/node
 ln -s '${root}/node_modules/node' '${root}/node_modules/.bin' node_modules

@@ -1,7 +1,7 @@
 /** Tests how the launcher and `up` install missing dependencies, with fake apt-get and npm scripts. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
@@ -55,22 +55,39 @@ test("a broken apt source is reported only if the installation fails", (t) => {
 
 for (const prefix of ["npm ERR!", "npm error"])
   test(`the launcher prints the cause that follows "${prefix}"`, (t) => {
-    const { dir, run } = fakeHost(t, {
-      "package-lock.json": "",
+    const { run } = fakeClone(t, {
       npm: `printf '${prefix} %s\\n' "code 127" "path /x" "command failed" "" "node: no libatomic" "A complete log is"; exit 1`,
     });
-    for (const file of ["trivet", "src/release/follow.sh"])
-      cpSync(new URL(`../../../${file}`, import.meta.url), join(dir, file));
     const { status, stderr } = run("./trivet", "up");
     assert.equal(status, 1);
     assert.match(stderr, /^trivet: npm ci failed: node: no libatomic \(full log/m);
   });
+
+test("the launcher reinstalls the packages while a running node writes to its compile cache", (t) => {
+  const cache = "node_modules/.cache/trivet/v26";
+  const { dir, run } = fakeClone(t, {
+    [`${cache}/earlier`]: "",
+    "downloads/node/bin/node": "echo started",
+    "running-node": `mkdir -p ${cache} && touch ${cache}/later`,
+    // The write comes after npm has listed the directories, and before it removes them.
+    npm: "entries=$(find node_modules -depth -mindepth 1); running-node; rm -d $entries && mv downloads/* node_modules",
+  });
+  assert.partialDeepStrictEqual(run("./trivet", "status"), { status: 0, stdout: "started\n" });
+  assert.deepEqual(readdirSync(join(dir, "node_modules")), [".package-lock.json", "node"]);
+});
 
 test("CNI plugins are taken from the directory that has all of them", (t) => {
   const names = ["a/bridge", "b/bridge", "b/host-local", "b/loopback", "b/portmap"];
   const { dir } = fakeHost(t, Object.fromEntries(names.map((name) => [name, ""])));
   assert.equal(findCniPlugins([join(dir, "none"), join(dir, "a"), join(dir, "b")]), join(dir, "b"));
 });
+
+function fakeClone(t: TestContext, programs: Record<string, string>) {
+  const host = fakeHost(t, { "package-lock.json": "", ...programs });
+  for (const file of ["trivet", "src/release/follow.sh"])
+    cpSync(new URL(`../../../${file}`, import.meta.url), join(host.dir, file));
+  return host;
+}
 
 function fakeHost(t: TestContext, programs: Record<string, string>) {
   const dir = mkdtempSync(join(tmpdir(), "trivet-installing-"));
@@ -79,6 +96,6 @@ function fakeHost(t: TestContext, programs: Record<string, string>) {
     mkdirSync(dirname(join(dir, name)), { recursive: true });
     writeFileSync(join(dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
-  const env = { PATH: `${dir}:/usr/bin:/bin`, TMPDIR: dir };
+  const env = { PATH: `${dir}:/usr/bin:/bin`, TMPDIR: dir, TRIVET_DATA_DIR: join(dir, "data") };
   return { dir, run: (...args: string[]) => spawnSync("sh", args, { cwd: dir, env, encoding: "utf8" }) };
 }
