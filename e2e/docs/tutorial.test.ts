@@ -58,10 +58,12 @@ async function follow(page: string, step: Step, env: { HOME: string }): Promise<
     report = `${page}:${step.line}\n${step.script}exited with ${code} and printed:\n${output}`;
     return code === 0 && matchesOutput(step.output ?? "...", output);
   };
-  const isQuery = step.script
-    .trim()
-    .split("\n")
-    .every((line) => query.test(line));
+  const lines = step.script.trim().split("\n");
+  const isQuery = lines.every((line) => query.test(line));
+  assert.ok(
+    isQuery || !lines.some((line) => query.test(line)),
+    `${page}:${step.line}: a query needs its own block, because it races with the commands before it`,
+  );
   const passed = isQuery
     ? await waitUntil(attempt, { timeoutMs: waitTimeoutMs, intervalMs: 700 })
     : await attempt();
