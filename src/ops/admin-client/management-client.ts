@@ -2,7 +2,6 @@
  * The CLI's client for the management API: Trivet's own routes under /trivet/v1/ on the API server. By default it calls
  * the local node, with administrator credentials.
  */
-import { existsSync } from "node:fs";
 import * as v from "valibot";
 import type { StatusReason } from "#lib/base/errors.ts";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
@@ -12,9 +11,8 @@ import { tryParseJson, validate } from "#lib/base/validate.ts";
 import { readBody } from "#lib/http/request.ts";
 import type { HttpsTransportOptions } from "#kube/client/https-transport.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
-import { readKubeconfig } from "#kube/client/kubeconfig.ts";
-import { ownKubeconfigPath } from "#cluster/state/api-servers.ts";
 import { clockProblem } from "#ops/service/host-problems.ts";
+import { localNodeTimeouts, readAdminAccess } from "./local-access.ts";
 
 const failureSchema = v.object({
   message: v.optional(v.string()),
@@ -48,10 +46,10 @@ export async function callManagement(
   /** The host:port addresses of other nodes to call instead of the local node. */
   endpoints?: readonly string[],
 ): Promise<unknown> {
-  const path = ownKubeconfigPath(dataDir);
-  if (!existsSync(path))
-    throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
-  const access = { ...readKubeconfig(path).transport, ...(endpoints === undefined ? {} : { endpoints }) };
+  const access = {
+    ...readAdminAccess(dataDir),
+    ...(endpoints === undefined ? localNodeTimeouts : { endpoints }),
+  };
   try {
     return await callManagementOver(access, method, pathAndQuery, body, timeoutMs);
   } catch (cause) {
@@ -68,8 +66,9 @@ export async function callManagementOver(
   body?: unknown,
   timeoutMs = 30_000,
 ): Promise<unknown> {
+  const connectTimeoutMs = Math.min(access.connectTimeoutMs ?? 3_000, timeoutMs);
   // A node that is too busy to answer a ping may still respond before the timeout.
-  const transport = httpsTransport({ ...access, connectTimeoutMs: 3_000, pingIntervalMs: timeoutMs });
+  const transport = httpsTransport({ ...access, connectTimeoutMs, pingIntervalMs: timeoutMs });
   const [pathPart = "", query = ""] = pathAndQuery.split("?");
   try {
     let response: HttpResponse;

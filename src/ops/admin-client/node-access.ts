@@ -14,6 +14,7 @@ import { readWorkerPki } from "#cluster/pki/pki.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { findNode } from "#ops/service/process-control.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
+import { localNodeTimeouts } from "./local-access.ts";
 import { callManagement } from "./management-client.ts";
 
 export function requireNode(dataDir: string): NodeIdentity {
@@ -66,8 +67,10 @@ export async function withClient<T>(
 export async function withAdminClient<T>(
   dataDir: string,
   use: (client: ApiClient) => Promise<T>,
+  options?: { deadlineMs: number },
 ): Promise<T> {
-  return withConnection(readKubeconfig(ownKubeconfigPath(dataDir)).transport, use);
+  const { transport } = readKubeconfig(ownKubeconfigPath(dataDir));
+  return withConnection({ ...transport, ...localNodeTimeouts }, use, options);
 }
 
 /**
@@ -79,9 +82,9 @@ export async function withCluster<T>(
   use: (client: ApiClient) => Promise<T>,
 ): Promise<T> {
   requireRoot(command);
-  const identity = await requireServingNode(dataDir);
+  await requireServingNode(dataDir);
   // A webhook may take 30 s to fail, and its error is more useful than a timeout.
-  return withConnection(apiAccessOf(dataDir, identity), use, { deadlineMs: 40_000 });
+  return withAdminClient(dataDir, use, { deadlineMs: 40_000 });
 }
 
 export async function withConnection<T>(

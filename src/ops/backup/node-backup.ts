@@ -1,14 +1,12 @@
 /** Downloads a backup from the local node with its admin credentials. Every release serves this route. */
-import { existsSync } from "node:fs";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import * as v from "valibot";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
-import { readKubeconfig } from "#kube/client/kubeconfig.ts";
-import { ownKubeconfigPath } from "#cluster/state/api-servers.ts";
 import { readBackupHeader } from "#cluster/recovery/backup.ts";
+import { localNodeTimeouts, readAdminAccess } from "#ops/admin-client/local-access.ts";
 import { clusterTag } from "./names.ts";
 
 /** With `unconfirmed`, the node does not need a quorum. Rejects with a StatusError if the node returns an error. */
@@ -18,10 +16,7 @@ export async function withBackup<T>(
   use: (source: AsyncIterable<Uint8Array>) => Promise<T>,
   signal = new AbortController().signal,
 ): Promise<T> {
-  const path = ownKubeconfigPath(dataDir);
-  if (!existsSync(path))
-    throw new NotRunningError(`there is no node in ${dataDir}: run "trivet up" or "trivet join" first`);
-  const transport = httpsTransport({ ...readKubeconfig(path).transport, connectTimeoutMs: 3_000 });
+  const transport = httpsTransport({ ...readAdminAccess(dataDir), ...localNodeTimeouts });
   try {
     const query = unconfirmed ? "unconfirmed=true" : "";
     const { status, body } = await transport

@@ -3,7 +3,6 @@ import { resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import * as v from "valibot";
 import { waitUntil } from "#lib/async/wait.ts";
-import { NotRunningError } from "#lib/base/errors.ts";
 import { routeName } from "./addresses.ts";
 import { probeDestination } from "./destination.ts";
 import type { PolicyResponse } from "./route.ts";
@@ -67,10 +66,5 @@ export function waitForFirstBackup(dataDir: string): Promise<string | undefined>
     if (problem !== undefined) throw new Error(`the schedule is set, but ${problem}`);
     return status?.last !== undefined && Date.parse(status.last.time) >= policy.sinceMs && status.last.name;
   };
-  // A backup can keep a slow machine too busy to accept a connection in time.
-  const unlessBusy = (error: unknown): false => {
-    if (error instanceof NotRunningError) return false;
-    throw error;
-  };
-  return waitUntil(() => check().catch(unlessBusy), { timeoutMs: 60_000, intervalMs: 200 });
+  return waitUntil(check, { timeoutMs: 60_000, intervalMs: 200 });
 }
