@@ -4,10 +4,15 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { test } from "node:test";
 import { waitUntil } from "#lib/async/wait.ts";
+import { needs } from "#lib/testing/needs.test-support.ts";
+import { defaultLabDir } from "#ops/lab/lab.ts";
+import { hasIngressPrograms, preinstallNginx } from "../../scripts/test-programs/ingress.ts";
 import { launcher, waitTimeoutMs, root, run, skipUnlessRoot } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { matchesOutput, readSteps } from "./transcript.ts";
 import type { Step } from "./transcript.ts";
+
+const skip = skipUnlessRoot || (!hasIngressPrograms() && needs.debianPackages);
 
 /** A reader repeats these commands until the cluster has caught up. All others must succeed the first time. */
 const query = /^(kubectl get |curl |sudo .*trivet status)/;
@@ -21,7 +26,7 @@ sudo() { env -u KUBECONFIG "$@"; }
 cd '${root}'
 `;
 
-test("the quick start and the tutorial work as written", { skip: skipUnlessRoot }, async (t) => {
+test("the quick start and the tutorial work as written", { skip }, async (t) => {
   // Not below /var/lib, which the lab's nodes do not share.
   const home = mkdtempSync("/var/tmp/trivet-tutorial-");
   const env = {
@@ -37,7 +42,10 @@ test("the quick start and the tutorial work as written", { skip: skipUnlessRoot 
   for (const page of ["docs/start/quick-start.md", "docs/start/tutorial.md"]) {
     const steps = readSteps(readFileSync(`${root}/${page}`, "utf8"));
     assert.ok(steps.length > 0, `${page} has no commands`);
-    for (const step of steps) await follow(page, step, env);
+    for (const step of steps) {
+      await follow(page, step, env);
+      if (step.script.includes("trivet lab up")) provideNginx();
+    }
   }
 });
 
@@ -46,6 +54,12 @@ test("output matches only if it differs in variable parts or where the page is s
   assert.ok(!matchesOutput("n1 Ready 5s\n", "n1 NotReady 5s\n"));
   assert.ok(!matchesOutput("n1 Ready 5s\n", "n1 Ready 5s\nn2 Ready 1s\n"));
 });
+
+/** The tutorial's reader installs nginx on the machine. Tests must not, because that starts a web server. */
+function provideNginx(): void {
+  for (const node of ["n1", "n2", "n3"])
+    preinstallNginx(`${defaultLabDir}/hosts/${node}/var/lib/trivet/ingress`);
+}
 
 async function follow(page: string, step: Step, env: { HOME: string }): Promise<void> {
   let report = "";

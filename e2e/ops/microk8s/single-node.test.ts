@@ -1,6 +1,7 @@
 /** Follows MicroK8s' getting-started tutorial, Ansible roles and a CI action on one host, and then resets it. */
 import assert from "node:assert/strict";
-import { copyFileSync } from "node:fs";
+import { copyFileSync, existsSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { zstdCompressSync } from "node:zlib";
 import { parse } from "yaml";
@@ -22,6 +23,7 @@ describe("MicroK8s' commands on a single node", { skip }, () => {
   const stack = new AsyncDisposableStack();
   let lab: Lab;
   let host: Host;
+  const proxyDir = () => lab.pathOf("n1", "/var/lib/trivet/ingress");
 
   before(async () => {
     const created = await createHosts(stack, 1);
@@ -55,7 +57,7 @@ configs:
       sudo trivet microk8s install`);
     await assert.rejects(host.sh("microk8s status"), /insufficient permissions.*usermod/);
     await host.sh("sudo usermod -a -G microk8s $USER; mkdir -p ~/.kube; chmod 0700 ~/.kube");
-    preinstallNginx(lab.pathOf("n1", "/var/lib/trivet/ingress"));
+    preinstallNginx(proxyDir());
     copyFileSync(registryBinary!, lab.pathOf("n1", "/var/lib/local/bin/docker-registry"));
   });
   after(() => stack.disposeAsync());
@@ -128,8 +130,13 @@ configs:
   });
 
   test("roles enable several add-ons at once, and a link replaces snap alias", async () => {
-    await host.sh(`microk8s disable registry ingress storage
-      sudo microk8s status --wait-ready
+    await host.sh("microk8s enable ingress");
+    await waitFor("the proxy to start", () => existsSync(join(proxyDir(), "nginx.conf")));
+    await host.sh("microk8s disable registry ingress storage");
+    // Disabling deletes the node's copy of nginx, and a test host cannot download it again.
+    await waitFor("the removal of the proxy", () => !existsSync(proxyDir()));
+    preinstallNginx(proxyDir());
+    await host.sh(`sudo microk8s status --wait-ready
       sudo microk8s enable dns registry ingress
       microk8s enable registry dns storage metallb
       microk8s kubectl get ingressclass/public storageclass/microk8s-hostpath
