@@ -86,11 +86,12 @@ export class Kubectl {
 
   async ok(args: string[], input?: string, timeoutMs = 240_000): Promise<string> {
     const outcome = await this.run(args, input, timeoutMs);
-    if (outcome.code !== 0)
-      throw new Error(
-        `kubectl ${args.join(" ")} exited with ${outcome.code}\n${outcome.stdout}${outcome.stderr}`,
-      );
-    return outcome.stdout;
+    if (outcome.code === 0) return outcome.stdout;
+    // A timeout does not say what the pods were waiting for, and CI keeps only this message.
+    const warnings = args.includes("wait") || args.includes("rollout") ? await this.#latestWarnings() : "";
+    throw new Error(
+      `kubectl ${args.join(" ")} exited with ${outcome.code}\n${outcome.stdout}${outcome.stderr}${warnings}`,
+    );
   }
 
   async json<T = Record<string, never>>(args: string[]): Promise<T> {
@@ -104,6 +105,12 @@ export class Kubectl {
 
   async apply(...objects: unknown[]): Promise<string> {
     return this.ok(["apply", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items: objects }));
+  }
+
+  async #latestWarnings(): Promise<string> {
+    const flags = ["--field-selector=type=Warning", "--sort-by=.lastTimestamp", "--request-timeout=5s"];
+    const { stdout } = await this.run(["get", "events", "--all-namespaces", ...flags], undefined, 10_000);
+    return stdout.split("\n").slice(-12).join("\n");
   }
 }
 
