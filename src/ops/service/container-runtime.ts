@@ -6,6 +6,7 @@ import { startContainerd } from "#node/kubelet/containerd.ts";
 import { shareMounts } from "#node/volumes/mounts.ts";
 import { stopDaemon } from "#node/kubelet/containerd-processes.ts";
 import { ensurePauseImage, pauseImageName } from "#node/kubelet/images/images.ts";
+import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
 import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { inContainerdScope } from "./systemd-units.ts";
@@ -41,6 +42,11 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
 
 /** Must finish before any pod starts. */
 export async function prepareImages(containerd: Containerd, paths: NodePaths, logger: Logger): Promise<void> {
+  await containerd
+    .withRestarts(() => discardLostContent(containerd.socket, logger))
+    .catch((error: unknown) =>
+      logger.warn("failed to check for lost image layers", { error: String(error) }),
+    );
   await containerd
     .withRestarts(async () => {
       // The supervisor restarts containerd, and containers keep running.

@@ -512,7 +512,7 @@ function instrument(service: Service, meter: AgentMeter | undefined): Service {
   return service;
 }
 
-async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {
+export async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {
   try {
     return await promise;
   } catch (error) {

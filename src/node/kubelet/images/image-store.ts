@@ -7,10 +7,12 @@ import { callServerStream, callService, openService } from "#lib/host/grpc.ts";
 import type { Service } from "#lib/host/grpc.ts";
 import { snapshotter } from "../containerd-config.ts";
 import type { SnapshotMount } from "../cri/messages.ts";
-import { inCriNamespace, RuntimeClient } from "../cri/runtime-client.ts";
+import { ignoreNotFound, inCriNamespace, RuntimeClient } from "../cri/runtime-client.ts";
 import { containerdBlobs } from "../image-sharing/blob-store.ts";
 import type { BlobStore } from "../image-sharing/blob-store.ts";
-import { removeBlob } from "./ctr.ts";
+import { manifestsOf } from "../image-sharing/manifests.ts";
+import type { Manifest } from "../image-sharing/manifests.ts";
+import { ctr, removeBlob } from "./ctr.ts";
 
 export interface ImageRecord {
   name: string;
@@ -21,9 +23,24 @@ export interface ImageRecord {
 /** The unpacked layers by chain ID. */
 export type Layers = ReadonlyMap<string, { isFlushed: boolean }>;
 
-type ServiceName = "Images" | "Snapshots" | "Diff" | "Leases";
+export interface Snapshot {
+  /** For a layer, its chain ID. */
+  name: string;
+  parent: string;
+  isLayer: boolean;
+  isFlushed: boolean;
+  /** Whether the snapshot exists only while a layer is unpacked or verified. */
+  isTemporary: boolean;
+}
+
+type Labels = Record<string, string>;
+type ServiceName = "Images" | "Content" | "Snapshots" | "Diff" | "Leases";
 
 const flushedLabel = "trivet.dev/flushed";
+const expiryLabel = "containerd.io/gc.expire";
+/** On an image's configuration, names the top layer and so protects all layers from garbage collection. */
+const topLayerLabel = `containerd.io/gc.ref.snapshot.${snapshotter}`;
+const temporaryPrefixes = { containerd: "extract-", trivet: "trivet-layer-" };
 const callTimeoutMs = 120_000;
 const unpackTimeoutMs = 30 * 60_000;
 
@@ -52,6 +69,14 @@ export class ImageStore implements Disposable {
     }));
   }
 
+  /** Yields the readable manifests of all images, each with the root that refers to it. */
+  async *manifests(): AsyncGenerator<Manifest & { root: Descriptor }> {
+    const blobs = await this.blobs();
+    for (const { root } of await this.records())
+      for (const manifest of await manifestsOf(root, (blob) => blobs.intactText(blob)))
+        yield { ...manifest, root };
+  }
+
   async blobs(): Promise<BlobStore> {
     return containerdBlobs(dirname(dirname((await this.runtime.imageFilesystem()).mountpoint)));
   }
@@ -67,13 +92,59 @@ export class ImageStore implements Disposable {
     return corrupt.length > 0;
   }
 
+  /** Returns the digests in containerd's database, whether or not their files exist. */
+  async recordedBlobs(): Promise<string[]> {
+    return (await this.#list<{ digest: string }>("Content", {})).map(({ digest }) => digest);
+  }
+
+  async snapshots(): Promise<Snapshot[]> {
+    type Info = { name: string; parent: string; kind: string; labels: Labels };
+    return (await this.#list<Info>("Snapshots", { snapshotter })).map(({ name, parent, kind, labels }) => ({
+      name,
+      parent,
+      isLayer: kind === "COMMITTED",
+      isFlushed: flushedLabel in labels,
+      isTemporary: Object.values(temporaryPrefixes).some((prefix) => name.startsWith(prefix)),
+    }));
+  }
+
   async layers(): Promise<Layers> {
-    type Part = { info: { name: string; labels: Record<string, string> }[] };
-    const request = { snapshotter, filters: ["kind==committed"] };
-    const options = { limitMs: callTimeoutMs, metadata: inCriNamespace() };
-    const parts = await callServerStream<Part>(this.#service("Snapshots"), "List", request, options);
-    const all = parts.flatMap(({ info }) => info);
-    return new Map(all.map(({ name, labels }) => [name, { isFlushed: flushedLabel in labels }]));
+    const layers = (await this.snapshots()).filter(({ isLayer }) => isLayer);
+    return new Map(layers.map((layer) => [layer.name, layer]));
+  }
+
+  /** Unpacks an image's missing layers for the node's platform, without flushing them. */
+  async unpack(root: Descriptor): Promise<void> {
+    const args = ["snapshots", "unpack", "--snapshotter", snapshotter, root.digest];
+    await ctr(this.socket, args, { timeoutMs: unpackTimeoutMs });
+  }
+
+  /** Protects a layer and its parents from garbage collection for as long as the image exists. */
+  async setTopLayer(id: string, chainId: string): Promise<void> {
+    const current = await this.#call<{ info: { labels: Labels } }>("Content", "Info", { digest: id });
+    if (current.info.labels[topLayerLabel] === chainId) return;
+    const info = { digest: id, labels: { [topLayerLabel]: chainId } };
+    await this.#call("Content", "Update", { info, updateMask: { paths: [`labels.${topLayerLabel}`] } });
+  }
+
+  /** Returns the leases of pulls, imports and verifications, whether running or interrupted. */
+  async temporaryLeases(): Promise<string[]> {
+    const { leases } = await this.#call<{ leases: { id: string; labels: Labels }[] }>("Leases", "List", {});
+    return leases.filter(({ labels }) => expiryLabel in labels).map(({ id }) => id);
+  }
+
+  async removeLease(id: string): Promise<void> {
+    await ignoreNotFound(this.#call("Leases", "Delete", { id }));
+  }
+
+  /**
+   * Deletes a layer unless a lease or another snapshot holds it. This relies on garbage collection, because containerd
+   * refuses to remove a snapshot directly once it has collected a child of that snapshot.
+   */
+  async releaseLayer({ name, parent }: Snapshot): Promise<void> {
+    for (const { digest, labels } of await this.#list<{ digest: string; labels: Labels }>("Content", {}))
+      if (labels[topLayerLabel] === name) await ignoreNotFound(this.setTopLayer(digest, parent));
+    await this.#call("Leases", "Delete", { id: await this.#createLease(), sync: true });
   }
 
   /** The mark is a label, so it disappears with the layer. */
@@ -114,9 +185,7 @@ export class ImageStore implements Disposable {
     parent: string,
     use: (mount: SnapshotMount) => Promise<T>,
   ): Promise<T> {
-    const id = `trivet-layer-${randomUUID()}`;
-    const labels = { "containerd.io/gc.expire": new Date(Date.now() + 4 * unpackTimeoutMs).toISOString() };
-    await this.#call("Leases", "Create", { id, labels });
+    const id = await this.#createLease();
     try {
       const request = { snapshotter, key: id, parent };
       const { mounts } = await this.#call<{ mounts: SnapshotMount[] }>("Snapshots", method, request, id);
@@ -125,6 +194,19 @@ export class ImageStore implements Disposable {
       // A copy's disk space is freed before the next copy is made.
       await this.#call("Leases", "Delete", { id, sync: method === "Prepare" });
     }
+  }
+
+  async #createLease(): Promise<string> {
+    const id = temporaryPrefixes.trivet + randomUUID();
+    const labels = { [expiryLabel]: new Date(Date.now() + 4 * unpackTimeoutMs).toISOString() };
+    await this.#call("Leases", "Create", { id, labels });
+    return id;
+  }
+
+  async #list<T>(service: ServiceName, request: object): Promise<T[]> {
+    const options = { limitMs: callTimeoutMs, metadata: inCriNamespace() };
+    const parts = await callServerStream<{ info: T[] }>(this.#service(service), "List", request, options);
+    return parts.flatMap(({ info }) => info);
   }
 
   #call<T>(service: ServiceName, method: string, request: object, lease?: string): Promise<T> {
