@@ -4,15 +4,13 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { test } from "node:test";
 import { waitUntil } from "#lib/async/wait.ts";
-import { needs } from "#lib/testing/needs.test-support.ts";
 import { defaultLabDir } from "#ops/lab/lab.ts";
-import { hasIngressPrograms, preinstallNginx } from "../../scripts/test-programs/ingress.ts";
-import { launcher, waitTimeoutMs, root, run, skipUnlessRoot } from "../harness/harness.ts";
+import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
+import { skipUnlessNginx } from "../addons/ingress/stage.ts";
+import { launcher, waitTimeoutMs, root, run } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { matchesOutput, readSteps } from "./transcript.ts";
 import type { Step } from "./transcript.ts";
-
-const skip = skipUnlessRoot || (!hasIngressPrograms() && needs.debianPackages);
 
 /** A reader repeats these commands until the cluster has caught up. All others must succeed the first time. */
 const query = /^(kubectl get |curl |sudo .*trivet status)/;
@@ -26,7 +24,7 @@ sudo() { env -u KUBECONFIG "$@"; }
 cd '${root}'
 `;
 
-test("the quick start and the tutorial work as written", { skip }, async (t) => {
+test("the quick start and the tutorial work as written", { skip: skipUnlessNginx }, async (t) => {
   // Not below /var/lib, which the lab's nodes do not share.
   const home = mkdtempSync("/var/tmp/trivet-tutorial-");
   const env = {

@@ -12,12 +12,13 @@ import { flushTrees } from "#lib/host/flush.ts";
 import { dockerArchive } from "#node/kubelet/images/docker-archive.ts";
 import type { LayerEntry } from "#node/kubelet/images/docker-archive.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
-import { demoImageName, hostArchitecture } from "#node/kubelet/images/images.ts";
+import { hostArchitecture } from "#node/kubelet/images/images.ts";
 import { named, OciLayout } from "#node/kubelet/images/oci-layout.test-support.ts";
 import { openLab } from "#ops/lab/lab.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { skipUnlessRoot, waitTimeoutMs } from "../harness/harness.ts";
 import { ownDisks, TestLab } from "../harness/lab.ts";
+import { outputOf, readerPod } from "./image-reader.ts";
 import { startRegistry } from "./pod-files/registry.ts";
 
 const cuts = Number(process.env["TRIVET_POWER_CUTS"] ?? 30);
@@ -55,28 +56,13 @@ describe("images are intact after power cuts", { skip: skipUnlessRoot }, () => {
     return await working;
   }
 
-  /** Creates a pod that prints the files of the images. */
-  async function createReader(name: string, images: string[]): Promise<void> {
-    const volumes = images.map((reference, index) => ({ name: `v${index}`, image: { reference } }));
-    const volumeMounts = volumes.map((each) => ({ name: each.name, mountPath: `/images/${each.name}` }));
-    const spec = {
-      nodeName: worker,
-      restartPolicy: "OnFailure",
-      tolerations: [{ operator: "Exists" }],
-      volumes,
-      containers: [{ name, image: demoImageName, command: ["sh", "-c", "cat /images/*/*"], volumeMounts }],
-    };
-    await lab.kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
-  }
+  const createReader = (name: string, images: string[]) =>
+    lab.kubectl.apply(
+      readerPod(name, images, { nodeName: worker, restartPolicy: "OnFailure", pullPolicy: "IfNotPresent" }),
+    );
 
-  async function outputOf(pod: string): Promise<string> {
-    await lab.kubectl.ok([
-      "wait",
-      "--for=jsonpath={.status.phase}=Succeeded",
-      `pod/${pod}`,
-      "--timeout=120s",
-    ]);
-    const output = await lab.kubectl.ok(["logs", pod]);
+  async function readAndDelete(pod: string): Promise<string> {
+    const output = await outputOf(lab.kubectl, pod);
     await lab.kubectl.ok(["delete", "pod", pod]);
     return output;
   }
@@ -113,9 +99,9 @@ describe("images are intact after power cuts", { skip: skipUnlessRoot }, () => {
       const images = await Promise.all(namesOf(pod).map((name) => serveImage(stack, name)));
       await cutPowerDuring(imagesPerCut, () => createReader(pod, images));
       // The first pod must finish too, but the cut may have taken its log.
-      await outputOf(pod);
+      await readAndDelete(pod);
       await createReader(pod, images);
-      assert.equal(await outputOf(pod), namesOf(pod).join(""));
+      assert.equal(await readAndDelete(pod), namesOf(pod).join(""));
     }
   });
 
@@ -141,7 +127,7 @@ describe("images are intact after power cuts", { skip: skipUnlessRoot }, () => {
         namesOf(pod).map((name) => `${name}:1`),
       );
       assert.equal(
-        await outputOf(pod),
+        await readAndDelete(pod),
         namesOf(pod)
           .map((name) => name + name)
           .join(""),

@@ -9,13 +9,14 @@ import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { imageRoots, unpackTar } from "#node/kubelet/images/ctr.ts";
 import { dockerArchive } from "#node/kubelet/images/docker-archive.ts";
-import { demoImageName, hostArchitecture } from "#node/kubelet/images/images.ts";
+import { hostArchitecture } from "#node/kubelet/images/images.ts";
 import { named, OciLayout, stamp } from "#node/kubelet/images/oci-layout.test-support.ts";
 import { pauseProgram } from "#node/kubelet/images/pause-program.ts";
 import { requestKubelet } from "#node/kubelet/image-sharing/blob-transfer.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { ownDisks, TestLab } from "../harness/lab.ts";
+import { outputOf, readerPod } from "./image-reader.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const app = "site.test/app:latest";
@@ -139,35 +140,10 @@ describe("an imported image", { skip }, () => {
     return file;
   }
 
-  /** Creates a pod on n3 that prints the stamps of the images. */
-  async function createReader(name: string, ...images: string[]): Promise<void> {
-    const volumes = images.map((reference, index) => ({
-      name: `v${index}`,
-      image: { reference, pullPolicy: "Never" },
-    }));
-    const volumeMounts = volumes.map((each) => ({ name: each.name, mountPath: `/images/${each.name}` }));
-    const containers = [
-      { name, image: demoImageName, command: ["sh", "-c", "cat /images/*/stamp"], volumeMounts },
-    ];
-    const spec = {
-      nodeName: "n3",
-      restartPolicy: "Never",
-      tolerations: [{ operator: "Exists" }],
-      volumes,
-      containers,
-    };
-    await lab.kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
-  }
-
-  async function outputOf(pod: string): Promise<string> {
-    await lab.kubectl.ok([
-      "wait",
-      "--for=jsonpath={.status.phase}=Succeeded",
-      `pod/${pod}`,
-      "--timeout=120s",
-    ]);
-    return lab.kubectl.ok(["logs", pod]);
-  }
+  const createReader = (name: string, ...images: string[]) =>
+    lab.kubectl.apply(
+      readerPod(name, images, { nodeName: "n3", restartPolicy: "Never", pullPolicy: "Never" }),
+    );
 
   test("is intact after a power cut, also if the cut comes before the flush", async () => {
     await trivet("n1", "images", "import", await partialArchive("shared:1", "shared,"));
@@ -182,7 +158,7 @@ describe("an imported image", { skip }, () => {
     await lab.do("kill", "n3", "--power");
     await lab.do("start", "n3");
     await createReader("after-cut", "shared:1", "local:1", "site.test/unflushed:1");
-    assert.equal(await outputOf("after-cut"), "shared,local,unflushed");
+    assert.equal(await outputOf(lab.kubectl, "after-cut"), "shared,local,unflushed");
   });
 
   test("replaces the old image before a pod starts on a node that was down", async () => {
@@ -195,7 +171,7 @@ describe("an imported image", { skip }, () => {
     );
     await createReader("after-import", "again:1");
     await Promise.all([lab.do("start", "n3"), importing]);
-    assert.equal(await outputOf("after-import"), "new");
+    assert.equal(await outputOf(lab.kubectl, "after-import"), "new");
   });
 
   test("is shared once the control plane is back, and reaches a restarted node while the importing node is down", async () => {
