@@ -17,7 +17,7 @@ function loadedBy(files: string[], ...flags: string[]): string[] {
 const commandLine = ["#cli/program.ts", "#cli/lab/commands.ts"];
 
 test("the fast import resolver finds the same files as Node", () => {
-  const found = loadedBy(commandLine, `--require=${import.meta.dirname}/own-imports.ts`);
+  const found = loadedBy(commandLine, `--import=${import.meta.dirname}/own-imports.ts`);
   assert.ok(found.includes(import.meta.resolve("#lib/base/errors.ts")));
   const isFile = (url: string) => url.startsWith("file:");
   assert.deepEqual(found.filter(isFile), loadedBy(commandLine).filter(isFile));

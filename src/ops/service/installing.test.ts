@@ -76,6 +76,35 @@ test("the launcher reinstalls the packages while a running node writes to its co
   assert.deepEqual(readdirSync(join(dir, "node_modules")), [".package-lock.json", "node"]);
 });
 
+test("commands that start together install the packages once", (t) => {
+  const { dir, run } = fakeClone(t, {
+    "downloads/node/bin/node": "echo started",
+    // Node is in place long before the installation ends.
+    npm: "echo $1 >>calls; mv downloads node_modules; until [ -s second ]; do sleep 0.05; done",
+  });
+  const both =
+    "./trivet up & until [ -d node_modules ]; do sleep 0.05; done; ./trivet status >second 2>&1; wait";
+  assert.equal(run("-c", both).stdout, "started\n");
+  assert.match(readFileSync(join(dir, "second"), "utf8"), /^waiting for another .*\nstarted\n$/);
+  assert.equal(readFileSync(join(dir, "calls"), "utf8"), "ci\n");
+});
+
+for (const [place, setUp] of [
+  ["below a malformed package.json", "echo '{' >package.json; mkdir deploy; cd deploy"],
+  ["in a deleted directory", "mkdir gone; cd gone; rmdir ../gone"],
+])
+  test(`commands run ${place}`, (t) => {
+    const { dir, run } = fakeHost(t, { "config.yaml": "name: edge" });
+    const launcher = join(import.meta.dirname, "../../../trivet");
+    const { status, stderr } = run(
+      "-c",
+      `${setUp}; "$0" config check "$1"`,
+      launcher,
+      join(dir, "config.yaml"),
+    );
+    assert.equal(status, 0, stderr);
+  });
+
 test("CNI plugins are taken from the directory that has all of them", (t) => {
   const names = ["a/bridge", "b/bridge", "b/host-local", "b/loopback", "b/portmap"];
   const { dir } = fakeHost(t, Object.fromEntries(names.map((name) => [name, ""])));

@@ -27,7 +27,7 @@ export function readSettingsInput(
   return mergeSettings({
     flags: flagValues,
     environment: process.env,
-    directory: process.cwd(),
+    directory: ".",
     file,
   });
 }

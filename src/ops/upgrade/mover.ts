@@ -101,6 +101,6 @@ function adoptEnvironment(dataDir: string): void {
   const { NODE_OPTIONS = "", ...environment } = environmentOf(node.pid);
   process.env = {
     ...environment,
-    NODE_OPTIONS: NODE_OPTIONS.replaceAll(/--require "[^"]*strip-types\.cjs"/g, ""),
+    NODE_OPTIONS: NODE_OPTIONS.replaceAll(/--(?:import|require) "[^"]*strip-types\.cjs"/g, ""),
   };
 }
