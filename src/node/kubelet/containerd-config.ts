@@ -3,10 +3,9 @@
  * 2.
  */
 import { createHash } from "node:crypto";
-import { existsSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { parseEnv } from "node:util";
+import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { findCniPlugins, findExecutable, executableDirectories } from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./containerd-apparmor.ts";
@@ -59,7 +58,7 @@ export async function containerdSetup(
 ): Promise<ContainerdSetup> {
   const config = containerdConfig(settings, socket, await hasSysResourceCapability());
   const file = settings.environmentFile;
-  const variables = file !== undefined && existsSync(file) ? parseEnv(await readFile(file, "utf8")) : {};
+  const variables = file === undefined ? {} : readEnvironmentFile(file).variables;
   const choice =
     settings.containerdPath === undefined
       ? await chooseContainerd(settings.dir, variables["TRIVET_CONTAINERD"] === "host")

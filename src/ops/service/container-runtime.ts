@@ -9,6 +9,7 @@ import { ensurePauseImage, pauseImageName } from "#node/kubelet/images/images.ts
 import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
 import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { inContainerdScope } from "./systemd-units.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { removeTornFiles } from "#network/cni/cni-state.ts";
@@ -25,6 +26,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     (files) => files.length > 0 && logger.info("removed CNI state that a power cut left empty", { files }),
     (error: unknown) => logger.warn("failed to check the CNI state", { error: String(error) }),
   );
+  for (const error of readEnvironmentFile().errors) logger.warn("ignoring an invalid variable", { error });
   const unit = process.env["TRIVET_UNIT"];
   return startContainerd({
     dir: paths.containerd,
@@ -34,7 +36,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
       ? { ...standardCniDirectories, sharesNetworkNamespaces: true }
       : { cniConfDir: paths.cniConf }),
     runtimes: readNodeSettings(paths.dataDir).runtimes,
-    environmentFile: "/etc/default/trivet",
+    environmentFile,
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
     logger,
   });
