@@ -8,6 +8,7 @@ import { dataDir, formatOption, settingFlags, timeout } from "../shared/flags.ts
 
 const joinKeys = [
   ...identityKeys,
+  "mtu",
   "tls-sans",
   "labels",
   "taints",
@@ -25,7 +26,7 @@ const upSections: [heading: string, flag: RegExp][] = [
     /^(name|role|(second-)?address|failure-domain|\w+-port|labels|taints|registries(-file)?|runtimes|kubelet-config)$/,
   ],
   ["Joining:", /^join$|token-file$/],
-  ["Networking:", /^(ip-|cni|service-proxy|wireguard|api-address|load-balancer|localhost)|-cidr$/],
+  ["Networking:", /^(ip-|cni|mtu|service-proxy|wireguard|api-address|load-balancer|localhost)|-cidr$/],
   ["Cluster:", /^(voters|pod-failover|undo-history|volume-trash|release-source)$|addons$/],
   ["Backups:", /^backup-/],
   ["API server:", /^(tls-|auth|audit-|encryption-|priority-)|-token-/],

@@ -60,6 +60,7 @@ const nodeSettingsSchema = v.object({
   runtimes: v.exactOptional(v.record(v.string(), runtimeSchema)),
   /** This field and the following ones are read only at startup. */
   secondAddress: v.optional(v.string()),
+  mtu: v.optional(v.number()),
   localhostNodePorts: v.optional(v.boolean()),
   kubeletConfig: v.optional(v.string()),
   apiServer: v.exactOptional(apiServerFlagsSchema),

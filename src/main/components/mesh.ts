@@ -15,11 +15,12 @@ import type { NodeContext } from "./context.ts";
 export async function startNodeMesh({ dataDir, identity, lifecycle, logger }: NodeContext): Promise<Mesh> {
   const { name, role, address, secondAddress, settings, endpoints } = identity;
   if (role === "control-plane") await ensureNodePki(dataDir, identity, clock.nowMs());
-  const endpoint = readNodeSettings(dataDir).wireguardEndpoint;
+  const { wireguardEndpoint: endpoint, mtu } = readNodeSettings(dataDir);
   const mesh = await startMesh({
     dataDir,
     self: { name, role, addresses: [address].concat(secondAddress ?? []), ...(endpoint && { endpoint }) },
     joinHost: endpoints[0] && splitHostPort(endpoints[0]).host,
+    underlayMtu: mtu,
     blocks: [settings.clusterCidr, settings.serviceCidr].flatMap(splitCidrs),
     listenHost: wildcardAddress(settings.serviceCidr),
     clientCredentials: () => readCredentials(dataDir, role === "witness" ? "peer" : "agent"),

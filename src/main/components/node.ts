@@ -237,6 +237,7 @@ function startStorage({
 async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: MovableDns): Promise<PodNetwork> {
   const { identity, paths, containerd, client, dnsServiceIP, metrics, logger } = node;
   const { settings } = identity;
+  const { localhostNodePorts, mtu } = readNodeSettings(paths.dataDir);
   const start =
     settings.cni === "none"
       ? (await import("#network/manager/external-cni.ts")).startExternalCniNetwork
@@ -249,7 +250,8 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Mova
     nodeName: identity.name,
     nodeIP: identity.address,
     secondIP: identity.secondAddress,
-    localhostNodePorts: readNodeSettings(paths.dataDir).localhostNodePorts,
+    underlayMtu: mtu,
+    localhostNodePorts,
     clusterCidr: settings.clusterCidr,
     serviceCidr: settings.serviceCidr,
     ownServiceIPs: [dnsServiceIP],

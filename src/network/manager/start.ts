@@ -54,6 +54,8 @@ export interface NetworkOptions {
   nodeIP: string;
   /** The node's address in the other family, in a dual-stack cluster. */
   secondIP?: string | undefined;
+  /** The MTU of the network between the nodes. It applies if it is lower than that of the node's device. */
+  underlayMtu?: number | undefined;
   /** One CIDR, or one per family. See kinds/ip-families.ts. */
   clusterCidr: string;
   serviceCidr: string;
@@ -166,14 +168,14 @@ class NetworkManager implements Network {
   #blocks: readonly PodBlock[] | undefined;
 
   constructor(context: NetworkContext) {
-    const { client, clock, logger, run, node, nodes } = context;
+    const { client, clock, logger, run, node, nodes, underlayMtu } = context;
     this.#context = context;
     this.#proxy = (context.hasExternalProxy ? startMasquerade : startProxy)(context);
     this.#policies = new PolicyController(context);
     this.#storagePorts = new StoragePortGuard(context);
     // After a boot, the addresses that host-local has recorded are free.
     const onFirstBridge = () => rm(context.cniDataDir, { recursive: true, force: true });
-    this.#links = new LinkReconciler({ run, clock, services: node, onFirstBridge });
+    this.#links = new LinkReconciler({ run, clock, services: node, underlayMtu, onFirstBridge });
     const subjects = { apiVersion: "v1", kind: "Node", informer: nodes };
     this.#podCidrReporter = new ProblemReporter(networkConditions.podCidr, subjects, context);
     this.#recorder = createEventRecorder({ client, clock, logger, component: "kube-proxy", host: node.name });

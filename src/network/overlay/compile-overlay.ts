@@ -19,6 +19,8 @@ export const overlay = {
 
 /** The outer headers of VXLAN: Ethernet 14, IP 20 or 40, UDP 8, VXLAN 8. */
 export const vxlanOverheadBytes = { IPv4: 50, IPv6: 70 };
+/** The kernel disables IPv6 on a device with a smaller MTU (RFC 8200). */
+export const ipv6MtuMin = 1280;
 
 export interface OverlaySelf {
   name: string;

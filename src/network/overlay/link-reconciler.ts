@@ -17,6 +17,7 @@ export interface LinkReconcilerOptions {
   run: Runner;
   clock: Clock;
   services: ServiceAddresses;
+  underlayMtu: number | undefined;
   /** Called if this process found no bridge at its start. The host has then rebooted, and no pod has a network. */
   onFirstBridge(): Promise<void>;
 }
@@ -35,12 +36,12 @@ export class LinkReconciler {
 
   /** Returns the pod MTU. If `addedRanges` is undefined, the routes of additional ServiceCIDRs are left unchanged. */
   async reconcile(desired: Overlay, addedRanges?: readonly string[]): Promise<number> {
-    const { run, clock, services } = this.#options;
+    const { run, clock, services, underlayMtu } = this.#options;
     const state = JSON.stringify([desired, addedRanges, snapshotLinks(desired)]);
     const atMs = clock.monotonicMs();
     if (this.#last?.state === state && atMs - this.#last.atMs < fullSyncIntervalMs) return this.#last.mtu;
     this.#last = undefined;
-    const mtu = await podMtu(run, desired.nodeIP);
+    const mtu = await podMtu(run, desired.nodeIP, underlayMtu);
     const wasCreated = await reconcileBridge(run, desired, mtu, services);
     if (wasCreated && !this.#hasSeenBridge) await this.#options.onFirstBridge();
     this.#hasSeenBridge = true;

@@ -4,7 +4,7 @@
  */
 import { splitCidrs, familyOf, singleHostCidr, filterByFamily } from "#kube/kinds/ip-families.ts";
 import type { Runner } from "#network/kernel/tools.ts";
-import { overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
+import { ipv6MtuMin, overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
 import type { Overlay, OverlayState } from "./compile-overlay.ts";
 import { disableChecksumOffload, hasChecksumOffload } from "#network/kernel/offload.ts";
 import { setDeviceIPv6 } from "#network/kernel/sysctls.ts";
@@ -27,16 +27,14 @@ export interface ServiceAddresses {
 
 /** Identifies the routes of additional ServiceCIDRs, and gives precedence to the host's own route for the same CIDR. */
 const rangeMetric = 4043;
-/** The kernel disables IPv6 on a device with a smaller MTU (RFC 8200). */
-const ipv6MtuMin = 1280;
 
-/** Returns the MTU of the device that has the node's address, minus the VXLAN overhead. */
-export async function podMtu(run: Runner, nodeIP: string): Promise<number> {
+/** Returns the MTU of the device that has the node's address, or `mtuMax` if that is lower, minus the VXLAN overhead. */
+export async function podMtu(run: Runner, nodeIP: string, mtuMax = 65_535): Promise<number> {
   const links = await list(run, "ip addr show", linkSchema);
   // There may be several, because the WireGuard device also has the node's address.
   const devices = links.filter((link) => link.addr_info.some((address) => address.local === nodeIP));
   if (devices.length === 0) throw new Error(`no network device has this node's address ${nodeIP}`);
-  return Math.min(...devices.map(({ mtu }) => mtu), 65_535) - vxlanOverheadBytes[familyOf(nodeIP)];
+  return Math.min(...devices.map(({ mtu }) => mtu), mtuMax) - vxlanOverheadBytes[familyOf(nodeIP)];
 }
 
 /**
@@ -52,7 +50,7 @@ export async function reconcileBridge(
   const { bridge } = overlay;
   if (hasIPv6(desired) && mtu < ipv6MtuMin)
     throw new Error(
-      `IPv6 requires a pod MTU of at least ${ipv6MtuMin}, but the device with address ${desired.nodeIP} allows only ${mtu}`,
+      `IPv6 requires a pod MTU of at least ${ipv6MtuMin}, but only ${mtu} is available: raise the mtu setting, or the MTU of the device with address ${desired.nodeIP}`,
     );
   const links = await listLinks(run);
   const lines: string[] = [];

@@ -30,6 +30,8 @@ export interface MeshOptions {
   dataDir: string;
   self: Pick<Entry, "name" | "role" | "addresses" | "endpoint">;
   joinHost: string | undefined;
+  /** The MTU of the network between the nodes. It applies if it is lower than that of the node's device. */
+  underlayMtu?: number | undefined;
   /** The pod and Service CIDRs. */
   blocks: readonly string[];
   /** The address on which a control-plane node serves the directory. */
@@ -177,7 +179,7 @@ export class Mesh {
     if (!device.isSetUp || routed?.addresses !== addresses || monotonicMs - routed.atMs > routingResyncMs) {
       this.#routed = undefined;
       loosenReversePathFilter();
-      await reconcileRouting(self.addresses, peers.addresses);
+      await reconcileRouting(self.addresses, peers.addresses, this.#options.underlayMtu);
       this.#routed = { addresses, atMs: monotonicMs };
     }
     await setDevice(changes);

@@ -36,8 +36,12 @@ const rules = new Map([
   [table, `not fwmark ${mark}/${mark} lookup ${table}`],
 ]);
 
-/** The device must exist. */
-export async function reconcileRouting(ownIPs: readonly string[], peerIPs: readonly string[]): Promise<void> {
+/** The device must exist. `mtuMax` limits the size of encrypted packets. */
+export async function reconcileRouting(
+  ownIPs: readonly string[],
+  peerIPs: readonly string[],
+  mtuMax = Infinity,
+): Promise<void> {
   const devices = await list(hostRunner, "ip addr show", linkSchema);
   const addressesOf = (each?: (typeof devices)[number]) =>
     each?.addr_info.flatMap(({ local }) => local ?? []) ?? [];
@@ -49,7 +53,7 @@ export async function reconcileRouting(ownIPs: readonly string[], peerIPs: reado
     ...stale.map((address) => `addr del ${singleHostCidr(address)} dev ${device}`),
     // The device needs the node's addresses, because masquerading picks an address of the outgoing device.
     ...ownIPs.map((address) => `addr replace ${singleHostCidr(address)} dev ${device} noprefixroute`),
-    `link set dev ${device} mtu ${Math.min(underlay?.mtu ?? 1500, 9000) - tunnel.overheadBytes} up`,
+    `link set dev ${device} mtu ${Math.min(underlay?.mtu ?? 1500, mtuMax, 9000) - tunnel.overheadBytes} up`,
   ]);
   for (const source of ownIPs) {
     const family = familyOf(source);

@@ -36,6 +36,11 @@ export const settings = {
     value.nodeAddress,
     "with dual stack, the node's address in the second family (default: from the same interface)",
   ),
+  mtu: setting(
+    "<bytes>",
+    value.mtu,
+    "MTU of the network between the nodes, if lower than that of the node's interface",
+  ),
   "failure-domain": setting("<name>", value.text, "the node's failure domain, such as a rack or site"),
   "api-port": setting("<port>", value.port, `port of the API server (default: ${defaultPorts.api})`),
   "peer-port": setting("<port>", value.port, `port of the datastore (default: ${defaultPorts.peer})`),

@@ -31,3 +31,9 @@ test("invalid addresses, CIDRs and families are rejected", () => {
   ] as const)
     assert.throws(() => read(key, text), message);
 });
+
+test("an MTU is a whole number of bytes that IP can use", () => {
+  assert.equal(read("mtu", "1400"), 1400);
+  for (const text of ["575", "65536", "1400.5", "-1", "1400b", "jumbo"])
+    assert.throws(() => read("mtu", text), /takes a number of bytes from 576 to 65535/);
+});

@@ -14,10 +14,16 @@ import { defaultEtcdApiPort, defaultPorts } from "#cluster/state/defaults.ts";
 
 const string = { type: "string" };
 const portRange = { minimum: 1, maximum: 65_535 };
+/** Every IPv4 host accepts packets of 576 bytes (RFC 791). */
+const mtuRange = { minimum: 576, maximum: 65_535 };
 
 export const text = scalar("a string", { type: ["string", "number", "boolean"] }, (input) => input);
 export const yesOrNo = scalar("true or false", { type: "boolean" }, parseYamlBoolean);
 export const port = scalar("a port number from 1 to 65535", { type: "integer", ...portRange }, parsePort);
+
+export const mtu = scalar("a number of bytes from 576 to 65535", { type: "integer", ...mtuRange }, (input) =>
+  parseIntegerIn(mtuRange, input),
+);
 
 export const path = scalar("a path", { ...string, minLength: 1 }, (input, location) => {
   // Under sudo or cloud-init, it is unclear whose home directory or environment would be meant.
@@ -185,10 +191,12 @@ function canonicalIp(input: string): string | undefined {
 }
 
 function parsePort(input: string): number | undefined {
+  return parseIntegerIn(portRange, input);
+}
+
+function parseIntegerIn(range: { minimum: number; maximum: number }, input: string): number | undefined {
   const value = Number(input);
-  return Number.isInteger(value) && value >= portRange.minimum && value <= portRange.maximum
-    ? value
-    : undefined;
+  return Number.isInteger(value) && value >= range.minimum && value <= range.maximum ? value : undefined;
 }
 
 function parseSeconds(input: string): number | undefined {

@@ -20,6 +20,7 @@ import { prepareHost, requireFreePorts } from "./start.ts";
 import { newNode } from "./settings-input.ts";
 import type { SetupContext } from "./group.ts";
 import { declaredDatastore } from "./groups/identity.ts";
+import { mtuProblem } from "./groups/mtu.ts";
 import { joinAddress } from "./join-address.ts";
 
 export interface Bootstrap {
@@ -63,6 +64,8 @@ export function planBootstrap(input: SettingsInput, setup: SetupContext, joinTok
         `${originOf("second-address")} is ${second}, but ${familyOf(second)} is not the second entry of ip-families`,
       );
     const settings = clusterSettings(all, ranges);
+    const problem = mtuProblem(all.mtu, settings);
+    if (problem !== undefined) throw new Error(`${originOf("mtu")} is invalid: ${problem}`);
     const create = async (): Promise<unknown> => {
       const { "api-address": address = "off" } = all;
       if (address !== "off")

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync }
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
-import { readIdentity } from "#cluster/state/identity.ts";
+import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { settingKeys } from "#ops/config/settings.ts";
 import type { Sources } from "#ops/config/sources.ts";
@@ -195,4 +195,17 @@ test("API server flags need a restart, and their files are validated on every ru
   await assert.rejects(check(), /hook:2: clusters: must be a list/);
   await up("audit-log-maxage: 30");
   assert.deepEqual(readNodeSettings(dataDir).apiServer, { "audit-log-maxage": 30 });
+});
+
+test("an MTU must leave IPv6 pods their minimum, and can be removed", async (t) => {
+  const { dataDir, plan, up } = await setUp(t);
+  assert.deepEqual(await up("mtu: 1280"), ["+ mtu: 1280"]);
+  assert.equal(readNodeSettings(dataDir).mtu, 1280);
+  const identity = readIdentity(dataDir)!;
+  const clusterCidr = "10.42.0.0/16,fd10:42::/56";
+  writeIdentity(dataDir, { ...identity, settings: { ...identity.settings, clusterCidr, wireguard: true } });
+  assert.throws(() => plan("mtu: 1409"), /needs at least 1410, because IPv6 requires 1280 bytes/);
+  assert.deepEqual(await up("mtu: 1410"), ["~ mtu: 1280 -> 1410"]);
+  await up("{}");
+  assert.equal(readNodeSettings(dataDir).mtu, undefined);
 });

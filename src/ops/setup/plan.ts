@@ -17,6 +17,7 @@ import { backupGroups } from "./groups/backup.ts";
 import { clusterGroups } from "./groups/cluster.ts";
 import type { SettingsGroup, PreparedGroup, SetupContext } from "./group.ts";
 import { identityGroups } from "./groups/identity.ts";
+import { mtuGroup } from "./groups/mtu.ts";
 import { nodeGroups } from "./groups/node.ts";
 import { releaseSource } from "./release-source.ts";
 
@@ -40,6 +41,7 @@ export interface Change extends PreparedGroup {
 export const groups: readonly SettingsGroup[] = [
   ...identityGroups,
   ...nodeGroups,
+  mtuGroup,
   ...apiServerGroups,
   releaseSource,
   ...addressGroups,
