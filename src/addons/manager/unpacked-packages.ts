@@ -10,8 +10,6 @@ import { flushTrees } from "#lib/host/flush.ts";
 import { ProcessError, run } from "#lib/host/subprocess.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 
-const downloadTimeoutMs = 240_000;
-
 /**
  * Unpacks the packages into DIR/package. `withDependencies` adds the dependencies that the host is missing. Rejects
  * with a short reason. Calls for the same directory must not overlap.
@@ -22,11 +20,11 @@ export async function unpackPackages(
   { withDependencies = false, stop }: { withDependencies?: boolean; stop?: AbortSignal | undefined },
 ): Promise<void> {
   const cwd = join(dir, "download");
-  const signal = AbortSignal.any([AbortSignal.timeout(downloadTimeoutMs), ...(stop ? [stop] : [])]);
   async function runTool(name: string, ...args: string[]): Promise<string> {
     const binary = findExecutable(name);
     if (binary === undefined) throw new Error(`${name} is not installed`);
-    return run(binary, args, { cwd, signal, timeoutMs: downloadTimeoutMs, killSignal: "SIGTERM" });
+    // A slow download may take any time. apt itself ends one that stalls.
+    return run(binary, args, { cwd, signal: stop, timeoutMs: Infinity, killSignal: "SIGTERM" });
   }
   const apt = (...args: string[]) =>
     runTool("apt-get", "-oAcquire::Retries=0", "-oAcquire::http::Timeout=15", ...args);
