@@ -82,9 +82,27 @@ export function readNodeSettings(dataDir: string): NodeSettings {
 /** containerd's name for the entry that applies to every registry without an entry of its own. */
 export const defaultRegistryEntry = "_default";
 
+const dockerHubApiHost = "registry-1.docker.io";
+const dockerHubHosts = [
+  "docker.io",
+  "index.docker.io",
+  dockerHubApiHost,
+  "registry.docker.io",
+  "registry.hub.docker.com",
+  "hub.docker.com",
+];
+
+/** Includes the logins for the registry's mirrors. A login for one of Docker Hub's host names applies to all of them. */
 export function readRegistryLogins(dataDir: string, registry: string): RegistryLogin[] {
   const { registryLogins } = readNodeSettings(dataDir);
-  return registryLogins[registry] ?? registryLogins[defaultRegistryEntry] ?? [];
+  const own = registryLogins[registry] ?? registryLogins[defaultRegistryEntry] ?? [];
+  if (!dockerHubHosts.includes(registry)) return own;
+  // containerd sends a login only to the host that it names.
+  const serverAddress = `https://${registry === "docker.io" ? dockerHubApiHost : registry}`;
+  const ofAliases = dockerHubHosts
+    .flatMap((host) => (host === registry ? [] : (registryLogins[host] ?? [])))
+    .filter((login) => dockerHubHosts.includes(new URL(login.serverAddress).host));
+  return [...own, ...ofAliases.map((login) => ({ ...login, serverAddress }))];
 }
 
 export function updateNodeSettings(dataDir: string, change: Partial<NodeSettings>): void {

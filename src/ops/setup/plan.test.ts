@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
-import { readNodeSettings } from "#cluster/state/node-settings.ts";
+import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { settingKeys } from "#ops/config/settings.ts";
 import type { Sources } from "#ops/config/sources.ts";
 import { mergeSettings } from "#ops/config/sources.ts";
@@ -154,6 +154,21 @@ test("registry credentials apply only to their own host, and foreign files are n
   await up("");
   assert.deepEqual(["docker.io", "m.test", "mine.test"].map(hosts).map(existsSync), [false, false, true]);
   assert.deepEqual(readNodeSettings(dataDir).registryLogins, {});
+});
+
+test("a login for any host name of Docker Hub is sent to Docker Hub, and a mirror's login is not", async (t) => {
+  const { up, put, dataDir } = await setUp(t);
+  put("password", "sesame");
+  for (const host of ["index.docker.io", "registry-1.docker.io", "registry.hub.docker.com"]) {
+    await up(`registries:
+      docker.io: {mirrors: [https://public.test]}
+      ${host}: {mirrors: [https://m.test], username: me, password-file: password}
+      m.test: {username: other, password-file: password}`);
+    assert.deepEqual(readRegistryLogins(dataDir, "docker.io"), [
+      { serverAddress: "https://registry-1.docker.io", username: "me", password: "sesame" },
+    ]);
+    assert.deepEqual(readRegistryLogins(dataDir, "public.test"), []);
+  }
 });
 
 test("backup settings are validated and reapplied with new credentials; the release source is recorded", async (t) => {
