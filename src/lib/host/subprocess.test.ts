@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { execute, executeSync, feedProcess, hasExitCode, run, streamOutput } from "./subprocess.ts";
@@ -32,6 +33,37 @@ for (const start of [execute, executeSync]) {
     );
   });
 }
+
+test("a program with text as input can open its standard streams by name", async () => {
+  const script = "test -p /dev/stdin && cat /dev/stdin >/dev/stdout; (sleep 0.05; echo late >/dev/stderr) &";
+  for (const input of ["", "rule\n".repeat(200_000)]) {
+    const { exitCode, stdout, stderr } = await execute("sh", ["-c", script], { input });
+    assert.deepEqual([exitCode, stdout === input, stderr], [0, true, "late\n"]);
+  }
+  assert.equal(await run("sh", ["-c", "cat; echo token >/dev/stdout"], { pipes: true }), "token\n");
+});
+
+test("a program without input reads /dev/null", async () => {
+  assert.equal(await run("readlink", ["/proc/self/fd/0"]), "/dev/null\n");
+});
+
+test("pipes are closed however the process ends", async () => {
+  const input = "x".repeat(1 << 20);
+  await run("cat", [], { input });
+  const openBefore = readdirSync("/proc/self/fd").length;
+  const results = [
+    await execute("cat", [], { input }),
+    await execute("false", [], { input }),
+    await execute("/no-such-program", [], { input }),
+    await execute("/dev/null/program", [], { input }),
+    await execute("sleep", ["600"], { input, timeoutMs: 1 }),
+  ];
+  assert.deepEqual(
+    results.map(({ exitCode, failure }) => exitCode ?? failure?.kind),
+    [0, 1, "not-found", "start", "timeout"],
+  );
+  assert.equal(readdirSync("/proc/self/fd").length, openBefore);
+});
 
 test("an error has the exit code and stderr, but neither the arguments nor stdout", async () => {
   const error = await run("/bin/sh", ["-c", "echo secret; echo denied >&2; exit 32"]).catch(

@@ -3,11 +3,13 @@
  * output.
  */
 import { spawn, spawnSync } from "node:child_process";
-import type { ChildProcess, ChildProcessWithoutNullStreams } from "node:child_process";
+import type { ChildProcess, StdioOptions } from "node:child_process";
 import { basename } from "node:path";
-import { pipeline } from "node:stream/promises";
+import { finished, pipeline } from "node:stream/promises";
 import { hasCode, toError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { withPipes } from "./pipes.ts";
+import type { Streams } from "./pipes.ts";
 
 /** For processes whose lifetime the caller manages: daemons, workers with an IPC channel, and interactive programs. */
 export { fork as startModule, spawn as startProcess } from "node:child_process";
@@ -33,6 +35,8 @@ interface SyncOptions {
 export interface RunOptions extends Omit<SyncOptions, "input"> {
   /** If reading the chunks fails, the process is killed, so that it cannot mistake partial input for complete. */
   input?: SyncOptions["input"] | Chunks;
+  /** Uses pipes instead of sockets, for programs that may open /dev/stdin or /dev/stdout. Default: if `input` is a string. */
+  pipes?: boolean;
   signal?: AbortSignal | undefined;
   /** The signal that is sent on timeout or abort. Default: SIGKILL. */
   killSignal?: NodeJS.Signals;
@@ -74,6 +78,10 @@ export class ProcessError extends Error {
   }
 }
 
+interface Started extends Streams {
+  child: ChildProcess;
+}
+
 const defaults = { timeoutMs: 120_000, maxOutputBytes: 256 * 1024 * 1024 };
 
 /** Returns stdout. Rejects with a ProcessError unless the exit code is 0. */
@@ -93,19 +101,23 @@ export function execute(
 ): Promise<ProcessResult> {
   const { timeoutMs = defaults.timeoutMs, maxOutputBytes = defaults.maxOutputBytes, signal } = options;
   return new Promise((resolve) => {
-    const child = trySpawn(program, args, options);
-    if ("kind" in child) {
+    const started = trySpawn(program, args, options);
+    if ("kind" in started) {
       options.onExit?.();
-      return resolve(toResult(child));
+      return resolve(toResult(started));
     }
+    const { child, stdin, stdout, stderr } = started;
     const output = { stdout: [] as Buffer[], stderr: [] as Buffer[], bytes: 0 };
     const finish = (end: number | ProcessFailure): void => {
       timer?.cancel();
+      // The process's own children, such as mount.nfs, may hold the streams open.
+      for (const stream of [stdin, stdout, stderr]) stream?.destroy();
       signal?.removeEventListener("abort", onAbort);
       resolve(toResult(end, Buffer.concat(output.stdout), Buffer.concat(output.stderr)));
     };
     const kill = (failure: ProcessFailure): void => {
-      abandon(child, options.killSignal ?? "SIGKILL");
+      child.kill(options.killSignal ?? "SIGKILL");
+      child.unref();
       finish(failure);
     };
     const onAbort = (): void => kill({ kind: "aborted", error: toError(signal?.reason) });
@@ -114,17 +126,22 @@ export function execute(
 
     child.on("error", (error) => finish(startFailure(error)));
     child.on("close", (code, exitSignal) => {
-      options.onExit?.();
-      finish(code ?? signalled(exitSignal));
+      // Node waits only for the streams that it created.
+      void Promise.allSettled(
+        [stdout, stderr].map(async (stream) => finished(stream, { writable: false })),
+      ).then(() => {
+        options.onExit?.();
+        finish(code ?? signalled(exitSignal));
+      });
     });
     if (child.pid === undefined) return;
     for (const name of ["stdout", "stderr"] as const)
-      child[name].on("data", (chunk: Buffer) => {
+      started[name].on("data", (chunk: Buffer) => {
         output.bytes += chunk.length;
         if (output.bytes > maxOutputBytes) kill(outputLimit(maxOutputBytes));
         else output[name].push(chunk);
       });
-    writeInput(child.stdin, options.input, kill);
+    if (stdin) writeInput(stdin, options.input, kill);
     signal?.addEventListener("abort", onAbort);
   });
 }
@@ -164,17 +181,17 @@ export async function* streamOutput(
   args: readonly string[],
   options: Pick<RunOptions, "cwd" | "env" | "baseEnv"> = {},
 ): AsyncGenerator<Buffer> {
-  const child = trySpawn(program, args, options);
-  if ("kind" in child) throw new ProcessError(program, toResult(child));
+  const started = trySpawn(program, args, options);
+  if ("kind" in started) throw new ProcessError(program, toResult(started));
+  const { child } = started;
   const ended = new Promise<number | ProcessFailure>((resolve) => {
     child.on("error", (error) => resolve(startFailure(error)));
     child.on("close", (code, signal) => resolve(code ?? signalled(signal)));
   });
   let stderr = Buffer.of();
-  child.stderr.on("data", (chunk: Buffer) => (stderr = Buffer.concat([stderr, chunk]).subarray(-4096)));
-  child.stdin.destroy();
+  started.stderr.on("data", (chunk: Buffer) => (stderr = Buffer.concat([stderr, chunk]).subarray(-4096)));
   try {
-    yield* child.stdout;
+    yield* started.stdout;
     stdoutOrThrow(program, toResult(await ended, undefined, stderr));
   } finally {
     child.kill("SIGKILL");
@@ -220,14 +237,16 @@ function stdoutOrThrow(program: string, result: ProcessResult): string {
   return result.stdout;
 }
 
-function trySpawn(
-  program: string,
-  args: readonly string[],
-  options: RunOptions,
-): ChildProcessWithoutNullStreams | ProcessFailure {
+function trySpawn(program: string, args: readonly string[], options: RunOptions): Started | ProcessFailure {
   if (options.signal?.aborted) return { kind: "aborted", error: toError(options.signal.reason) };
+  const { input, pipes = typeof input === "string" } = options;
+  const start = (stdio: StdioOptions): ChildProcess =>
+    spawn(program, args, { ...spawnOptions(options), stdio });
   try {
-    return spawn(program, args, spawnOptions(options));
+    if (pipes) return withPipes(start);
+    // bash takes a socket as its input for a remote login, and runs ~/.bashrc.
+    const child = start([input === undefined ? "ignore" : "pipe", "pipe", "pipe"]);
+    return { child, stdin: child.stdin, stdout: child.stdout!, stderr: child.stderr! };
   } catch (error) {
     // Node emits some start errors and throws others, such as ENOTDIR and E2BIG.
     return startFailure(toError(error));
@@ -256,13 +275,6 @@ function writeInput(
   if (input === undefined) stdin.end();
   else if (typeof input === "string" || input instanceof Uint8Array) stdin.end(input);
   else pipeline(guarded(input), stdin).catch(ignore);
-}
-
-function abandon(child: ChildProcess, signal: NodeJS.Signals): void {
-  child.kill(signal);
-  // The process's own children, such as mount.nfs, may hold the pipes open.
-  for (const stream of child.stdio) stream?.destroy();
-  child.unref();
 }
 
 function toResult(
