@@ -3,6 +3,7 @@
  * data, and one write of the record switches to it. The record's `leftover` names the side that a crash leaves behind.
  */
 import { mkdir } from "node:fs/promises";
+import { flushPath } from "#lib/host/flush.ts";
 import { formatVolumeSize, volumeSize } from "../plan/placement.ts";
 import { reservableBytes } from "./allocation.ts";
 import type { StorageContext } from "./allocation.ts";
@@ -11,6 +12,7 @@ import { estimatedDiskBytes } from "./disk-sizes.ts";
 import { workMountPointOf } from "./disks.ts";
 import { holeBytes, imageOf, preallocate } from "./image-files.ts";
 import type { Volume } from "./volume-records.ts";
+import { flushCommand, uncachedReadFlags } from "./tools.ts";
 
 /** Returns the capacity that a new image takes, or 0 if the volume is an image. Rejects if the data does not fit. */
 export async function conversionBytes(context: StorageContext, volume: Volume): Promise<number> {
@@ -60,11 +62,12 @@ export async function copyIntoImage(
       const { fsType: __, ...blank } = { ...image, sizeBytes: await source.diskBytes!(volume) };
       await withCapacity(() => target.create(blank, undefined));
       const device = await source.open({ ...volume, isBlock: true }, mountPoint, []);
-      const flags = ["bs=4M", "iflag=direct", "conv=notrunc,sparse", "status=none"];
+      const flags = [...uncachedReadFlags, "conv=notrunc,sparse"];
       await tools.run(["dd", `if=${device}`, `of=${imageOf(image)}`, ...flags], options);
     }
     await preallocate(tools, image);
-    await tools.run(["sync", imageOf(image), image.directory], options);
+    await tools.run(flushCommand(imageOf(image)), options);
+    await flushPath(image.directory);
     await records.write({
       ...image,
       ...(image.fsType && { diskBytes: await target.diskBytes!(image) }),

@@ -1,6 +1,7 @@
 /** The backend for volumes that are directories on the node's file system, optionally limited by a project quota. */
 import { chmod, mkdir } from "node:fs/promises";
 import { join } from "node:path";
+import { flushPath } from "#lib/host/flush.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import type { VolumeBackend } from "./backend.ts";
 import type { Volume } from "./volume-records.ts";
@@ -45,8 +46,8 @@ export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Q
       await chmod(data, 0o777);
       if (volume.projectId !== undefined) (await loadQuotas()).assign(data, volume.projectId);
       await limit(volume, volume.sizeBytes);
-      if (source === undefined) return void (await tools.run(["sync", data, volume.directory]));
-      await copyDirectory(tools, volume, dataPathOf(source), data);
+      if (source !== undefined) return copyDirectory(tools, volume, dataPathOf(source), data);
+      for (const path of [data, volume.directory]) await flushPath(path);
     },
 
     async grow(volume) {

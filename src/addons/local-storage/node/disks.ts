@@ -12,6 +12,7 @@ import type { Placement } from "../plan/calls.ts";
 import type { VolumeBackend } from "./backend.ts";
 import { nextDiskBytes, usableBytes } from "./disk-sizes.ts";
 import type { Volume } from "./volume-records.ts";
+import { flushCommand } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 
 /** The storage behind a disk: an image file or a logical volume. */
@@ -85,7 +86,7 @@ export function createDiskBackend(tools: Tools, medium: DiskMedium): VolumeBacke
 
   async function reserveAndFlush(volume: Volume): Promise<void> {
     await medium.reserve(volume);
-    await fileSystems.run(volume, ["sync", medium.location(volume)]);
+    await fileSystems.run(volume, flushCommand(medium.location(volume)));
   }
 
   return {
@@ -202,7 +203,7 @@ class FileSystems {
           this.recover(source),
         );
       });
-    if (device !== undefined) await this.run(source, ["sync", device]);
+    if (device !== undefined) await this.run(source, flushCommand(device));
     await this.run(source, argv);
   }
 

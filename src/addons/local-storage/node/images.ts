@@ -16,7 +16,7 @@ import {
   removeCopyFiles,
 } from "./image-files.ts";
 import type { Volume } from "./volume-records.ts";
-import { checkInstalled } from "./tools.ts";
+import { checkInstalled, flushCommand } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 
 export const imageProcess = [
@@ -78,7 +78,7 @@ export function createImageMedium(tools: Tools): DiskMedium {
         });
         await truncate(imageOf(volume), sizeBytes);
       }
-      await tools.run(["sync", imageOf(volume)], { isLong: true });
+      await tools.run(flushCommand(imageOf(volume)), { isLong: true });
       const device = await deviceInUse(volume);
       if (device !== undefined) await tools.run(["losetup", "--set-capacity", device]);
     },

@@ -1,7 +1,7 @@
 /** Stores local volumes as logical volumes in an LVM volume group. `disks.ts` manages the file systems on them. */
 import type { DiskMedium } from "./disks.ts";
 import type { Volume } from "./volume-records.ts";
-import { checkInstalled } from "./tools.ts";
+import { checkInstalled, uncachedReadFlags } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 
 /** The exit code of vgs for an unknown volume group. */
@@ -68,10 +68,9 @@ export function createLvmMedium(tools: Tools): DiskMedium {
           "dd",
           from,
           `of=${deviceOf(volume)}`,
-          "bs=4M",
-          "iflag=direct",
+          ...uncachedReadFlags,
           "oflag=direct",
-          "status=none",
+          "conv=fsync",
         );
       } finally {
         await removeIfExists(volume, tempSnapshot);

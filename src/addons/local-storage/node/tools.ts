@@ -56,6 +56,14 @@ function errorOutputOf(error: ProcessError): string {
   return lastLines.map((line) => line.trim()).join("; ") || describeExit(error.result);
 }
 
+/** Without `--data`, the sync of uutils ignores the path, flushes every file system and reports no error. */
+export function flushCommand(fileOrDevice: string): string[] {
+  return ["sync", "--data", fileOrDevice];
+}
+
+/** Keeps a copy out of the page cache. `iflag=direct` fails with the dd of uutils, which does not align its buffer. */
+export const uncachedReadFlags = ["bs=4M", "iflag=nocache,fullblock", "status=none"];
+
 /** Returns an error message if the tool is not installed. */
 export function checkInstalled(tools: Tools, tool: string): string | undefined {
   return tools.has(tool) ? undefined : `${tool} is not installed (package ${packages[tool] ?? "mount"})`;

@@ -75,7 +75,7 @@ async function detectFormat(device: string): Promise<string | undefined> {
     .catch(failed);
   if (output !== undefined) return /^TYPE=(.*)$/m.exec(output)?.[1] ?? "";
   // blkid also reports an unreadable disk as empty, and such a disk must not be formatted.
-  await runTool("dd", [`if=${device}`, "of=/dev/null", "bs=1M", "count=1", "iflag=direct"]).catch(failed);
+  await runTool("dd", [`if=${device}`, "of=/dev/null", "bs=1M", "count=1", "iflag=fullblock"]).catch(failed);
   return undefined;
 }
 
