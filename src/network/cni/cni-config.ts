@@ -9,6 +9,7 @@ import { familyOf } from "#kube/kinds/ip-families.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 import type { PodBlock } from "#network/overlay/compile-overlay.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
+import { specVersion } from "./spec-version.ts";
 
 export interface CniSettings {
   blocks: readonly PodBlock[];
@@ -19,15 +20,15 @@ export interface CniSettings {
 
 export const networkName = "trivet";
 
-const network = { cniVersion: "1.0.0", name: networkName };
 const portmap = { type: "portmap", capabilities: { portMappings: true }, snat: true };
-/** The portmap configuration in the form that a runtime passes to the plugin. */
-export const portmapConfig = { ...network, ...portmap };
+/** The portmap configuration in the form that a runtime passes to the plugin, without `cniVersion`. */
+export const portmapConfig = { name: networkName, ...portmap };
 
-/** Returns the network configuration list, as defined by CNI specification 1.0.0. */
-export function cniConflist({ blocks, mtu, dataDir }: CniSettings): object {
+/** Returns the network configuration list, as defined by the CNI specification. */
+export function cniConflist({ blocks, mtu, dataDir }: CniSettings, cniVersion: string): object {
   return {
-    ...network,
+    cniVersion,
+    name: networkName,
     plugins: [
       {
         type: "bridge",
@@ -54,7 +55,7 @@ export function cniConflist({ blocks, mtu, dataDir }: CniSettings): object {
 /** Writes the file atomically, unless it is already up to date. */
 export async function writeCniConfig(confDir: string, settings: CniSettings): Promise<void> {
   const path = join(confDir, "10-trivet.conflist");
-  const text = `${JSON.stringify(cniConflist(settings), null, 2)}\n`;
+  const text = `${JSON.stringify(cniConflist(settings, await specVersion()), null, 2)}\n`;
   if ((await readFile(path, "utf8").catch(() => "")) === text) return;
   await mkdir(settings.dataDir, { recursive: true });
   await writeFileAtomic(path, text, { directoryMode: 0o755 });

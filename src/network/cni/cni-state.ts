@@ -21,7 +21,10 @@ const interfaceSchema = v.object({ name: v.string(), sandbox: v.exactOptional(v.
 /** The result that the CNI library caches in order to tear down a pod's network. */
 const attachmentSchema = v.object({
   capabilityArgs: v.nullish(v.object({ portMappings: v.nullish(v.array(portMappingSchema)) })),
-  result: v.object({ interfaces: v.nullish(v.array(interfaceSchema)) }),
+  result: v.object({
+    cniVersion: v.exactOptional(v.string()),
+    interfaces: v.nullish(v.array(interfaceSchema)),
+  }),
 });
 type Attachment = v.InferOutput<typeof attachmentSchema>;
 

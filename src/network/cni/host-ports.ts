@@ -59,7 +59,14 @@ async function restoreHostPorts(
     !portMappings?.some(({ HostIP }) => !HostIP || missingFamilies.includes(familyOf(HostIP)))
   )
     return;
-  const config = { ...portmapConfig, runtimeConfig: { portMappings }, prevResult: attachment.result };
+  // The plugin accepts a result only in the version of its configuration.
+  const { cniVersion } = attachment.result;
+  const config = {
+    ...portmapConfig,
+    cniVersion,
+    runtimeConfig: { portMappings },
+    prevResult: attachment.result,
+  };
   const plugins = findCniPlugins();
   if (plugins === undefined) throw new Error("the CNI plugins are not installed");
   const env = {

@@ -1,0 +1,23 @@
+/** Chooses the version of the CNI specification. Plugins before 1.0, as in Ubuntu 22.04, support only up to 0.4.0. */
+import { join } from "node:path";
+import * as v from "valibot";
+import { parseJson } from "#lib/base/validate.ts";
+import { findCniPlugins } from "#lib/host/paths.ts";
+import { hostRunner } from "#network/kernel/tools.ts";
+
+/** Releases up to 0.3.0 can restore a pod's host ports only from a result in this version. */
+const preferred = "1.0.0";
+const replySchema = v.object({ supportedVersions: v.array(v.string()) });
+/** By directory. An entry stays valid, because updated plugins keep the older versions. */
+const chosen = new Map<string, string>();
+
+export async function specVersion(pluginDir: string | undefined = findCniPlugins()): Promise<string> {
+  if (pluginDir === undefined) return preferred;
+  if (!chosen.has(pluginDir)) {
+    const plugin = join(pluginDir, "bridge");
+    const reply = await hostRunner(plugin, [], { env: { CNI_COMMAND: "VERSION" } });
+    const { supportedVersions } = parseJson(replySchema, reply, `the output of ${plugin}`);
+    chosen.set(pluginDir, supportedVersions.includes(preferred) ? preferred : "0.4.0");
+  }
+  return chosen.get(pluginDir)!;
+}
