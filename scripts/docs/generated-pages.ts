@@ -5,6 +5,9 @@ import { cliReference } from "./cli-reference.ts";
 import { configurationReference } from "./configuration-reference.ts";
 import { metricCatalog } from "./metric-catalog.ts";
 import { metricsReference } from "./metrics-reference.ts";
+import { withProgramTables } from "./program-tables.ts";
+
+const requirements = "docs/install/requirements.md";
 
 /** The command tree. It needs no context, because no command is run. */
 export const program = createProgram({} as CommandContext);
@@ -17,5 +20,6 @@ export async function stalePages(
     { path: "docs/reference/cli.md", markdown: cliReference(program) },
     { path: "docs/reference/configuration.md", markdown: configurationReference() },
     { path: "docs/reference/metrics.md", markdown: metricsReference(await metricCatalog()) },
+    { path: requirements, markdown: withProgramTables(read(requirements)) },
   ].filter(({ path, markdown }) => read(path) !== markdown);
 }

@@ -6,6 +6,7 @@ import { gzipSync } from "node:zlib";
 import { packagedUnitDirectory, packagedUnits } from "#ops/service/systemd-units.ts";
 import type { Build, Component, Target } from "./build.ts";
 import { runTool } from "./cache.ts";
+import { debRelations } from "./deb-relations.ts";
 import { filesBelow, replaceFile, walk } from "./files.ts";
 import { stagePrograms } from "./programs.ts";
 import { writeTar } from "./tar.ts";
@@ -47,6 +48,7 @@ export async function buildDeb(build: Build, { architecture, directory, file }: 
     VERSION: build.version.replace("-", "~"),
     ARCHITECTURE: architecture,
     GLIBC: glibcMin,
+    ...debRelations,
     MAINTAINER: "Trivet maintainers <maintainers@trivet.invalid>",
     DATE: new Date(build.epochSeconds * 1000).toUTCString().replace("GMT", "+0000"),
     CARRIED: [...new Set(components.map(copyrightLine))].join("\n"),

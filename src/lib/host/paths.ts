@@ -16,7 +16,7 @@ export const systemDirectories = [
   "/bin",
 ];
 const cniDirectories = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni", "/usr/local/lib/cni"];
-export const cniPlugins = ["bridge", "host-local", "loopback", "portmap"];
+export const cniPlugins = ["host-local", "bridge", "loopback", "portmap"] as const;
 
 /**
  * Returns the directory in which the release archive bundles containerd and the host tools, or undefined for other

@@ -6,22 +6,11 @@ import { once } from "node:events";
 import { text as readText } from "node:stream/consumers";
 import { FatalError, hasCode } from "#lib/base/errors.ts";
 import { cgroupProblem } from "#lib/host/cgroups.ts";
-import { bundledRuntimeDir, findCniPlugins, findExecutable, systemDirectories } from "#lib/host/paths.ts";
-import { readIfExists } from "#lib/host/files.ts";
+import { findExecutable } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 
 export { findExecutable };
-
-/** The binaries that a node needs, from any source, and the Debian packages that provide them. */
-const requirements: { program: string; package: string }[] = [
-  { program: "containerd", package: "containerd" },
-  { program: "ctr", package: "containerd" },
-  { program: "runc", package: "runc" },
-  { program: "nft", package: "nftables" },
-  { program: "ip", package: "iproute2" },
-  { program: "iptables", package: "iptables" },
-  { program: "busybox", package: "busybox-static" },
-];
+export { missingPackages, nodeSearchPath } from "./program-checks.ts";
 
 const diskBytesMin = 512 * 1024 * 1024;
 
@@ -45,37 +34,6 @@ export function requireLinux(): void {
 export function requireCgroups(): void {
   const problem = cgroupProblem();
   if (problem !== undefined) throw new FatalError("unsupported", problem);
-}
-
-/** Returns the Debian packages that must be installed. */
-export function missingPackages(): string[] {
-  const missing = requirements.filter((each) => findExecutable(each.program) === undefined);
-  const packages = new Set(missing.map((each) => each.package));
-  if (findCniPlugins() === undefined) packages.add("containernetworking-plugins");
-  // Without the parser, containerd applies no AppArmor profile. The parser must match the host's profiles, so the
-  // archive does not bundle it and only warns.
-  const hasAppArmor =
-    readIfExists("/sys/module/apparmor/parameters/enabled")?.startsWith("Y") === true &&
-    existsSync("/sys/kernel/security/apparmor");
-  if (hasAppArmor && bundledRuntimeDir() === undefined && findExecutable("apparmor_parser") === undefined)
-    packages.add("apparmor");
-  // Local volumes use mkfs.ext4. If it cannot be installed, they work without it and report that.
-  if (
-    bundledRuntimeDir() === undefined &&
-    findExecutable("mkfs.ext4") === undefined &&
-    findExecutable("apt-get")
-  )
-    packages.add("e2fsprogs");
-  return [...packages];
-}
-
-/**
- * Returns a PATH with the host binaries that this command found. The node takes bundled binaries from its own release.
- */
-export function nodeSearchPath(): string {
-  const found = requirements.flatMap(({ program }) => findExecutable(program) ?? []).map(dirname);
-  const hostDirectories = found.filter((directory) => dirname(directory) !== bundledRuntimeDir());
-  return [...new Set([...systemDirectories, ...hostDirectories])].join(":");
 }
 
 /** Installs Debian packages without removing any, and waits for apt's locks. Throws with apt-get's error. */

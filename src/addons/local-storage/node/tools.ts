@@ -1,5 +1,6 @@
 /** Runs the host's storage tools, such as mkfs, mount and lvm, with a timeout and an optional lock. */
 import { findExecutable } from "#lib/host/paths.ts";
+import { packageOf } from "#lib/host/programs.ts";
 import { combinedOutput, ignoringStatus, runTool } from "#node/volumes/tools.ts";
 import { ProcessError, describeExit } from "#lib/host/subprocess.ts";
 
@@ -24,11 +25,6 @@ export interface Tools {
 const timeoutSeconds = { short: 120, long: 86_400 };
 const killAfterSeconds = 10;
 const timeoutExitCode = 124;
-const packages: Readonly<Record<string, string>> = {
-  lvm: "lvm2",
-  "mkfs.ext4": "e2fsprogs",
-  "mkfs.xfs": "xfsprogs",
-};
 
 export const hostTools: Tools = {
   has: (tool) => findExecutable(tool) !== undefined,
@@ -66,5 +62,7 @@ export const uncachedReadFlags = ["bs=4M", "iflag=nocache,fullblock", "status=no
 
 /** Returns an error message if the tool is not installed. */
 export function checkInstalled(tools: Tools, tool: string): string | undefined {
-  return tools.has(tool) ? undefined : `${tool} is not installed (package ${packages[tool] ?? "mount"})`;
+  return tools.has(tool)
+    ? undefined
+    : `${tool} is not installed (package ${packageOf(tool)?.debian[0] ?? tool})`;
 }

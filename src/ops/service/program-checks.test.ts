@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { missingPackages, programProblems } from "./program-checks.ts";
+
+/** Returns a search on a host that has every program except the `missing` ones. */
+function hostWith(t: TestContext, versions: Record<string, string>, missing: string[] = []) {
+  const directory = mkdtempSync(join(tmpdir(), "trivet-programs-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  for (const [name, output] of Object.entries(versions))
+    writeFileSync(join(directory, name), `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
+  return (name: string) =>
+    missing.includes(name) ? undefined : name in versions ? join(directory, name) : "/bin/true";
+}
+
+test("supported versions, and builds without a version, are no problem", async (t) => {
+  const find = hostWith(t, {
+    containerd: "containerd github.com/containerd/containerd/v2 v2.2.1 dea7da59",
+    runc: "runc version unknown\nspec: 1.0.2-dev",
+    nft: "nftables v1.0.2 (Lester Gooch)",
+    ip: "ip utility, iproute2-5.15.0, libbpf 0.5.0",
+    iptables: "iptables v1.8.10 (nf_tables)",
+  });
+  assert.deepEqual(await programProblems(find), []);
+});
+
+test("an old program is named with its version, and fails only if every node needs it", async (t) => {
+  const find = hostWith(t, {
+    containerd: "containerd github.com/containerd/containerd 1.5.9-0ubuntu3",
+    setpriv: "setpriv from util-linux 2.32.1",
+  });
+  const problems = await programProblems(find);
+  assert.deepEqual(
+    problems.map(({ severity, title }) => `${severity}: ${title}`),
+    ["failure: containerd 1.5.9 is too old", "warning: setpriv 2.32.1 is too old"],
+  );
+  assert.match(problems[0]!.cause, /needs 1\.6 or later/);
+  assert.match(problems[0]!.nextStep, /"apt-get install containerd"/);
+});
+
+test("missing programs are installed with apt, and are problems elsewhere", async (t) => {
+  const missing = ["containerd", "ctr", "iptables", "mkfs.ext4", "restic"];
+  const debian = hostWith(t, {}, missing);
+  assert.deepEqual(missingPackages(debian), ["containerd", "iptables", "e2fsprogs"]);
+  assert.deepEqual(await programProblems(debian), []);
+  assert.deepEqual(
+    (await programProblems(hostWith(t, {}, [...missing, "apt-get"]))).map(({ nextStep }) => nextStep),
+    [
+      "As root, install containerd 1.6 or later, or use Trivet's archive, which includes it.",
+      `As root, run "dnf install --best iptables-nft", or use Trivet's archive, which includes it.`,
+    ],
+  );
+});

@@ -1,0 +1,95 @@
+/** Compares the host's programs with their declarations. It changes nothing. */
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+import { readIfExists } from "#lib/host/files.ts";
+import { installAdvice } from "#lib/host/install-advice.ts";
+import {
+  bundledRuntimeDir,
+  cniPlugins,
+  findCniPlugins,
+  findExecutable,
+  systemDirectories,
+} from "#lib/host/paths.ts";
+import { hostPackages } from "#lib/host/programs.ts";
+import type { HostPackage } from "#lib/host/programs.ts";
+import { execute } from "#lib/host/subprocess.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+
+/** Returns the path of a program, or undefined if it is not installed. */
+type Find = (program: string) => string | undefined;
+
+const required = hostPackages.filter(({ need }) => need === "required");
+
+/** Returns the programs that are too old, and the missing ones that `up` cannot install. */
+export async function programProblems(find: Find = findProgram): Promise<Problem[]> {
+  const missing = find("apt-get") ? [] : packagesToInstall(find);
+  const tooOld = await Promise.all(hostPackages.map((each) => checkVersion(each, find)));
+  return [...missing.map((each) => notInstalled(each, find)), ...tooOld.flatMap((each) => each ?? [])];
+}
+
+/** Returns the Debian packages that `up` must install. */
+export function missingPackages(find: Find = findProgram): string[] {
+  return packagesToInstall(find).map(({ debian }) => debian[0]);
+}
+
+/** Returns a PATH with the host binaries that this command found. The node takes bundled binaries from its own release. */
+export function nodeSearchPath(): string {
+  const found = required.flatMap(({ programs }) => findExecutable(programs[0]) ?? []).map(dirname);
+  const hostDirectories = found.filter((directory) => dirname(directory) !== bundledRuntimeDir());
+  return [...new Set([...systemDirectories, ...hostDirectories])].join(":");
+}
+
+function packagesToInstall(find: Find): HostPackage[] {
+  // The archive is for hosts without a package mirror. It only warns of what it does not bundle.
+  const isArchive = bundledRuntimeDir() !== undefined;
+  const missing = hostPackages
+    .filter(
+      ({ need }) =>
+        need === "required" ||
+        (need === "default" && !isArchive && find("apt-get") !== undefined) ||
+        (need === "apparmor" && !isArchive && usesAppArmor()),
+    )
+    .filter(({ programs }) => find(programs[0]) === undefined);
+  return missing.filter((each) => each === missing.find(({ debian }) => debian[0] === each.debian[0]));
+}
+
+function notInstalled(
+  { programs: [program], debian: [name], need, purpose }: HostPackage,
+  find: Find,
+): Problem {
+  const alternative = need === "required" ? ", or use Trivet's archive, which includes it" : "";
+  return {
+    severity: "failure",
+    title: `${name} is not installed`,
+    cause: `Trivet needs ${program} for ${purpose}, and installs packages only with apt-get.`,
+    nextStep: `As root, ${installAdvice(program, find)}${alternative}.`,
+  };
+}
+
+/** A build that prints no version is assumed to be recent. */
+async function checkVersion(declared: HostPackage, find: Find): Promise<Problem | undefined> {
+  const { programs, oldest, versionFlag, need, purpose } = declared;
+  const [program] = programs;
+  const path = versionFlag && find(program);
+  if (!path || !oldest) return undefined;
+  const { stdout } = await execute(path, [versionFlag], { timeoutMs: 10_000 });
+  const version = /^.*?(\d+(\.\d+)+)/.exec(stdout)?.[1];
+  if (version === undefined || version.localeCompare(oldest, "en", { numeric: true }) >= 0) return undefined;
+  return {
+    severity: need === "required" ? "failure" : "warning",
+    title: `${program} ${version} is too old`,
+    cause: `${path} has version ${version}, and Trivet needs ${oldest} or later for ${purpose}.`,
+    nextStep: `As root, ${installAdvice(program, find)}. If the distribution has no such version, upgrade the operating system.`,
+  };
+}
+
+function findProgram(program: string): string | undefined {
+  return program === cniPlugins[0] ? findCniPlugins()?.concat("/", program) : findExecutable(program);
+}
+
+function usesAppArmor(): boolean {
+  return (
+    readIfExists("/sys/module/apparmor/parameters/enabled")?.startsWith("Y") === true &&
+    existsSync("/sys/kernel/security/apparmor")
+  );
+}
