@@ -118,6 +118,23 @@ describe("encrypted links", { skip }, () => {
     await reaches("n2", home);
   });
 
+  test("the mtu setting applies to both tunnels and to new pods", async () => {
+    await trivet(home, "up", "--mtu", "1400");
+    await waitFor(
+      "the tunnels' MTUs",
+      async () =>
+        (await shell(home, "cd /sys/class/net; cat trivet-wg/mtu trivet-vxlan/mtu")) === "1320\n1270\n",
+    );
+    await kubectl.apply(webPod("on-narrow-link", home, {}));
+    await kubectl.ok(["wait", "--for=condition=Ready", "pod/on-narrow-link", "--timeout=120s"]);
+    assert.match(
+      await kubectl.ok(["exec", "on-narrow-link", "--", "cat", "/sys/class/net/eth0/mtu"]),
+      /^1270$/m,
+    );
+    await reaches("narrow-link", "n1");
+    await kubectl.ok(["delete", "pod", "on-narrow-link", "--now"]);
+  });
+
   test("nodes can reach the API's virtual IP", async () => {
     await trivet("n1", "api-address", "10.66.0.100");
     for (const host of ["n1", "n2", "n3"])
