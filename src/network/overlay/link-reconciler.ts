@@ -17,7 +17,7 @@ export interface LinkReconcilerOptions {
   run: Runner;
   clock: Clock;
   services: ServiceAddresses;
-  underlayMtu: number | undefined;
+  underlayMtu?: number | undefined;
   /** Called if this process found no bridge at its start. The host has then rebooted, and no pod has a network. */
   onFirstBridge(): Promise<void>;
 }
