@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { startContainerd } from "#node/kubelet/containerd.ts";
 import type { Containerd } from "#node/kubelet/containerd.ts";
+import { chooseSnapshotter } from "#node/kubelet/containerd-snapshotter.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import {
   buildDemoImage,
@@ -38,6 +39,7 @@ export async function startContainers(dir: string, subnet: string): Promise<Scra
     join(cni, "10-bridge.conflist"),
     JSON.stringify(networkOf(bridge, subnet, join(dir, "ipam"))),
   );
+  await chooseSnapshotter(join(dir, "containerd"), quiet);
   const containerd = await startContainerd({
     dir: join(dir, "containerd"),
     socket: join(dir, "c.sock"),

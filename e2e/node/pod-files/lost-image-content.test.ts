@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { nodePaths } from "#cluster/state/paths.ts";
+import type { Snapshotter } from "#node/kubelet/containerd-snapshotter.ts";
 import { ctr, unpackTar } from "#node/kubelet/images/ctr.ts";
 import { dockerArchive, sha256, tar } from "#node/kubelet/images/docker-archive.ts";
 import type { LayerEntry } from "#node/kubelet/images/docker-archive.ts";
@@ -30,20 +31,26 @@ async function archiveOf(...layers: string[]): Promise<Buffer> {
   );
 }
 
-describe("lost image content", { skip: missingContainers }, () => {
+for (const snapshotter of ["overlayfs", "native"] as const)
+  describe(`lost image content with the ${snapshotter} snapshotter`, { skip: missingContainers }, () =>
+    defineTests(snapshotter),
+  );
+
+function defineTests(snapshotter: Snapshotter): void {
+  const isNative = snapshotter === "native";
   const stack = new AsyncDisposableStack();
   let node: ScratchNode;
   let store: ImageStore;
   let podCount = 0;
 
   before(async () => {
-    node = await startScratchNode(stack, "10.199.131.0/24");
+    node = await startScratchNode(stack, "10.199.131.0/24", { isOnOverlay: isNative });
     store = stack.use(new ImageStore(node.containerd.socket));
   });
   after(() => stack.disposeAsync());
 
   async function importUnflushed(...layers: string[]): Promise<string> {
-    await unpackTar(store.socket, [await archiveOf(...layers)]);
+    await unpackTar(store.socket, [await archiveOf(...layers)], snapshotter);
     await waitFor("CRI to list the image", () => store.runtime.imageStatus(imageOf(...layers)));
     return imageOf(...layers);
   }
@@ -59,9 +66,13 @@ describe("lost image content", { skip: missingContainers }, () => {
     return status?.containerStatuses?.[0]?.state?.waiting?.reason ?? node.sh(name, "cat /image/*");
   }
 
+  /** Native layers also contain their parents' files, so this returns the oldest copy. */
   const fileOf = (name: string) =>
-    globSync(join(node.directory, "containerd/root/*.overlayfs/snapshots/*/fs", name))[0]!;
-  const loseLayer = (name: string) => rmSync(join(fileOf(name), "../.."), { recursive: true });
+    globSync(
+      join(node.directory, `containerd/root/*.${snapshotter}/snapshots/*`, isNative ? "" : "fs", name),
+    ).sort(new Intl.Collator("en", { numeric: true }).compare)[0]!;
+  const loseLayer = (name: string) =>
+    rmSync(join(fileOf(name), isNative ? ".." : "../.."), { recursive: true });
   const blobOf = async (name: string) =>
     (await store.blobs()).path(`sha256:${sha256(gzipSync(await tar(layer(name))))}`);
   const baseChainId = async (name: string) => `sha256:${sha256(await tar(layer(name)))}`;
@@ -74,6 +85,13 @@ describe("lost image content", { skip: missingContainers }, () => {
     loseLayer("b");
     await startUp();
     assert.equal(await contentOf(image), "ab");
+  });
+
+  test("a new layer does not inherit the corruption of an unflushed parent", async () => {
+    await importUnflushed("o");
+    truncateSync(fileOf("o"));
+    await importArchive(store.socket, await archiveOf("o", "p"));
+    assert.equal(await contentOf(imageOf("o", "p")), "op");
   });
 
   test("a lost base layer is unpacked again and flushed, despite an interrupted flush", async () => {
@@ -145,4 +163,4 @@ describe("lost image content", { skip: missingContainers }, () => {
     await startUp();
     assert.deepEqual(await Promise.all(["i", "j", "k", "l"].map(hasBaseLayer)), [false, true, true, true]);
   });
-});
+}

@@ -23,13 +23,22 @@ export type ScratchNode = Awaited<ReturnType<typeof startScratchNode>>;
 export const nodeName = "scratch";
 
 /** Disposing of `stack` stops everything that was started, even after a partial failure. */
-export async function startScratchNode(stack: AsyncDisposableStack, subnet: string) {
+export async function startScratchNode(
+  stack: AsyncDisposableStack,
+  subnet: string,
+  { isOnOverlay = false } = {},
+) {
   const closing = <T extends { close(): Promise<void> }>(part: T) => stack.adopt(part, () => part.close());
   const directory = stack.adopt(await mkdtemp("/tmp/trivet-files-"), removeTree);
   // A real node makes all host mounts shared. The test shares only its own directory.
   stack.defer(() => unmountBelow(directory));
   await must("mount", ["--bind", "--make-private", directory, directory]);
   await must("mount", ["--make-shared", directory]);
+  if (isOnOverlay) {
+    const script = `cd "$0"; mkdir lower upper work containerd
+      mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work overlay containerd`;
+    await must("sh", ["-ec", script, directory]);
+  }
   const tls = { ca: "", cert: "", key: "" };
   const agentDialer = tlsAgentDialer(() => tls);
   const controlPlane = closing(

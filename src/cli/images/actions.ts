@@ -2,12 +2,12 @@
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { openArchive } from "#ops/images/archive-input.ts";
 import {
+  ctrEnvironment,
   exportArchive,
   importArchive,
   listImages,
   namesToExport,
   removeImages,
-  requireContainerdSocket,
   shareLocalImages,
 } from "#ops/images/images.ts";
 import { approveImage, imageOverview } from "#ops/images/shared-images.ts";
@@ -81,6 +81,5 @@ export function imageCommands(context: CommandContext) {
 
 /** Sets the defaults through the environment, because ctr rejects `-n` after `--namespace`. */
 export async function runCtr(dataDir: string, args: string[]): Promise<void> {
-  const defaults = { CONTAINERD_ADDRESS: requireContainerdSocket(dataDir), CONTAINERD_NAMESPACE: "k8s.io" };
-  process.exitCode = await runInForeground("ctr", args, { ...process.env, ...defaults });
+  process.exitCode = await runInForeground("ctr", args, { ...process.env, ...ctrEnvironment(dataDir) });
 }

@@ -3,9 +3,10 @@
  * 2.
  */
 import { createHash } from "node:crypto";
-import { readFile, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
+import { readConfinement } from "#lib/host/confinement.ts";
 import { findCniPlugins, findExecutable, executableDirectories } from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./containerd-apparmor.ts";
@@ -13,9 +14,8 @@ import { chooseContainerd } from "./containerd-choice.ts";
 import type { ContainerdChoice } from "./containerd-choice.ts";
 import { findRuntimes, runtimeTables } from "./containerd-runtimes.ts";
 import type { RuntimeSettings } from "./containerd-runtimes.ts";
-
-/** The snapshotter that stores image layers and container filesystems. */
-export const snapshotter = "overlayfs";
+import { snapshotterOf } from "./containerd-snapshotter.ts";
+import { areSandboxSysctlsDenied } from "./sandbox-sysctls.ts";
 
 export interface ContainerdSettings {
   /** Holds root/, state/, config.toml, containerd.log and containerd.pid. */
@@ -56,7 +56,6 @@ export async function containerdSetup(
   settings: ContainerdSettings,
   socket: string,
 ): Promise<ContainerdSetup> {
-  const config = containerdConfig(settings, socket, await hasSysResourceCapability());
   const file = settings.environmentFile;
   const variables = file === undefined ? {} : readEnvironmentFile(file).variables;
   const choice =
@@ -68,6 +67,11 @@ export async function containerdSetup(
   const wrappers = join(settings.dir, "bin");
   const scripts = parser === undefined ? {} : { [join(wrappers, "apparmor_parser")]: parserWrapper(parser) };
   const path = variables["PATH"] ?? (choice?.searchPath ?? executableDirectories()).join(":");
+  const confinement = await readConfinement();
+  const config = containerdConfig(settings, socket, {
+    canLowerOomScore: confinement.has("CAP_SYS_RESOURCE") && !confinement.isInUserNamespace,
+    canSetSysctls: !(await areSandboxSysctlsDenied(confinement, path)),
+  });
   const inputs = [
     config,
     variables,
@@ -91,8 +95,12 @@ export function netnsDirectoryOf({ dir, sharesNetworkNamespaces }: ContainerdSet
   return sharesNetworkNamespaces ? "/run/netns" : join(dir, "state", "io.containerd.grpc.v1.cri", "netns");
 }
 
-/** Renders config.toml. Lowering an OOM score requires CAP_SYS_RESOURCE. */
-function containerdConfig(options: ContainerdSettings, socket: string, canLowerOomScore: boolean): string {
+/** Renders config.toml. */
+function containerdConfig(
+  options: ContainerdSettings,
+  socket: string,
+  { canLowerOomScore, canSetSysctls }: { canLowerOomScore: boolean; canSetSysctls: boolean },
+): string {
   const quote = JSON.stringify;
   const { dir } = options;
   const registry = options.registryConfigDir ?? join(dir, "certs.d");
@@ -121,15 +129,15 @@ oom_score = ${canLowerOomScore ? -999 : 0}
   netns_mounts_under_state_dir = ${!options.sharesNetworkNamespaces}
   disable_hugetlb_controller = ${!Object.values(readHugePages()).some(Boolean)}
   tolerate_missing_hugetlb_controller = true
-  enable_unprivileged_ports = true
-  enable_unprivileged_icmp = true
+  enable_unprivileged_ports = ${canSetSysctls}
+  enable_unprivileged_icmp = ${canSetSysctls}
   enable_cdi = true
 
   [plugins."io.containerd.grpc.v1.cri".registry]
     config_path = ${quote(`${registry}:/etc/containerd/certs.d`)}
 
   [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = ${quote(snapshotter)}
+    snapshotter = ${quote(snapshotterOf(dir))}
     default_runtime_name = "runc"
 
   [plugins."io.containerd.grpc.v1.cri".cni]
@@ -141,11 +149,4 @@ ${runtimeTables(findRuntimes(options.runtimes))}# From 2.1 on, pulls otherwise g
 [plugins."io.containerd.cri.v1.images"]
   use_local_image_pull = true
 `;
-}
-
-/** CAP_SYS_RESOURCE is bit 24. */
-async function hasSysResourceCapability(): Promise<boolean> {
-  const status = await readFile("/proc/self/status", "utf8");
-  const effective = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? "0"}`);
-  return ((effective >> 24n) & 1n) === 1n;
 }

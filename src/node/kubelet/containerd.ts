@@ -16,6 +16,7 @@ import type { ContainerdChoice } from "./containerd-choice.ts";
 import type { ContainerdSettings } from "./containerd-config.ts";
 import { containerdSetup, netnsDirectoryOf } from "./containerd-config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./containerd-processes.ts";
+import { removePartialCopies } from "./containerd-snapshotter.ts";
 import { OrphanSweeper } from "./containerd-sweeper.ts";
 import { awaitRuntime } from "./cri/await-runtime.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";
@@ -184,6 +185,7 @@ class Supervisor implements Containerd {
     await writeFile(join(dir, "config.toml"), config);
     await stopDaemon(dir);
     await this.#dropStaleState();
+    await removePartialCopies(dir);
     if (choice) await this.#record(choice);
     for (const [path, text] of Object.entries(scripts)) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });

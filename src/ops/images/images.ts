@@ -7,6 +7,7 @@ import {
   removeImage,
   resolveNames,
 } from "#node/kubelet/images/images.ts";
+import { snapshotterOf } from "#node/kubelet/containerd-snapshotter.ts";
 import { removeName } from "#node/kubelet/images/ctr.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
@@ -92,4 +93,13 @@ export function requireContainerdSocket(dataDir: string): string {
   if (!existsSync(socket))
     throw new Error(`the node's containerd is not running (${dataDir}): start it with "trivet start"`);
   return socket;
+}
+
+/** Returns the variables that point ctr at the node's images. */
+export function ctrEnvironment(dataDir: string): Record<string, string> {
+  return {
+    CONTAINERD_ADDRESS: requireContainerdSocket(dataDir),
+    CONTAINERD_NAMESPACE: "k8s.io",
+    CONTAINERD_SNAPSHOTTER: snapshotterOf(nodePaths(dataDir).containerd),
+  };
 }

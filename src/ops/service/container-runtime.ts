@@ -5,6 +5,7 @@ import type { Containerd } from "#node/kubelet/containerd.ts";
 import { startContainerd } from "#node/kubelet/containerd.ts";
 import { shareMounts } from "#node/volumes/mounts.ts";
 import { stopDaemon } from "#node/kubelet/containerd-processes.ts";
+import { chooseSnapshotter } from "#node/kubelet/containerd-snapshotter.ts";
 import { ensurePauseImage, pauseImageName } from "#node/kubelet/images/images.ts";
 import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
 import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";
@@ -27,6 +28,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
     (error: unknown) => logger.warn("failed to check the CNI state", { error: String(error) }),
   );
   for (const error of readEnvironmentFile().errors) logger.warn("ignoring an invalid variable", { error });
+  await chooseSnapshotter(paths.containerd, logger);
   const unit = process.env["TRIVET_UNIT"];
   return startContainerd({
     dir: paths.containerd,

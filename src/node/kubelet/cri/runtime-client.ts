@@ -13,7 +13,9 @@ import { parseJson } from "#lib/base/validate.ts";
 import { noCapabilities } from "../plan/runtime-capabilities.ts";
 import type { RuntimeCapabilities } from "../plan/runtime-capabilities.ts";
 import type { AgentMeter } from "../stats/meter.ts";
-import { snapshotter } from "../containerd-config.ts";
+import type { Snapshotter } from "../containerd-snapshotter.ts";
+import { withoutImageUsage } from "./copied-layers.ts";
+import type { SnapshotUsage } from "./copied-layers.ts";
 import { isExecExit } from "./task-events.ts";
 import type { Envelope } from "./task-events.ts";
 import type {
@@ -50,6 +52,7 @@ export class RuntimeClient {
   #containers: Service | undefined;
   #tasks: Service | undefined;
   #snapshots: Service | undefined;
+  #snapshotter: Snapshotter | undefined;
   readonly #deadlineMs: () => number;
 
   /**
@@ -239,7 +242,8 @@ export class RuntimeClient {
     const response = await this.#call<{ stats: ContainerStats[] }>(this.#runtime, "ListContainerStats", {
       filter: {},
     });
-    return response.stats;
+    if ((await this.snapshotter()) !== "native") return response.stats;
+    return withoutImageUsage(response.stats, (id) => ignoreNotFound(this.#parentUsage(id)));
   }
 
   async listImages(): Promise<RuntimeImage[]> {
@@ -303,7 +307,10 @@ export class RuntimeClient {
   /** Lists the rootfs snapshots of sandboxes and containers. Each is named after its owner's ID. */
   async containerSnapshots(): Promise<{ id: string; createdAtMs: number }[]> {
     type Part = { info: { name: string; createdAt: { seconds: string; nanos: number } }[] };
-    const request = { snapshotter, filters: ['kind==active,name~="^[0-9a-f]{64}$"'] };
+    const request = {
+      snapshotter: await this.snapshotter(),
+      filters: ['kind==active,name~="^[0-9a-f]{64}$"'],
+    };
     const parts = await callServerStream<Part>(this.#snapshotService(), "List", request, {
       limitMs: this.#deadlineMs(),
       metadata: inCriNamespace(),
@@ -329,6 +336,14 @@ export class RuntimeClient {
     const { mounts } = await this.#callSnapshots("View", { key });
     await this.removeSnapshot(key);
     return mounts[0]!.source;
+  }
+
+  /** containerd names the directory of the image filesystem after the snapshotter. */
+  async snapshotter(): Promise<Snapshotter> {
+    this.#snapshotter ??= (await this.imageFilesystem()).mountpoint.endsWith(".native")
+      ? "native"
+      : "overlayfs";
+    return this.#snapshotter;
   }
 
   /** Returns the mount point and usage of the image filesystem. */
@@ -414,7 +429,13 @@ export class RuntimeClient {
     return this.#call(this.#containers, method, request);
   }
 
-  #callSnapshots(method: string, request: object): Promise<{ mounts: SnapshotMount[] }> {
+  async #parentUsage(key: string): Promise<SnapshotUsage> {
+    const { info } = await this.#callSnapshots<{ info: { parent: string } }>("Stat", { key });
+    return this.#callSnapshots("Usage", { key: info.parent });
+  }
+
+  async #callSnapshots<T = { mounts: SnapshotMount[] }>(method: string, request: object): Promise<T> {
+    const snapshotter = await this.snapshotter();
     return this.#call(this.#snapshotService(), method, { snapshotter, ...request });
   }
 

@@ -2,6 +2,7 @@
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { ProcessError, execute } from "#lib/host/subprocess.ts";
 import type { RunOptions } from "#lib/host/subprocess.ts";
+import type { Snapshotter } from "../containerd-snapshotter.ts";
 
 export type Bytes = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
@@ -16,11 +17,21 @@ export async function ctr(socket: string, args: readonly string[], options?: Run
 }
 
 /** Imports and unpacks an uncompressed archive. Nothing is flushed or verified: see `importTar`. */
-export async function unpackTar(socket: string, tar: Bytes, signal?: AbortSignal): Promise<void> {
+export async function unpackTar(
+  socket: string,
+  tar: Bytes,
+  snapshotter: Snapshotter = "overlayfs",
+  signal?: AbortSignal,
+): Promise<void> {
   // From 2.0 on, imports otherwise go through the transfer service, which has other rules for names and platforms.
   const help = await ctr(socket, ["images", "import", "--help"], { signal });
   const args = ["images", "import", ...(help.includes("--local") ? ["--local"] : []), "--all-platforms", "-"];
-  await ctr(socket, args, { input: tar, signal, timeoutMs: Infinity });
+  await ctr(socket, args, {
+    input: tar,
+    env: { CONTAINERD_SNAPSHOTTER: snapshotter },
+    signal,
+    timeoutMs: Infinity,
+  });
 }
 
 /** Returns the manifest or index to which each image name resolves. */

@@ -61,17 +61,22 @@ async function repairAndFlush(
   const isForced = isImport && layers.every(({ chainId }) => before.has(chainId));
   const pending = layers.filter(({ chainId }) => isForced || !current.get(chainId)?.isFlushed);
   if (pending.length === 0) return 0;
+  // A native layer starts as a copy of its parent, so a new layer inherits the corruption of an unverified one.
+  const mayInheritCorruption =
+    (await store.runtime.snapshotter()) === "native" &&
+    layers.some(({ chainId }) => before.get(chainId)?.isFlushed === false);
+  const needsVerification = ({ chainId }: Layer): boolean => mayInheritCorruption || before.has(chainId);
   return store.withDirectories(pending.at(-1)!.chainId, async (directories) => {
     const commit = async (batch: Layer[]) => {
       const trees = batch.map(({ index }) => directories[index]!);
       await flushTrees(trees);
-      // A layer is in snapshots/ID/fs, and both directory entries are new too.
+      // A layer is in snapshots/ID/fs or snapshots/ID, and those directory entries are new too.
       for (const path of new Set(trees.flatMap((tree) => [dirname(tree), dirname(dirname(tree))])))
         await flushPath(path);
       for (const { chainId } of batch) await store.setFlushed(chainId, true);
     };
     let repaired = 0;
-    for (const layer of pending.filter(({ chainId }) => before.has(chainId)))
+    for (const layer of pending.filter(needsVerification))
       await verifications.use(async () => {
         if (isForced) await store.setFlushed(layer.chainId, false);
         else if ((await store.layers()).get(layer.chainId)?.isFlushed) return;
@@ -79,7 +84,7 @@ async function repairAndFlush(
         await commit([layer]);
       });
     await flushPath((await store.blobs()).dir);
-    await commit(pending.filter(({ chainId }) => !before.has(chainId)));
+    await commit(pending.filter((layer) => !needsVerification(layer)));
     return repaired;
   });
 }

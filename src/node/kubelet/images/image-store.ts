@@ -5,7 +5,6 @@ import { dirname, join } from "node:path";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { callServerStream, callService, openService } from "#lib/host/grpc.ts";
 import type { Service } from "#lib/host/grpc.ts";
-import { snapshotter } from "../containerd-config.ts";
 import type { SnapshotMount } from "../cri/messages.ts";
 import { ignoreNotFound, inCriNamespace, RuntimeClient } from "../cri/runtime-client.ts";
 import { containerdBlobs } from "../image-sharing/blob-store.ts";
@@ -38,8 +37,6 @@ type ServiceName = "Images" | "Content" | "Snapshots" | "Diff" | "Leases";
 
 const flushedLabel = "trivet.dev/flushed";
 const expiryLabel = "containerd.io/gc.expire";
-/** On an image's configuration, names the top layer and so protects all layers from garbage collection. */
-const topLayerLabel = `containerd.io/gc.ref.snapshot.${snapshotter}`;
 const temporaryPrefixes = { containerd: "extract-", trivet: "trivet-layer-" };
 const callTimeoutMs = 120_000;
 const unpackTimeoutMs = 30 * 60_000;
@@ -99,6 +96,7 @@ export class ImageStore implements Disposable {
 
   async snapshots(): Promise<Snapshot[]> {
     type Info = { name: string; parent: string; kind: string; labels: Labels };
+    const snapshotter = await this.runtime.snapshotter();
     return (await this.#list<Info>("Snapshots", { snapshotter })).map(({ name, parent, kind, labels }) => ({
       name,
       parent,
@@ -115,12 +113,14 @@ export class ImageStore implements Disposable {
 
   /** Unpacks an image's missing layers for the node's platform, without flushing them. */
   async unpack(root: Descriptor): Promise<void> {
+    const snapshotter = await this.runtime.snapshotter();
     const args = ["snapshots", "unpack", "--snapshotter", snapshotter, root.digest];
     await ctr(this.socket, args, { timeoutMs: unpackTimeoutMs });
   }
 
   /** Protects a layer and its parents from garbage collection for as long as the image exists. */
   async setTopLayer(id: string, chainId: string): Promise<void> {
+    const topLayerLabel = await this.#topLayerLabel();
     const current = await this.#call<{ info: { labels: Labels } }>("Content", "Info", { digest: id });
     if (current.info.labels[topLayerLabel] === chainId) return;
     const info = { digest: id, labels: { [topLayerLabel]: chainId } };
@@ -142,6 +142,7 @@ export class ImageStore implements Disposable {
    * refuses to remove a snapshot directly once it has collected a child of that snapshot.
    */
   async releaseLayer({ name, parent }: Snapshot): Promise<void> {
+    const topLayerLabel = await this.#topLayerLabel();
     for (const { digest, labels } of await this.#list<{ digest: string; labels: Labels }>("Content", {}))
       if (labels[topLayerLabel] === name) await ignoreNotFound(this.setTopLayer(digest, parent));
     await this.#call("Leases", "Delete", { id: await this.#createLease(), sync: true });
@@ -149,13 +150,18 @@ export class ImageStore implements Disposable {
 
   /** The mark is a label, so it disappears with the layer. */
   async setFlushed(chainId: string, isFlushed: boolean): Promise<void> {
+    const snapshotter = await this.runtime.snapshotter();
     const info = { name: chainId, labels: { [flushedLabel]: isFlushed ? "true" : "" } };
     const updateMask = { paths: [`labels.${flushedLabel}`] };
     await this.#call("Snapshots", "Update", { snapshotter, info, updateMask });
   }
 
   /** Provides the directories of a layer and its parents, the lowest first. */
-  withDirectories<T>(chainId: string, use: (directories: string[]) => Promise<T>): Promise<T> {
+  async withDirectories<T>(chainId: string, use: (directories: string[]) => Promise<T>): Promise<T> {
+    if ((await this.runtime.snapshotter()) === "native")
+      return this.#withSnapshot("View", chainId, async ({ source }) =>
+        use([...(await this.#nativeParentDirectories(chainId)), source]),
+      );
     return this.#withSnapshot("View", chainId, (mount) =>
       use(mountOption(mount, "lowerdir")?.split(":").reverse() ?? [mount.source]),
     );
@@ -179,12 +185,27 @@ export class ImageStore implements Disposable {
     for (const service of this.#services.values()) service.close();
   }
 
+  /** On an image's configuration, this label names the top layer and so protects all layers from garbage collection. */
+  async #topLayerLabel(): Promise<string> {
+    return `containerd.io/gc.ref.snapshot.${await this.runtime.snapshotter()}`;
+  }
+
+  /** A view of a native layer reveals only that layer's directory. */
+  async #nativeParentDirectories(chainId: string): Promise<string[]> {
+    const parents = new Map((await this.snapshots()).map(({ name, parent }) => [name, parent]));
+    const directories: string[] = [];
+    for (let layer = parents.get(chainId); layer; layer = parents.get(layer))
+      directories.unshift(await this.#withSnapshot("View", layer, ({ source }) => Promise.resolve(source)));
+    return directories;
+  }
+
   /** If this process is killed, containerd removes the snapshot when its lease expires. */
   async #withSnapshot<T>(
     method: "View" | "Prepare",
     parent: string,
     use: (mount: SnapshotMount) => Promise<T>,
   ): Promise<T> {
+    const snapshotter = await this.runtime.snapshotter();
     const id = await this.#createLease();
     try {
       const request = { snapshotter, key: id, parent };

@@ -26,7 +26,7 @@ export async function importTar(
   // A docker archive does not contain the manifest that containerd generates for it.
   await store.dropCorruptBlobs([...digests, ...(await records()).map(({ root }) => root.digest)]);
   const [before, blobs] = await Promise.all([store.layers(), store.blobs()]);
-  await unpackTar(store.socket, bytes, signal);
+  await unpackTar(store.socket, bytes, await store.runtime.snapshotter(), signal);
   const imported = await records();
   const ids = new Set<string>();
   for (const name of names) {

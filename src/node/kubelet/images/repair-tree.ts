@@ -8,13 +8,21 @@ import { digestOf, readLarge } from "./archive-file.ts";
 const smallFileBytes = 512 * 1024;
 
 /**
- * Moves each entry of `fresh` into `target` if it is missing or different there, and returns the number of entries
- * moved. Both directories must be on the same file system. Symbolic links are never followed, because the image's
- * author controls them.
+ * Moves each entry of `fresh` into `target` if it is missing or different there, removes all other entries, and
+ * returns the number of changes. Both directories must be on the same file system. Symbolic links are never followed,
+ * because the image's author controls them.
  */
 export async function repairTree(target: Buffer, fresh: Buffer): Promise<number> {
   let repaired = 0;
-  for (const name of await readdir(fresh, "buffer")) {
+  const names = await readdir(fresh, "buffer");
+  // A layer of the native snapshotter deletes files from a copy of its parent, and a power cut can undo that.
+  const expectedNames = new Set(names.map((name) => name.toString("latin1")));
+  for (const name of await readdir(target, "buffer")) {
+    if (expectedNames.has(name.toString("latin1"))) continue;
+    await rm(childPath(target, name), { recursive: true });
+    repaired++;
+  }
+  for (const name of names) {
     const [to, from] = [childPath(target, name), childPath(fresh, name)];
     const [actual, expected] = await Promise.all([lstat(to).catch(ignoreErrorCodes("ENOENT")), lstat(from)]);
     if (actual?.isDirectory() && expected.isDirectory()) repaired += await repairTree(to, from);
