@@ -11,6 +11,7 @@ import type { HugePageLimit } from "#node/resource-managers/huge-pages.ts";
 import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
 import { readKernelFile } from "#lib/host/kernel-file.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
+import { NodeLimits } from "./node/node-limits.ts";
 import type { Pod } from "./types.ts";
 import { totalRequested } from "./plan/admission.ts";
 import type { PodRequests } from "./plan/admission.ts";
@@ -24,6 +25,9 @@ import type { CgroupFiles } from "./stats/cgroup-usage.ts";
 export const podsCgroup = "/kubepods";
 
 const qosDirectories = ["", "burstable", "besteffort"];
+/** The cgroup for the processes of a container in which the node runs. Docker in Docker uses the same name. */
+const initCgroup = "init";
+const maxVacateAttempts = 20;
 
 /** Omitted fields are left unchanged. A limit of zero or less means unlimited. */
 export interface CgroupResources {
@@ -173,10 +177,20 @@ export class Cgroups {
     await mkdir(join(this.#root, "memory", path), { recursive: true });
     if (cpuQuotaUs !== undefined) {
       await this.#write(`cpu${path}`, "cpu.cfs_period_us", cpuPeriodUs);
-      await this.#write(`cpu${path}`, "cpu.cfs_quota_us", cpuQuotaUs);
+      await this.#write(
+        `cpu${path}`,
+        "cpu.cfs_quota_us",
+        Math.min(cpuQuotaUs, await this.maxCpuQuotaUs(cpuPeriodUs)),
+      );
     }
     if (memoryLimitBytes !== undefined)
       await this.#write(`memory${path}`, "memory.limit_in_bytes", memoryLimitBytes);
+  }
+
+  /** cgroup v1 rejects a quota above that of the container in which the node runs. Infinity if any quota is accepted. */
+  async maxCpuQuotaUs(cpuPeriodUs: number): Promise<number> {
+    if (this.version === 2 || cpuPeriodUs === 0) return Infinity;
+    return Math.floor((await new NodeLimits(this.#root).cpuQuota()) * cpuPeriodUs);
   }
 
   /**
@@ -236,10 +250,35 @@ export class Cgroups {
         `the cgroup v2 ${missing} controller is disabled: check cgroup_disable and cgroup_enable on the kernel command line`,
       );
     await mkdir(join(this.#root, path), { recursive: true });
+    const change = controllers.map((each) => `+${each}`).join(" ");
+    await this.#enableAtRoot(change);
     let current = "";
-    for (const step of path.split("/")) {
+    for (const step of path.split("/").filter(Boolean)) {
       current = join(current, step);
-      await this.#write(current, "cgroup.subtree_control", controllers.map((each) => `+${each}`).join(" "));
+      await this.#write(current, "cgroup.subtree_control", change);
+    }
+  }
+
+  /**
+   * Only the machine's root cgroup may both contain processes and enable controllers. In a cgroup namespace, the root
+   * is an ordinary cgroup, so its processes are moved to a child. They can fork meanwhile, which needs another attempt.
+   */
+  async #enableAtRoot(change: string): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#write("", "cgroup.subtree_control", change);
+      } catch (cause) {
+        if (!hasCode(cause, "EBUSY")) throw cause;
+        if (attempt === maxVacateAttempts)
+          throw new Error(
+            `failed to enable cgroup controllers: ${this.#root} contains processes that cannot be moved to a child cgroup`,
+            { cause },
+          );
+      }
+      await mkdir(join(this.#root, initCgroup), { recursive: true });
+      // A process of another PID namespace is listed as 0.
+      for (const pid of processesIn(this.#root).filter((each) => each > 0))
+        await this.#write(initCgroup, "cgroup.procs", pid).catch(ignoreErrorCodes("ESRCH"));
     }
   }
 
@@ -259,9 +298,13 @@ export class Cgroups {
   }
 }
 
+function processesIn(path: string): number[] {
+  return readFileSync(join(path, "cgroup.procs"), "utf8").split("\n").filter(Boolean).map(Number);
+}
+
 function processesBelow(path: string): number[] {
   try {
-    const own = readFileSync(join(path, "cgroup.procs"), "utf8").split("\n").filter(Boolean).map(Number);
+    const own = processesIn(path);
     const children = readdirSync(path, { withFileTypes: true }).filter((entry) => entry.isDirectory());
     return [...own, ...children.flatMap(({ name }) => processesBelow(join(path, name)))];
   } catch (error) {

@@ -160,6 +160,7 @@ async function buildConfig(
   if (targetId === undefined) throw new ContainerConfigError(`unable to find target container ${target}`);
   const uid = image.uid === null ? undefined : Number(image.uid.value);
   const { volumes, ids, handler, cpuPeriodUs } = input;
+  const maxCpuQuotaUs = await context.cgroups.maxCpuQuotaUs(cpuPeriodUs);
   const { seccompDefault, singleProcessOOMKill } = context.settings.current;
   const securityOptions = {
     ids,
@@ -189,7 +190,8 @@ async function buildConfig(
     mounts: mounts.map((mount) => ({ ...mount, ...(ids && { uidMappings: [ids], gidMappings: [ids] }) })),
     devices: volumeDevices({ pod, container, volumes }),
     security,
-    limits: containerLimits(pod.spec, container, cpuPeriodUs),
+    limits: containerLimits(pod.spec, container, cpuPeriodUs, maxCpuQuotaUs),
+    maxCpuQuotaUs,
     cpuPeriodUs,
     singleProcessOOMKill,
     oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),

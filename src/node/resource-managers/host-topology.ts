@@ -1,7 +1,7 @@
 /** Reads the host's CPU and NUMA topology from sysfs. */
-import { existsSync, readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";
+import { readIfExists } from "#lib/host/files.ts";
 import { parseCpuList } from "#node/config/cpu-list.ts";
 import { readHugePages } from "./huge-pages.ts";
 import { sum } from "./plan/topology.ts";
@@ -10,8 +10,7 @@ import type { Topology } from "./plan/topology.ts";
 /** A kernel without NUMA is reported as a single NUMA node. */
 export function readTopology(sys = "/sys"): Topology {
   const system = join(sys, "devices/system");
-  const text = (path: string) =>
-    existsSync(join(system, path)) ? readFileSync(join(system, path), "utf8") : "";
+  const text = (path: string) => readIfExists(join(system, path)) ?? "";
   const list = (path: string) => parseCpuList(text(path)) ?? [];
   const online = list("node/online");
   const nodes = (online.length > 0 ? online : [0]).map((id) => {
@@ -25,8 +24,13 @@ export function readTopology(sys = "/sys"): Topology {
       cpus: list(`node/node${id}/cpulist`),
     };
   });
+  // A container may be restricted to some of the CPUs. The paths are those of cgroup v2 and v1.
+  const cpuset = ["cpuset.cpus.effective", "cpuset/cpuset.effective_cpus"].flatMap(
+    (file) => parseCpuList(readIfExists(join(sys, "fs/cgroup", file)) ?? "") ?? [],
+  );
+  const usable = list("cpu/online").filter((id) => cpuset.length === 0 || cpuset.includes(id));
   // Identify each group by its first CPU, because the kernel's core IDs repeat in each socket.
-  const cpus = list("cpu/online").map((id) => {
+  const cpus = usable.map((id) => {
     const socket = list(`cpu/cpu${id}/topology/core_siblings_list`)[0] ?? 0;
     return {
       id,

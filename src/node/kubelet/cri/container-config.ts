@@ -4,7 +4,12 @@ import { expand } from "../plan/expansion.ts";
 import type { CgroupLimits } from "../plan/resources.ts";
 import { defaultCpuPeriodUs } from "../plan/resources.ts";
 import type { AnyContainer, Pod } from "../types.ts";
-import { containerAnnotations, containerLabels, cpuPeriodAnnotation } from "./labels.ts";
+import {
+  containerAnnotations,
+  containerLabels,
+  cpuPeriodAnnotation,
+  maxCpuQuotaAnnotation,
+} from "./labels.ts";
 import type { ContainerConfig, ContainerSecurity, LinuxResources, Mount } from "./messages.ts";
 
 export interface ContainerInput {
@@ -19,6 +24,7 @@ export interface ContainerInput {
   security: ContainerSecurity;
   limits: CgroupLimits;
   cpuPeriodUs: number;
+  maxCpuQuotaUs?: number;
   oomScoreAdj: number;
   singleProcessOOMKill: boolean;
   swapLimitBytes?: number | undefined;
@@ -43,6 +49,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     annotations: {
       ...containerAnnotations(input.pod, container, restartCount, input.round),
       [cpuPeriodAnnotation]: String(input.cpuPeriodUs),
+      ...(Number.isFinite(input.maxCpuQuotaUs) && { [maxCpuQuotaAnnotation]: String(input.maxCpuQuotaUs) }),
     },
     logPath: containerLogPath(container.name, restartCount),
     stdin: container.stdin === true,

@@ -23,6 +23,8 @@ export const priorityAnnotation = "trivet.dev/priority";
 export const roundAnnotation = "trivet.dev/round";
 /** Set on a container with exclusive CPUs. Holds the CPU quota that would otherwise apply. */
 export const cpuQuotaAnnotation = "trivet.dev/waived-cpu-quota";
+/** The value at which a container's CPU quota is capped, if the node itself has a quota on cgroup v1. */
+export const maxCpuQuotaAnnotation = "trivet.dev/max-cpu-quota";
 /** The CFS period of a sandbox or container, in microseconds. 0 means that CPU quotas are disabled. */
 export const cpuPeriodAnnotation = "trivet.dev/cpu-period";
 export const resourcesAnnotation = "trivet.dev/resources";

@@ -15,6 +15,7 @@ import {
   containerNameLabel,
   cpuPeriodAnnotation,
   cpuQuotaAnnotation,
+  maxCpuQuotaAnnotation,
   hashAnnotation,
   podNameLabel,
   podNamespaceLabel,
@@ -321,6 +322,7 @@ function viewOf(container: RuntimeContainer, status: RuntimeContainerStatus): Co
         }
       : undefined,
     cpuPeriodUs: cpuPeriodOf(container),
+    maxCpuQuotaUs: Number(container.annotations[maxCpuQuotaAnnotation]) || undefined,
     startedWith: startedWith ? (JSON.parse(startedWith) as ContainerView["startedWith"]) : undefined,
     user: user
       ? {

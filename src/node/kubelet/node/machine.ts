@@ -8,8 +8,10 @@ import type { HugePages } from "#node/resource-managers/huge-pages.ts";
 import type { SignalObservations, SignalObservation } from "../plan/pressure.ts";
 import { numberOf } from "../stats/cgroup-usage.ts";
 import { diskUsage } from "../stats/disks.ts";
+import { NodeLimits } from "./node-limits.ts";
 
 export interface Machine {
+  /** Fractional in a container with a CPU quota. */
   cpuCount: number;
   memoryBytes: number;
   hugePages: HugePages;
@@ -27,9 +29,7 @@ export async function readMachine(dataDir: string): Promise<Machine> {
   const osRelease = await readKernelFile("/etc/os-release");
   const machineId = (await readKernelFile("/etc/machine-id")).trim();
   return {
-    cpuCount: cpus().length,
-    memoryBytes: totalmem(),
-    hugePages: readHugePages(),
+    ...(await readCapacity()),
     ephemeralBytes: (await diskUsage(dataDir)).capacityBytes,
     machineId,
     systemUuid: (await readKernelFile("/sys/class/dmi/id/product_uuid")).trim() || machineId,
@@ -41,6 +41,27 @@ export async function readMachine(dataDir: string): Promise<Machine> {
       existsSync("/sys/kernel/security/apparmor") &&
       (await readKernelFile("/sys/module/apparmor/parameters/enabled")).startsWith("Y"),
   };
+}
+
+/** Returns the machine's capacity, or the limits of the node's container if they are lower. */
+export async function readCapacity(
+  limits = new NodeLimits(),
+): Promise<Pick<Machine, "cpuCount" | "memoryBytes" | "hugePages">> {
+  const hugePages = readHugePages();
+  // The capacity includes huge pages, but a memory limit does not.
+  const hugeBytes = Object.values(hugePages).reduce((sum, each) => sum + each, 0);
+  return {
+    cpuCount: Math.min(cpus().length, await limits.cpuCount()),
+    memoryBytes: Math.min(totalmem(), (await limits.memoryBytes()) + hugeBytes),
+    hugePages,
+  };
+}
+
+/** Returns the CPU time of the node's container if its CPUs are limited, and otherwise that of the machine. */
+export async function readCpuNanoSeconds(limits = new NodeLimits()): Promise<number> {
+  const all = cpus();
+  if ((await limits.cpuCount()) < all.length) return limits.usedCpuNanoSeconds();
+  return all.reduce((sum, { times }) => sum + times.user + times.nice + times.sys + times.irq, 0) * 1_000_000;
 }
 
 export async function readSignals(dataDir: string): Promise<SignalObservations> {
@@ -60,7 +81,27 @@ export async function readDiskSignals(name: "nodefs" | "imagefs", path: string):
   };
 }
 
-export async function readMemory() {
+type Memory = Record<
+  "memoryBytes" | "availableBytes" | "freeBytes" | "anonymousBytes" | "swapBytes" | "freeSwapBytes",
+  number
+>;
+
+/** In a container with a memory limit, describes the container. Swap is always the machine's. */
+export async function readMemory(limits = new NodeLimits()): Promise<Memory> {
+  const [machine, limitBytes] = await Promise.all([readMachineMemory(), limits.memoryBytes()]);
+  const used = limitBytes < machine.memoryBytes && (await limits.usedMemory());
+  if (!used) return machine;
+  return {
+    ...machine,
+    memoryBytes: limitBytes,
+    // The machine can run out of memory before the container reaches its limit.
+    availableBytes: Math.min(machine.availableBytes, Math.max(0, limitBytes - used.workingSetBytes)),
+    freeBytes: Math.max(0, limitBytes - used.usageBytes),
+    anonymousBytes: used.rssBytes,
+  };
+}
+
+async function readMachineMemory(): Promise<Memory> {
   const text = await readFile("/proc/meminfo", "utf8");
   const bytesOf = (name: string) => (numberOf(text, name) || 0) * 1024;
   return {

@@ -52,10 +52,10 @@ export function allocatableOf(capacity: Capacity, settings: AgentSettings): Allo
   const diskThreshold = amountOf(hard["nodefs.available"] ?? { amount: 0 }, ephemeralBytes);
   const hugeBytes = Object.values(capacity.hugePages ?? {}).reduce((sum, each) => sum + each, 0);
   return {
-    milliCpu: cpuCount * 1000 - reserved.milliCpu,
+    milliCpu: Math.round(cpuCount * 1000) - reserved.milliCpu,
     memoryBytes: memoryBytes - hugeBytes - reserved.memoryBytes - memoryThreshold,
     ephemeralBytes: ephemeralBytes - reserved.ephemeralBytes - diskThreshold,
-    pods: Math.min(settings.maxPods, settings.podsPerCore * cpuCount || Infinity),
+    pods: Math.min(settings.maxPods, Math.ceil(settings.podsPerCore * cpuCount) || Infinity),
   };
 }
 

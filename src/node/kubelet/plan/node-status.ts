@@ -48,7 +48,7 @@ export function nodeStatus(
   nowMs: number,
 ): NodeStatus {
   const capacity = {
-    cpu: String(facts.cpuCount),
+    cpu: canonicalizeQuantity(`${Math.round(facts.cpuCount * 1000)}m`),
     "ephemeral-storage": `${Math.floor(facts.ephemeralBytes / 1024)}Ki`,
     ...Object.fromEntries(
       Object.entries(facts.hugePages ?? {}).map(([name, bytes]) => [

@@ -55,7 +55,10 @@ export function resizeSteps(pod: Pod, view: PodView, current: Omit<CgroupLimits,
   const desired = podLimits(pod.spec, view.sandboxes[0]?.cpuPeriodUs);
   const widest = combined({ ...desired, ...current }, desired, Math.max);
   const changes = runningContainers(pod, view).flatMap(({ container, instance }) => {
-    const [from, to] = [instance.limits, containerLimits(pod.spec, container, instance.cpuPeriodUs)];
+    const [from, to] = [
+      instance.limits,
+      containerLimits(pod.spec, container, instance.cpuPeriodUs, instance.maxCpuQuotaUs),
+    ];
     return from ? [{ instance, from, between: combined(from, to, Math.min), to }] : [];
   });
   return [
@@ -119,7 +122,7 @@ const limitFields = { cpu: ["cpuShares", "cpuQuotaUs"], memory: ["memoryLimitByt
 function outdatedResources(pod: Pod, container: AnyContainer, instance: ContainerView): Resizable[] {
   const { limits } = instance;
   if (!limits) return [];
-  const desired = containerLimits(pod.spec, container, instance.cpuPeriodUs);
+  const desired = containerLimits(pod.spec, container, instance.cpuPeriodUs, instance.maxCpuQuotaUs);
   return resizable.filter((name) => {
     if (limitFields[name].some((each) => limits[each] !== desired[each])) return true;
     // Some requests are not reflected in cgroups, but a container with a restart policy for them must still restart.

@@ -42,13 +42,15 @@ export function containerLimits(
   spec: PodSpec,
   container: WithResources,
   periodUs = defaultCpuPeriodUs,
+  maxQuotaUs = Infinity,
 ): CgroupLimits {
   const limit = (name: string, read: typeof milliCpu) =>
     read(container.resources?.limits?.[name]) || read(spec.resources?.limits?.[name]) || 0;
   const cpuLimit = limit("cpu", milliCpu);
+  const quotaUs = cpuQuotaUs(cpuLimit, periodUs);
   return {
     cpuShares: cpuShares(milliCpu(container.resources?.requests?.["cpu"]) ?? cpuLimit),
-    cpuQuotaUs: cpuQuotaUs(cpuLimit, periodUs),
+    cpuQuotaUs: quotaUs && Math.min(quotaUs, maxQuotaUs),
     memoryLimitBytes: limit("memory", quantityBytes) || undefined,
   };
 }

@@ -42,6 +42,8 @@ export interface ContainerView {
   limits: CgroupLimits | undefined;
   /** The CFS period, which equals that of the sandbox. */
   cpuPeriodUs?: number | undefined;
+  /** The highest CPU quota that the kernel accepts for the container. */
+  maxCpuQuotaUs?: number | undefined;
   /** The resources that the container started with. Recorded only if a resize would restart it. */
   startedWith: ResourceRequirements | undefined;
   /** The user of the main process. Reported by containerd 2.0 and later. */

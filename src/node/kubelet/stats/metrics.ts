@@ -2,11 +2,11 @@
  * Builds the kubelet's Prometheus endpoints with upstream's metric names: `/metrics/resource` (for metrics-server),
  * `/metrics/cadvisor` (for dashboards) and `/metrics`.
  */
-import { cpus } from "node:os";
 import { counter, gauge } from "#lib/base/exposition.ts";
 import type { MetricFamily, Sample } from "#lib/base/exposition.ts";
 import type { AgentContext } from "../context.ts";
 import { pauseImageName } from "../images/images.ts";
+import { readCapacity } from "../node/machine.ts";
 import { containerLimits, defaultCpuPeriodUs } from "../plan/resources.ts";
 import type { CgroupLimits } from "../plan/resources.ts";
 import type { Pod } from "../types.ts";
@@ -115,7 +115,7 @@ export async function cadvisorFamilies(context: AgentContext, usage: UsageReader
     ...containerGauges.map(([name, help, measure]) => gauge(name, help, each(measure))),
     ...(await cgroupFamilies(context, containers)),
     ...(await networkFamilies(context, usage)),
-    gauge("machine_cpu_cores", "Number of logical CPUs.", [{ value: cpus().length }]),
+    gauge("machine_cpu_cores", "Number of logical CPUs.", [{ value: (await readCapacity()).cpuCount }]),
     gauge("machine_memory_bytes", "Memory capacity of the host.", [{ value: context.memoryCapacityBytes }]),
   ];
 }

@@ -2,10 +2,10 @@
  * Reads the current resource usage of the node and its containers for all stats endpoints. It keeps the previous CPU
  * readings, because the CPU rate is the difference between two readings.
  */
-import { cpus, uptime } from "node:os";
+import { uptime } from "node:os";
 import type { AgentContext } from "../context.ts";
 import { podUidLabel } from "../cri/labels.ts";
-import { readMemory } from "../node/machine.ts";
+import { readCpuNanoSeconds, readMemory } from "../node/machine.ts";
 import { readKernelFile } from "#lib/host/kernel-file.ts";
 import type { Pod } from "../types.ts";
 import { cpuNanoSeconds, memoryUsage, numberOf, swapBytes } from "./cgroup-usage.ts";
@@ -103,12 +103,8 @@ export class UsageReader {
 
   async machine(): Promise<MachineUsage> {
     const [memory, counts] = await Promise.all([readMemory(), readKernelFile("/proc/vmstat")]);
-    const busyMs = cpus().reduce(
-      (sum, { times }) => sum + times.user + times.nice + times.sys + times.irq,
-      0,
-    );
     return {
-      ...this.#cpu("machine", this.#bootedAtMs, busyMs * 1_000_000),
+      ...this.#cpu("machine", this.#bootedAtMs, await readCpuNanoSeconds()),
       availableBytes: memory.availableBytes,
       usageBytes: memory.memoryBytes - Math.min(memory.freeBytes, memory.availableBytes),
       workingSetBytes: memory.memoryBytes - memory.availableBytes,

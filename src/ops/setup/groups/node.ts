@@ -148,7 +148,7 @@ const kubeletConfig: SettingsGroup = {
       const { settings, warning } = parseKubeletConfiguration(readConfigFile(path));
       const { validateReservationsOnHost } = await import("#node/kubelet/check-reservations.ts");
       try {
-        validateReservationsOnHost(settings);
+        await validateReservationsOnHost(settings);
       } catch (cause) {
         throw new Error(`${path}: ${errorMessage(cause)}`, { cause });
       }
