@@ -4,6 +4,7 @@
  */
 import { rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { createLoopNodes } from "#lib/host/loop-nodes.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { DiskMedium } from "./disks.ts";
 import {
@@ -37,6 +38,7 @@ export function createImageMedium(tools: Tools): DiskMedium {
   return {
     async mountOptions(volume) {
       const isReserved = needsReservation(volume) && (await holeBytes(volume)) === 0;
+      await createLoopNodes();
       // mount(8) reuses the image's loop device if there is one. A device that it creates is released with the last
       // unmount.
       return ["loop", isReserved ? "nodiscard" : "discard"];
@@ -83,8 +85,12 @@ export function createImageMedium(tools: Tools): DiskMedium {
       if (device !== undefined) await tools.run(["losetup", "--set-capacity", device]);
     },
 
-    attach: (volume) =>
-      tools.run(["losetup", "--find", "--show", "--nooverlap", imageOf(volume)], { lock: volume.directory }),
+    async attach(volume) {
+      await createLoopNodes();
+      return tools.run(["losetup", "--find", "--show", "--nooverlap", imageOf(volume)], {
+        lock: volume.directory,
+      });
+    },
 
     async detach(volume) {
       // Do not detach an auto-cleared device: it may belong to another image right after the lookup.
@@ -102,6 +108,7 @@ export function createImageMedium(tools: Tools): DiskMedium {
 
 /** Returns the reason why loop devices are unavailable, or undefined if they are available. */
 export async function checkLoopDevices(tools: Tools): Promise<string | undefined> {
+  await createLoopNodes();
   return (
     checkInstalled(tools, "losetup") ??
     tools.run(["losetup", "--find"]).then(

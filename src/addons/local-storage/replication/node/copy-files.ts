@@ -6,6 +6,7 @@ import { parseJson } from "#lib/base/validate.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { disableDiscards } from "#lib/host/loop-discards.ts";
+import { createLoopNodes } from "#lib/host/loop-nodes.ts";
 import { run } from "#lib/host/subprocess.ts";
 import { copyFilesOf, imageOf } from "../../node/image-files.ts";
 import type { Volume } from "../../node/volume-records.ts";
@@ -59,6 +60,7 @@ export async function withLoopDevices(
 ): Promise<void> {
   const devices: string[] = [];
   async function attach(path: string): Promise<string> {
+    await createLoopNodes();
     const device = (await run("losetup", ["--find", "--show", "--nooverlap", "--direct-io=on", path])).trim();
     devices.push(device);
     await disableDiscards(device);
