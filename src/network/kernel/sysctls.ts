@@ -2,9 +2,19 @@
  * Sets the sysctls that pod networking needs, and restores their original values. The originals are saved under /run,
  * because like the sysctls they are valid only until the next boot.
  */
-import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import * as v from "valibot";
 
+import { hasCode } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { parseJson } from "#lib/base/validate.ts";
@@ -27,7 +37,12 @@ const ipv6Devices = "/proc/sys/net/ipv6/conf";
 export async function loadBridgeFilter(run: Runner, logger: Logger): Promise<void> {
   if (existsSync(bridged.IPv4)) return;
   try {
-    await run("modprobe", ["br_netfilter"]);
+    await run("modprobe", ["br_netfilter"]).catch(async (error: unknown) => {
+      // A container has no module files. When a process with CAP_SYS_MODULE looks up an unknown interface, the kernel
+      // loads the host's module of that name. The lookup itself always fails.
+      await run("ip", ["link", "show", "br_netfilter"]).catch(() => undefined);
+      if (!existsSync(bridged.IPv4)) throw error;
+    });
     // Loading the module enables both sysctls.
     saveOriginals({ [bridged.IPv4]: "0", [bridged.IPv6]: "0" });
   } catch (error) {
@@ -53,7 +68,7 @@ export function setSysctls(families: readonly IpFamily[]): void {
  * kube-proxy's value unless an administrator has chosen one. The file appears when the first rule loads conntrack.
  */
 function extendCloseWaitTimeout(): void {
-  if (!existsSync(closeWaitTimeout) || read(closeWaitTimeout) !== "60") return;
+  if (!isWritable(closeWaitTimeout) || read(closeWaitTimeout) !== "60") return;
   saveOriginals({ [closeWaitTimeout]: "60" });
   writeFileSync(closeWaitTimeout, "3600");
 }
@@ -164,6 +179,17 @@ function readOriginals(): Record<string, string> {
 /** The path is unique to the network namespace, because each has its own sysctls. */
 function originalsPath(): string {
   return `/run/trivet-sysctls-${statSync("/proc/self/ns/net").ino}.json`;
+}
+
+/** A container may lack a sysctl, or have it read-only. */
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch (error) {
+    if (hasCode(error, "ENOENT", "EROFS", "EACCES", "EPERM")) return false;
+    throw error;
+  }
 }
 
 function read(path: string): string {
