@@ -21,6 +21,7 @@ import { type Network, startNetwork } from "#network/manager/start.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import { upgradeProtocol, acceptUpgrade } from "#ops/upgrade/endpoint.ts";
 import { prepareImages, startContainerRuntime } from "#ops/service/container-runtime.ts";
+import { applyHostSettings } from "#ops/service/host-settings.ts";
 import { nodePaths, imageSharingPaths } from "#cluster/state/paths.ts";
 import { leaseTimes } from "#node/kubelet/lease-times.ts";
 import {
@@ -93,6 +94,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const { settings } = identity;
   const paths = nodePaths(options.dataDir);
   if (settings.cni === "none") installStandardPlugins(paths.lentPlugins);
+  await applyHostSettings(logger);
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
   await prepareImages(containerd, paths, logger);
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };

@@ -27,6 +27,7 @@ import { removePluginSockets, cleanUpVolumes } from "#node/volumes/cleanup.ts";
 import { keyPath } from "#network/wireguard/keys.ts";
 import { removeMesh } from "#network/wireguard/mesh.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
+import { removeHostSettings } from "#ops/service/host-settings.ts";
 import { stopPods } from "./stop-pods.ts";
 import type { AddonTeardown } from "./stop-pods.ts";
 
@@ -73,10 +74,12 @@ export async function cleanUp(
   await runBestEffort("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
   const layout = new VolumeLayout(hostKubeletDir, paths.agent);
   await runBestEffort("unmounting volumes", report, () => cleanUpVolumes(layout));
-  if (findNodeSharing("mnt") === undefined)
+  if (findNodeSharing("mnt") === undefined) {
+    await runBestEffort("removing host settings", report, removeHostSettings);
     await runBestEffort("removing directories", report, () =>
       removePluginSockets(layout).then(removeSharedDirectories),
     );
+  }
   await runBestEffort("closing local volumes", report, () => addons.closeVolumes(dataDir));
   for (const point of ownMounts(dataDir)) await unmountBelow(point);
   // Containers may have nested directories here more deeply than an ordinary recursive removal can handle.
