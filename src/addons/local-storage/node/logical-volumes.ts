@@ -69,7 +69,7 @@ export function createLvmMedium(tools: Tools): DiskMedium {
           from,
           `of=${deviceOf(volume)}`,
           ...uncachedReadFlags,
-          "oflag=direct",
+          "oflag=nocache",
           "conv=fsync",
         );
       } finally {

@@ -61,6 +61,8 @@ class FakeLvm implements Tools {
   async run(argv: readonly string[]): Promise<string> {
     const [command = "", ...args] = argv[0] === "lvm" ? argv.slice(1) : argv;
     if (this.failing.includes(command)) throw new Error(`${command}: broken`);
+    // With uutils, the first would hide a failed flush, and the second would fail.
+    assert.doesNotMatch(argv.join(" "), /^sync [^-]|^dd .*flag=\S*direct/);
     const flag = (name: string): string => args[args.indexOf(name) + 1] ?? "";
     const volumeAt = (path = ""): { sizeBytes: number; content: string } =>
       this.volumes.get(path.split("/").at(-1)!) ?? assert.fail(`${command}: ${path} not found`);

@@ -57,7 +57,7 @@ export function flushCommand(fileOrDevice: string): string[] {
   return ["sync", "--data", fileOrDevice];
 }
 
-/** Keeps a copy out of the page cache. `iflag=direct` fails with the dd of uutils, which does not align its buffer. */
+/** Keeps a copy out of the page cache. Direct I/O fails with the dd of uutils 0.8, which does not align its buffer. */
 export const uncachedReadFlags = ["bs=4M", "iflag=nocache,fullblock", "status=none"];
 
 /** Returns an error message if the tool is not installed. */
