@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { findExecutable } from "#lib/host/paths.ts";
+import { packageOf } from "#lib/host/programs.ts";
 import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
 import { withFileLock } from "./file-lock.ts";
 
@@ -22,7 +23,7 @@ export async function ensureRestic(
     report("downloading restic");
     await unpackPackages(directory, ["restic"], { stop: signal }).catch((cause: Error) => {
       throw new Error(
-        `failed to download restic: ${cause.message}; connect the node to its package mirror, or install restic 0.14 or later`,
+        `failed to download restic: ${cause.message}; connect the node to its package mirror, or copy restic ${packageOf("restic")?.oldest} or later to /usr/local/bin`,
         { cause },
       );
     });

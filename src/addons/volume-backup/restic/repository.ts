@@ -1,5 +1,5 @@
 /**
- * Runs restic on one repository, with only the features of restic 0.14. A restic snapshot holds one volume as a single
+ * Runs restic on one repository, with only the features of restic 0.12. A restic snapshot holds one volume as a single
  * file, and is tagged with the name of its backup.
  */
 import * as v from "valibot";
@@ -86,8 +86,10 @@ export class Repository {
       "--stdin",
       `--stdin-filename=${file}`,
     ];
-    const output = await this.#run(["backup", ...flags], counted());
-    const summary = parseJson(summarySchema, output.trim().split("\n").at(-1) ?? "", "restic's summary");
+    // restic 0.12 prints its progress despite --quiet: by default for every chunk, and possibly after the summary.
+    const output = await this.#run(["backup", ...flags], counted(), { RESTIC_PROGRESS_FPS: "0.01" });
+    const line = output.split("\n").findLast((each) => each.includes('"message_type":"summary"'));
+    const summary = parseJson(summarySchema, line ?? "", "restic's summary");
     return { snapshot: summary.snapshot_id, file, dataBytes, addedBytes: summary.data_added };
   }
 
@@ -125,11 +127,16 @@ export class Repository {
     await this.#run(snapshots.length === 0 ? ["prune"] : ["forget", "--prune", ...snapshots]);
   }
 
-  async #run(args: string[], input: AsyncIterable<Uint8Array> | [] = []): Promise<string> {
+  async #run(
+    args: string[],
+    input: AsyncIterable<Uint8Array> | [] = [],
+    env?: NodeJS.ProcessEnv,
+  ): Promise<string> {
     const { env: baseEnv, cwd, signal, location } = this.#command;
     try {
       return await feedProcess("setpriv", this.#argv(args), input, {
         baseEnv,
+        env,
         cwd,
         signal,
         maxOutputBytes: 256 << 20,
@@ -149,6 +156,13 @@ export class Repository {
   #explain(cause: unknown, summary: string): unknown {
     if (!(cause instanceof ProcessError)) return cause;
     const { stderr } = cause.result;
+    if (stderr.includes("unsupported repository version")) {
+      const { binary, location } = this.#command;
+      return new Error(
+        `${binary} is too old for the restic repository ${location}: copy a current restic, at least 0.14, to /usr/local/bin`,
+        { cause },
+      );
+    }
     const message = `${summary}: ${errorLineOf(stderr) ?? describeExit(cause.result)}`;
     // Before 0.17, restic has one exit code for all errors.
     return new (stderr.includes("repository is already locked") ? RepositoryLockedError : Error)(message, {
