@@ -23,7 +23,7 @@ export async function downloadRegistryBinary(dir: string, stop?: AbortSignal): P
   requireFreeSpace(dir);
   await unpackPackages(dir, [binaryName], { stop }).catch((cause: Error) => {
     throw new Error(
-      `failed to download ${binaryName}: ${cause.message}; connect the node to its package mirror, or copy the binary to /usr/local/bin/${binaryName}`,
+      `failed to download ${binaryName}: ${cause.message}; connect the node to its package mirror, or copy runtime/bin/${binaryName} of Trivet's archive to /usr/local/bin/${binaryName}`,
       { cause },
     );
   });

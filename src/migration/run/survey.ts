@@ -130,7 +130,7 @@ async function requireRsync(host: Host): Promise<void> {
     throw new HostError(`${errorMessage(cause).replace(/\.$/, "")}. ${remedy}`, { cause });
   });
   if (path === undefined)
-    throw new HostError(`rsync is not installed on node ${host.name}: run "apt-get install rsync" there`);
+    throw new HostError(`rsync is not installed on node ${host.name}: install the package rsync there`);
 }
 
 /** Returns the size of the volume's data. */

@@ -38,11 +38,11 @@ export function requireCgroups(): void {
 
 /** Installs Debian packages without removing any, and waits for apt's locks. Throws with apt-get's error. */
 export async function installPackages(packages: string[], report?: (detail: string) => void): Promise<void> {
-  if (findExecutable("apt-get") === undefined)
-    throw new FatalError(
-      "unsupported",
-      `this system has no apt-get; use Trivet's archive, which includes these packages, or install them yourself: ${packages.join(", ")}`,
-    );
+  if (findExecutable("apt-get") === undefined) {
+    const { installAdvice } = await import("#lib/host/install-advice.ts");
+    const advice = packages.map((name) => installAdvice(name)).join(", and ");
+    throw new FatalError("unsupported", `failed to install packages: this system has no apt-get; ${advice}`);
+  }
   // No timeout: killing apt would leave packages half installed.
   const child = startProcess("/bin/sh", [join(import.meta.dirname, "install-packages.sh"), ...packages]);
   child.stdout.setEncoding("utf8").on("data", (line: string) => report?.(line.trim()));

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { flushTrees } from "#lib/host/flush.ts";
 import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
 import { bundledRuntimeDir } from "#lib/host/paths.ts";
+import { packageOf } from "#lib/host/programs.ts";
 
 export const nginxPackages = [
   "nginx",
@@ -21,6 +22,9 @@ export const nginxPackages = [
   "lua-resty-lrucache",
   "lua-cjson",
 ];
+
+/** Where an administrator can provide the archive's nginx to a node that was installed from another package. */
+const providedRoot = "/usr/local/lib/trivet-nginx";
 
 const triplet = `${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu`;
 
@@ -83,7 +87,7 @@ export function ensureNginx(dir: string, stop?: AbortSignal): Promise<string> {
 async function findOrInstall(dir: string, stop: AbortSignal | undefined): Promise<string> {
   if (isCompleteNginx("/")) return "/";
   const localRoot = join(dir, "package");
-  const bundledRoot = join(bundledRuntimeDir() ?? localRoot, "nginx");
+  const bundledRoot = bundledRuntimeDir()?.concat("/nginx") ?? providedRoot;
   // Copy the files, because the proxy outlives the release that started it.
   if (
     isCompleteNginx(bundledRoot) &&
@@ -95,13 +99,15 @@ async function findOrInstall(dir: string, stop: AbortSignal | undefined): Promis
     await rename(`${localRoot}.new`, localRoot);
   }
   if (isCompleteNginx(localRoot)) return localRoot;
-  const advice = `connect the node to its package mirror, or install ${nginxPackages.join(" ")}`;
+  const fromArchive = `copy the directory runtime/nginx of Trivet's archive to ${providedRoot}`;
+  const needed = `nginx ${packageOf("nginx")?.oldest} or later with the Lua and njs modules`;
   await unpackPackages(dir, nginxPackages, { withDependencies: true, stop }).catch((cause: Error) => {
-    throw new Error(`failed to download nginx: ${cause.message}; ${advice}`, { cause });
-  });
-  if (!isCompleteNginx(localRoot))
     throw new Error(
-      "this distribution's nginx packages are missing required modules: install Trivet from the release archive",
+      `failed to download nginx: ${cause.message}; if the distribution has no ${needed} (Ubuntu 22.04, RHEL), ${fromArchive}; ` +
+        "otherwise connect the node to its package mirror",
+      { cause },
     );
+  });
+  if (!isCompleteNginx(localRoot)) throw new Error(`this distribution has no ${needed}: ${fromArchive}`);
   return localRoot;
 }

@@ -171,6 +171,6 @@ async function ensureBuiltIn(
 
 function findBusybox(): string {
   const path = findExecutable("busybox");
-  if (path === undefined) throw new Error('busybox is not installed: run "apt-get install busybox-static"');
+  if (path === undefined) throw new Error('busybox is not installed: run "trivet up" to install it');
   return path;
 }

@@ -1,6 +1,7 @@
 /** Obtains nfsdcld, which records a server's clients. The kernel needs no other program to serve or mount NFS 4.2. */
 import { existsSync, globSync } from "node:fs";
 import { join } from "node:path";
+import { installAdvice } from "#lib/host/install-advice.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
@@ -19,7 +20,7 @@ export async function ensureNfsdcld(packageDir: string): Promise<Nfsdcld> {
     await unpackPackages(join(packageDir, "nfs"), ["nfs-kernel-server"], { withDependencies: true }).catch(
       (cause: unknown) => {
         throw new Error(
-          `failed to download nfs-kernel-server: ${errorMessage(cause)}; install that package on the node`,
+          `failed to download nfs-kernel-server: ${errorMessage(cause)}; ${installAdvice("nfsdcld")} on the node`,
           { cause },
         );
       },
