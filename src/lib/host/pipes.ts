@@ -1,13 +1,14 @@
 /**
  * Connects a subprocess through real pipes. What Node calls a pipe is a socket, which a program cannot open as /dev/stdin,
- * /dev/stdout or /dev/stderr, and which nftables 1.0.9 refuses to read.
+ * /dev/stdout or /dev/stderr, which nftables 1.0.9 refuses to read, and which AppArmor profiles may deny. bash even takes
+ * it for a remote login, and runs ~/.bashrc.
  */
 import { closeSync } from "node:fs";
 import { Socket } from "node:net";
 import type { Readable, Writable } from "node:stream";
 
 export interface Streams {
-  stdin: Writable | null;
+  stdin: Writable;
   stdout: Readable;
   stderr: Readable;
 }

@@ -34,17 +34,13 @@ for (const start of [execute, executeSync]) {
   });
 }
 
-test("a program with text as input can open its standard streams by name", async () => {
+test("a program can open its standard streams by name", async () => {
   const script = "test -p /dev/stdin && cat /dev/stdin >/dev/stdout; (sleep 0.05; echo late >/dev/stderr) &";
   for (const input of ["", "rule\n".repeat(200_000)]) {
     const { exitCode, stdout, stderr } = await execute("sh", ["-c", script], { input });
     assert.deepEqual([exitCode, stdout === input, stderr], [0, true, "late\n"]);
   }
-  assert.equal(await run("sh", ["-c", "cat; echo token >/dev/stdout"], { pipes: true }), "token\n");
-});
-
-test("a program without input reads /dev/null", async () => {
-  assert.equal(await run("readlink", ["/proc/self/fd/0"]), "/dev/null\n");
+  assert.equal(await run("sh", ["-c", "cat; echo token >/dev/stdout"]), "token\n");
 });
 
 test("pipes are closed however the process ends", async () => {
@@ -62,6 +58,7 @@ test("pipes are closed however the process ends", async () => {
     results.map(({ exitCode, failure }) => exitCode ?? failure?.kind),
     [0, 1, "not-found", "start", "timeout"],
   );
+  await assert.rejects(Array.fromAsync(streamOutput("/no-such-program", [])), /not found/);
   assert.equal(readdirSync("/proc/self/fd").length, openBefore);
 });
 

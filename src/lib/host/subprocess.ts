@@ -3,7 +3,7 @@
  * output.
  */
 import { spawn, spawnSync } from "node:child_process";
-import type { ChildProcess, StdioOptions } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { basename } from "node:path";
 import { finished, pipeline } from "node:stream/promises";
 import { hasCode, toError } from "#lib/base/errors.ts";
@@ -35,8 +35,6 @@ interface SyncOptions {
 export interface RunOptions extends Omit<SyncOptions, "input"> {
   /** If reading the chunks fails, the process is killed, so that it cannot mistake partial input for complete. */
   input?: SyncOptions["input"] | Chunks;
-  /** Uses pipes instead of sockets, for programs that may open /dev/stdin or /dev/stdout. Default: if `input` is a string. */
-  pipes?: boolean;
   signal?: AbortSignal | undefined;
   /** The signal that is sent on timeout or abort. Default: SIGKILL. */
   killSignal?: NodeJS.Signals;
@@ -106,12 +104,11 @@ export function execute(
       options.onExit?.();
       return resolve(toResult(started));
     }
-    const { child, stdin, stdout, stderr } = started;
+    const { child, stdin } = started;
     const output = { stdout: [] as Buffer[], stderr: [] as Buffer[], bytes: 0 };
     const finish = (end: number | ProcessFailure): void => {
       timer?.cancel();
-      // The process's own children, such as mount.nfs, may hold the streams open.
-      for (const stream of [stdin, stdout, stderr]) stream?.destroy();
+      closeStreams(started);
       signal?.removeEventListener("abort", onAbort);
       resolve(toResult(end, Buffer.concat(output.stdout), Buffer.concat(output.stderr)));
     };
@@ -124,24 +121,18 @@ export function execute(
     const timer =
       timeoutMs === Infinity ? undefined : systemClock.setTimer(timeoutMs, () => kill(timedOut(timeoutMs)));
 
-    child.on("error", (error) => finish(startFailure(error)));
-    child.on("close", (code, exitSignal) => {
-      // Node waits only for the streams that it created.
-      void Promise.allSettled(
-        [stdout, stderr].map(async (stream) => finished(stream, { writable: false })),
-      ).then(() => {
-        options.onExit?.();
-        finish(code ?? signalled(exitSignal));
-      });
+    void endOf(started).then((end) => {
+      options.onExit?.();
+      finish(end);
     });
-    if (child.pid === undefined) return;
+    if (child.pid === undefined) return closeStreams(started);
     for (const name of ["stdout", "stderr"] as const)
       started[name].on("data", (chunk: Buffer) => {
         output.bytes += chunk.length;
         if (output.bytes > maxOutputBytes) kill(outputLimit(maxOutputBytes));
         else output[name].push(chunk);
       });
-    if (stdin) writeInput(stdin, options.input, kill);
+    writeInput(stdin, options.input, kill);
     signal?.addEventListener("abort", onAbort);
   });
 }
@@ -183,18 +174,16 @@ export async function* streamOutput(
 ): AsyncGenerator<Buffer> {
   const started = trySpawn(program, args, options);
   if ("kind" in started) throw new ProcessError(program, toResult(started));
-  const { child } = started;
-  const ended = new Promise<number | ProcessFailure>((resolve) => {
-    child.on("error", (error) => resolve(startFailure(error)));
-    child.on("close", (code, signal) => resolve(code ?? signalled(signal)));
-  });
+  const ended = endOf(started);
   let stderr = Buffer.of();
   started.stderr.on("data", (chunk: Buffer) => (stderr = Buffer.concat([stderr, chunk]).subarray(-4096)));
+  started.stdin.destroy();
   try {
     yield* started.stdout;
     stdoutOrThrow(program, toResult(await ended, undefined, stderr));
   } finally {
-    child.kill("SIGKILL");
+    started.child.kill("SIGKILL");
+    closeStreams(started);
     await ended;
   }
 }
@@ -239,18 +228,28 @@ function stdoutOrThrow(program: string, result: ProcessResult): string {
 
 function trySpawn(program: string, args: readonly string[], options: RunOptions): Started | ProcessFailure {
   if (options.signal?.aborted) return { kind: "aborted", error: toError(options.signal.reason) };
-  const { input, pipes = typeof input === "string" } = options;
-  const start = (stdio: StdioOptions): ChildProcess =>
-    spawn(program, args, { ...spawnOptions(options), stdio });
   try {
-    if (pipes) return withPipes(start);
-    // bash takes a socket as its input for a remote login, and runs ~/.bashrc.
-    const child = start([input === undefined ? "ignore" : "pipe", "pipe", "pipe"]);
-    return { child, stdin: child.stdin, stdout: child.stdout!, stderr: child.stderr! };
+    return withPipes((stdio) => spawn(program, args, { ...spawnOptions(options), stdio }));
   } catch (error) {
     // Node emits some start errors and throws others, such as ENOTDIR and E2BIG.
     return startFailure(toError(error));
   }
+}
+
+/** Resolves when the process has exited and its output has been read or closed. */
+async function endOf({ child, stdout, stderr }: Started): Promise<number | ProcessFailure> {
+  const drained = Promise.allSettled([finished(stdout), finished(stderr)]);
+  const end = await new Promise<number | ProcessFailure>((resolve) => {
+    child.on("error", (error) => resolve(startFailure(error)));
+    child.on("exit", (code, signal) => resolve(code ?? signalled(signal)));
+  });
+  await drained;
+  return end;
+}
+
+/** The process's own children, such as mount.nfs, may hold the pipes open after it has exited. */
+function closeStreams({ stdin, stdout, stderr }: Streams): void {
+  for (const stream of [stdin, stdout, stderr]) stream.destroy();
 }
 
 function spawnOptions({ cwd, uid, gid, env, baseEnv = { ...process.env, LC_ALL: "C" } }: RunOptions) {
@@ -258,7 +257,7 @@ function spawnOptions({ cwd, uid, gid, env, baseEnv = { ...process.env, LC_ALL: 
 }
 
 function writeInput(
-  stdin: NodeJS.WritableStream,
+  stdin: Streams["stdin"],
   input: RunOptions["input"],
   kill: (failure: ProcessFailure) => void,
 ): void {
@@ -272,7 +271,7 @@ function writeInput(
       kill({ kind: "input", error: toError(error) });
     }
   }
-  if (input === undefined) stdin.end();
+  if (input === undefined) stdin.destroy();
   else if (typeof input === "string" || input instanceof Uint8Array) stdin.end(input);
   else pipeline(guarded(input), stdin).catch(ignore);
 }

@@ -111,7 +111,6 @@ async function runPlugin(
   const request = { apiVersion, kind: "ExecCredential", spec: { interactive: false, cluster: { server } } };
   try {
     const output = await run(command.includes("/") ? resolve(directory, command) : command, args ?? [], {
-      pipes: true,
       env: {
         ...Object.fromEntries((env ?? []).map(({ name, value }) => [name, value ?? ""])),
         KUBERNETES_EXEC_INFO: JSON.stringify(request),
