@@ -5,6 +5,8 @@
 #     install-packages.sh PACKAGE...
 set -u
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C
+# Ubuntu's needrestart would otherwise restart the host's services, including a running node.
+export NEEDRESTART_SUSPEND=1
 log=$(mktemp) || exit 1
 waits=0
 
