@@ -14,6 +14,7 @@ export async function firstToSucceed<Choice, Result>(
 ): Promise<Result> {
   const attempts: Promise<Result>[] = [];
   const inFlight = new Set<AbortController>();
+  const decided = Promise.withResolvers<void>();
   let isDecided = false;
   const run = async (choice: Choice): Promise<Result> => {
     const abort = new AbortController();
@@ -24,6 +25,7 @@ export async function firstToSucceed<Choice, Result>(
       throw new Error("another attempt succeeded first");
     }
     isDecided = true;
+    decided.resolve();
     for (const other of inFlight) other.abort();
     return result;
   };
@@ -33,7 +35,7 @@ export async function firstToSucceed<Choice, Result>(
     attempts.push(attempt);
     const headStart = Promise.withResolvers<void>();
     const timer = setTimeout(headStart.resolve, options.headStartMs);
-    await Promise.race([Promise.allSettled([attempt]), headStart.promise]);
+    await Promise.race([Promise.allSettled([attempt]), headStart.promise, decided.promise]);
     clearTimeout(timer);
   }
   return Promise.any(attempts);
