@@ -19,6 +19,7 @@ import { httpRouteScenarios } from "./ingress/http-routes.ts";
 import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
 import { acmeScenarios } from "./ingress/acme.ts";
 import { enableBesideAnotherServer, lifecycleScenarios } from "./ingress/lifecycle.ts";
+import { largeHeaderScenarios } from "./ingress/large-headers.ts";
 import { listenerScenarios } from "./ingress/listeners.ts";
 import { tlsRouteScenarios } from "./ingress/tls-routes.ts";
 import { ownAddressScenarios } from "./ingress/own-addresses.ts";
@@ -28,6 +29,7 @@ import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts"
 const scenarios = {
   ...ingressScenarios,
   ...chartScenarios,
+  ...largeHeaderScenarios,
   ...guardScenarios,
   ...accessControlScenarios,
   ...authenticationScenarios,

@@ -67,7 +67,11 @@ export async function startPod(
     if (query.has("headerBytes")) response.setHeader("x-long", "x".repeat(Number(query.get("headerBytes"))));
     response.writeHead(fails ? Number(query.get("fail")) : 200).end(JSON.stringify(requests.at(-1)));
   }
-  const server = tls ? https.createServer(tls) : isHttp2 ? createHttp2Server() : http.createServer();
+  const server = tls
+    ? https.createServer(tls)
+    : isHttp2
+      ? createHttp2Server()
+      : http.createServer({ maxHeaderSize: 1 << 20 });
   server.on("request", handleRequest);
   if (!isHttp2)
     new WebSocketServer({ server: server as http.Server }).on("connection", (socket) =>

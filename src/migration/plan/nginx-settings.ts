@@ -4,7 +4,7 @@
  */
 import { ingressMetadata } from "#addons/ingress/names.ts";
 import { nginxPrefix } from "#addons/ingress/plan/annotation-names.ts";
-import { forwardingKeys } from "#addons/ingress/plan/forwarding.ts";
+import { nginxSettingKeys } from "#addons/ingress/plan/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";
@@ -19,14 +19,14 @@ export function translateNginxSettings(draft: Draft, ingresses: readonly KubeObj
   const origin = draft.source.get("ConfigMap", "ingress", "nginx-load-balancer-microk8s-conf");
   if (origin === undefined || draft.copyOf(origin)) return;
   const {
-    forwarding = [],
+    shared = [],
     inherited = [],
     others = [],
   } = Object.groupBy(Object.entries(dataOf(origin)), ([key]) => {
-    if (forwardingKeys.includes(key)) return "forwarding";
+    if (nginxSettingKeys.includes(key)) return "shared";
     return defaults.test(key) || /^(global-auth|block)-/.test(key) ? "inherited" : "others";
   });
-  draft.addSettings(ingressMetadata, Object.fromEntries(forwarding), [origin]);
+  draft.addSettings(ingressMetadata, Object.fromEntries(shared), [origin]);
   for (const ingress of ingresses) {
     const own = { ...ingress.metadata.annotations };
     for (const [key, value] of inherited.filter(([each]) => !isOverridden(each, own))) {

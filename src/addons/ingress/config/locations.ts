@@ -37,9 +37,11 @@ export class Locations {
    * Upstream names by transport. Each has its own pool, so a request never reuses a less strictly verified connection.
    */
   readonly #upstreams = new Map<string, string>();
+  readonly #responseHeaderBytes: number;
   readonly lines: Lines;
 
-  constructor(profiles: Record<string, Profile>) {
+  constructor(profiles: Record<string, Profile>, responseHeaderBytes: number) {
+    this.#responseHeaderBytes = responseHeaderBytes;
     this.lines = Object.entries(profiles).map(([name, profile]) => this.#profileLocations(name, profile));
   }
 
@@ -48,7 +50,9 @@ export class Locations {
   }
 
   #profileLocations(name: string, profile: Profile): Lines {
-    const { transport, retryCodes, mirrors = [], externalAuth, basicAuth, headerBytesMax } = profile;
+    const { transport, retryCodes, mirrors = [], externalAuth, basicAuth } = profile;
+    const headerBytesMax =
+      profile.headerBytesMax && Math.max(profile.headerBytesMax, this.#responseHeaderBytes);
     const buffersBody = retryCodes !== undefined || mirrors.length > 0;
     const bodyBytesMax = profile.bodyBytesMax ?? (buffersBody ? maxBufferedBodyBytes : 0);
     const common = [
@@ -149,7 +153,7 @@ function subrequestLocation(
 }
 
 /** nginx requires `proxy_buffers` to be as large as the header buffer, although it does not use them here. */
-function headerBuffers({ isHttp2 }: Transport, bytes: number | undefined): Lines {
+export function headerBuffers({ isHttp2 }: Transport, bytes: number | undefined): Lines {
   if (bytes === undefined) return [];
   return isHttp2 ? [`grpc_buffer_size ${bytes}`] : [`proxy_buffer_size ${bytes}`, `proxy_buffers 4 ${bytes}`];
 }

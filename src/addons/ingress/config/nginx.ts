@@ -3,11 +3,11 @@
  * on the `Frame`: the ports, and the profiles (groups of settings that need their own nginx location). Paths are
  * relative to the proxy's directory.
  */
-import { defaultHeaderBytesMax } from "../plan/model.ts";
+import { defaultHeaderLimits, requestBuffers } from "../plan/model.ts";
 import type { Frame, Port } from "../plan/model.ts";
 import { block, directives, lua, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
-import { hopHeaders, Locations, upstream } from "./locations.ts";
+import { headerBuffers, hopHeaders, Locations, upstream } from "./locations.ts";
 import { needsPreread, socketOf, streamBlock } from "./streams.ts";
 
 export interface NginxHost {
@@ -34,7 +34,8 @@ export function tableFileOf(configId: string): string {
 /** Mozilla's "intermediate" cipher suites. */
 const ciphers = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-export function renderNginxConfig({ ports, profiles }: Frame, host: NginxHost): string {
+export function renderNginxConfig(frame: Frame, host: NginxHost): string {
+  const { ports, profiles, headerLimits = defaultHeaderLimits } = frame;
   const { program, workers, openFilesMax, hasIpv6 } = host;
   const prereadPorts = ports.filter(needsPreread);
   const modules = [
@@ -47,7 +48,7 @@ export function renderNginxConfig({ ports, profiles }: Frame, host: NginxHost): 
     [`0.0.0.0:${port}`, ...(hasIpv6 ? [`[::]:${port}`] : [])].map(
       (address) => `listen ${address} reuseport backlog=4096${options}`,
     );
-  const locations = new Locations(profiles);
+  const locations = new Locations(profiles, headerLimits.responseBytes);
   return directives([
     modules.map((name) => `load_module ${program.modules}/${name}_module.so`),
     ["daemon off", "pid run/nginx.pid", "error_log stderr error", "pcre_jit on"],
@@ -57,7 +58,9 @@ export function renderNginxConfig({ ports, profiles }: Frame, host: NginxHost): 
       "http",
       luaDirectives(program),
       clientSide,
+      `large_client_header_buffers ${requestBuffers} ${headerLimits.requestBytes}`,
       backendSide,
+      [false, true].map((isHttp2) => headerBuffers({ isHttp2 }, headerLimits.responseBytes)),
       upstream("plain", "Proxy.balance()", 3),
       locations.upstreams,
       block("server", `listen unix:${controlSocket}`, block("location /", controlHandler)),
@@ -88,7 +91,7 @@ function luaDirectives(program: NginxHost["program"]): Lines {
 }
 
 const clientSide = [
-  ["access_log off", "server_tokens off", "underscores_in_headers on", "large_client_header_buffers 4 16k"],
+  ["access_log off", "server_tokens off", "underscores_in_headers on"],
   [
     "client_max_body_size 0",
     "client_header_timeout 30s",
@@ -104,15 +107,10 @@ const clientSide = [
 const backendSide = [
   ["proxy_http_version 1.1", "proxy_buffering off", "proxy_request_buffering off", "proxy_redirect off"],
   ["proxy", "grpc"].map((module) =>
-    [
-      `buffer_size ${defaultHeaderBytesMax}`,
-      "connect_timeout 3s",
-      "read_timeout 1h",
-      "send_timeout 1h",
-      "ssl_protocols TLSv1.2 TLSv1.3",
-    ].map((each) => `${module}_${each}`),
+    ["connect_timeout 3s", "read_timeout 1h", "send_timeout 1h", "ssl_protocols TLSv1.2 TLSv1.3"].map(
+      (each) => `${module}_${each}`,
+    ),
   ),
-  `proxy_buffers 4 ${defaultHeaderBytesMax}`,
   // Block upgrades to h2c, after which a client could request any path from its backend.
   block("map $http_upgrade $trivet_upgrade", "default $http_upgrade", '"" ""', '~*h2 ""'),
   block("map $trivet_upgrade $trivet_connection", "default upgrade", '"" ""'),

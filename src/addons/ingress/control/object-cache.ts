@@ -11,7 +11,7 @@ import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { Client, ResourceName, WriteOptions } from "#kube/client/types.ts";
 import { nginxRulesKey } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { forwardingKeys } from "../plan/forwarding.ts";
+import { nginxSettingKeys } from "../plan/settings.ts";
 import { gatewayGroup } from "../plan/gateway-api.ts";
 import { keyOf, namespaceOf } from "../plan/view.ts";
 import type { DataKind, Kind } from "../plan/view.ts";
@@ -157,7 +157,7 @@ export function serviceOf(slice: KubeObject): string {
 }
 
 function isCachedKey(key: string): boolean {
-  return cachedDataKeys.test(key) || forwardingKeys.includes(key) || key === nginxRulesKey;
+  return cachedDataKeys.test(key) || nginxSettingKeys.includes(key) || key === nginxRulesKey;
 }
 
 function trimObject(object: KubeObject, keepsKey = isCachedKey): KubeObject {

@@ -162,6 +162,7 @@ export async function removeProxy(dir: string): Promise<void> {
 function canSkipReload(served: Frame, desired: Frame): boolean {
   return (
     equalJson(served.ports, desired.ports) &&
+    equalJson(served.headerLimits, desired.headerLimits) &&
     Object.keys(desired.profiles).every((name) => name in served.profiles)
   );
 }

@@ -7,9 +7,10 @@
  * the NodePort of one Gateway's own Service.
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { httpPort, httpsPort } from "../names.ts";
+import { httpPort, httpsPort, ingressKey } from "../names.ts";
 import { Budgets, fairShare } from "./budgets.ts";
 import { CertificateLoads } from "./certificate-loads.ts";
+import { parseHeaderLimits } from "./header-limits.ts";
 import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
 import { hasNginxRules } from "./nginx-rules.ts";
 import { HostnameOwners, routeSubjectOf } from "./owners.ts";
@@ -214,7 +215,12 @@ export class Draft {
 
   /** Serializes the routing table. The argument is the result of `enforceProtections`. */
   table({ sites, profiles }: { sites: Map<string, Candidate[]>; profiles: Frame["profiles"] }): Table {
-    const frame: Frame = { ports: [...this.#ports.values()].sort((a, b) => a.port - b.port), profiles };
+    const headerLimits = parseHeaderLimits(this.view.get("ConfigMap", ingressKey)?.data ?? {}).limits;
+    const frame: Frame = {
+      ports: [...this.#ports.values()].sort((a, b) => a.port - b.port),
+      profiles,
+      headerLimits,
+    };
     const table = new Map([["frame", JSON.stringify(frame)]]);
     for (const [key, value] of this.#entries) table.set(key, serialize(value));
     for (const [key, candidates] of sites) table.set(key, serializeSite(candidates));

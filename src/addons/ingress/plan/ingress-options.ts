@@ -3,7 +3,6 @@
  * annotations are parsed in `ingress-auth.ts`.
  */
 import type { Annotations } from "./annotations.ts";
-import { defaultHeaderBytesMax } from "./model.ts";
 import type { Filter, Session, Timeouts, Transport, ValueMatch } from "./model.ts";
 import { escapeRegex, isHostname, isRegex, originsRegex, httpToken } from "./patterns.ts";
 
@@ -99,7 +98,8 @@ function rewriteTo(target: string): Filter {
  */
 function headerBytesOf(annotations: Annotations): number | undefined {
   const bytes = annotations.bytes("proxy-buffer-size") ?? 0;
-  if (bytes <= defaultHeaderBytesMax) return undefined;
+  // This is the default of proxies before release 0.4.0, which may serve the same table.
+  if (bytes <= 16 << 10) return undefined;
   return bytes <= 64 << 10 ? 64 << 10 : 256 << 10;
 }
 

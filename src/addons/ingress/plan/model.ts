@@ -23,7 +23,19 @@ export type Table = ReadonlyMap<string, string>;
 export interface Frame {
   ports: Port[];
   profiles: Record<string, Profile>;
+  /** Absent in the tables of releases before 0.4.0. */
+  headerLimits?: HeaderLimits;
 }
+
+export interface HeaderLimits {
+  /** The limit of one line. All lines together must fit into `requestBuffers` buffers of this size. */
+  requestBytes: number;
+  /** The limit of all headers of a response. */
+  responseBytes: number;
+}
+
+export const requestBuffers = 4;
+export const defaultHeaderLimits: HeaderLimits = { requestBytes: 64 << 10, responseBytes: 64 << 10 };
 
 export function frameIn(table: Table): Frame {
   return JSON.parse(table.get("frame") ?? "") as Frame;
@@ -72,11 +84,9 @@ export interface Profile {
   externalAuth?: Transport;
   basicAuth?: true;
   bodyBytesMax?: number;
-  /** The size limit of response headers, if `defaultHeaderBytesMax` is too small. */
+  /** The size limit of response headers, if it exceeds that of the frame. */
   headerBytesMax?: number;
 }
-
-export const defaultHeaderBytesMax = 16 << 10;
 
 export interface Transport {
   isHttp2: boolean;

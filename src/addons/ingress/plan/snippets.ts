@@ -6,6 +6,7 @@
 import { allAddresses, deniedRanges, parseRange } from "./address-ranges.ts";
 import type { AccessRule } from "./address-ranges.ts";
 import { isFramingHeader } from "./filters.ts";
+import { isWithinDefaultLimits } from "./header-limits.ts";
 import type { Condition, Filter } from "./model.ts";
 import { escapeRegex, isRegex, httpToken } from "./patterns.ts";
 import { parseSnippet, unsupported } from "./snippet-syntax.ts";
@@ -59,6 +60,7 @@ function filtersOf(directives: Directive[], snippet: Snippet): Filter[] {
 function translate(directive: Directive, snippet: Snippet): Filter[] {
   const { name, args, block } = directive;
   if (block) return conditionalOf(directive, block, snippet);
+  if (isWithinDefaultLimits(name, args)) return [];
   if (name === "return") return [returnOf(args)];
   if (name === "internal") return [{ type: "answer", status: 404 }];
   // Helm charts use internal rewrites to map service discovery paths to their applications.
