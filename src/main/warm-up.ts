@@ -63,6 +63,8 @@ await Promise.all([
   import("#addons/registry/node-access.ts"),
   import("./components/mesh.ts"),
   import("#network/manager/external-cni.ts"),
+  import("#network/dns/custom/watch.ts"),
+  import("#addons/ingress/plan/settings.ts"),
   import("#network/dns/shared-slice.ts"),
   import("#network/load-balancer/start.ts"),
   import("#network/load-balancer/virtual-ip-controller.ts"),

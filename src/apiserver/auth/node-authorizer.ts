@@ -8,6 +8,7 @@ import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import {
   addonsName,
   addonsNamespace,
+  customDnsName,
   dnsSettingsName,
   dnsSettingsNamespace,
   settingsName,
@@ -34,9 +35,9 @@ const trivetRules = [
   ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
-  [`get,list,watch | core | configmaps | ${dnsSettingsName}`, dnsSettingsNamespace],
+  [`get,list,watch | core | configmaps | ${dnsSettingsName},${customDnsName}`, dnsSettingsNamespace],
   [`get | core | configmaps | ${addonsName}`, addonsNamespace],
-  [`get | core | configmaps | ${settingsName}`, settingsNamespace],
+  [`get,list,watch | core | configmaps | ${settingsName}`, settingsNamespace],
 ].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));
 
 const reads = ["get", "list", "watch"];

@@ -1,20 +1,17 @@
 /**
- * Forwards queries for names outside the cluster. Upstream servers are tried in order with a timeout, and a truncated
- * response is retried over TCP. Responses are cached for their TTL, at most 30 seconds. Concurrent identical queries
- * share one request.
+ * Forwards queries for names outside the cluster. Responses are cached for their TTL, at most 30 seconds. Concurrent
+ * identical queries share one request.
  */
-import { createSocket } from "node:dgram";
-import { connect, isIP } from "node:net";
 import { encode } from "dns-packet";
 
-import { splitHostPort } from "#lib/base/host-port.ts";
-import { stopwatch } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
+import { exchange } from "./exchange.ts";
 import { optRecord } from "./message.ts";
 import type { Query } from "./message.ts";
 import type { DnsMeter } from "./meter.ts";
-import { questionBytes, readRawReply, rewrite } from "./raw-reply.ts";
+import { rewrite } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
+import { UpstreamPool } from "./upstream-pool.ts";
 
 /**
  * Server addresses, or a function that reads the current ones. A port other than 53 is written HOST:PORT or HOST#PORT.
@@ -24,7 +21,7 @@ export type Upstreams = readonly string[] | (() => Promise<readonly string[]>);
 export interface ForwarderOptions {
   upstreams: Upstreams;
   /** Returns the servers that override `upstreams` for a name, or an empty list. */
-  serversFor?: (name: string) => readonly string[];
+  serversFor?: (name: string, routed?: readonly string[]) => readonly string[];
   /**
    * This server's own addresses. They are skipped, because a host that uses the cluster DNS lists it as a nameserver.
    */
@@ -35,10 +32,9 @@ export interface ForwarderOptions {
   meter?: DnsMeter | undefined;
 }
 
-const attemptTimeoutMs = 2_000;
-const attempts = 2;
 const cacheSecondsMax = 30;
 const cacheEntriesMax = 10_000;
+/** The limit applies to each list of servers, so that an unreachable stub domain cannot block other names. */
 const pendingMax = 1_000;
 
 interface CacheEntry {
@@ -50,13 +46,16 @@ interface CacheEntry {
 export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #cache = new Map<string, CacheEntry>();
-  readonly #pending = new Map<string, Promise<RawReply | undefined>>();
+  /** The requests in flight, by server list and cache key. */
+  readonly #pending = new Map<string, Map<string, Promise<RawReply | undefined>>>();
+  readonly #pool: UpstreamPool;
   readonly #upstreams: () => Promise<readonly string[]>;
   /** Incremented whenever the cache is cleared. It is part of every cache key. */
   #generation = 0;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
+    this.#pool = new UpstreamPool({ ...options, exchange });
     const { upstreams, clock } = options;
     this.#upstreams =
       typeof upstreams === "function"
@@ -65,16 +64,23 @@ export class Forwarder {
     options.meter?.registerCacheGauge(() => Array.from(this.#cache.values(), ({ reply }) => reply.rcode));
   }
 
+  close(): void {
+    this.#pool.close();
+  }
+
   /** Call this when the upstream servers change. Responses that are still in flight are not reused either. */
   clearCache(): void {
     this.#cache.clear();
     this.#generation++;
   }
 
-  /** Returns the encoded response for the client, or undefined if no upstream server responds. */
-  async resolve(query: Query): Promise<Buffer | undefined> {
+  /**
+   * Returns the encoded response for the client, or undefined if no upstream server responds. `routed` are the servers
+   * that coredns-custom has selected.
+   */
+  async resolve(query: Query, routed?: readonly string[]): Promise<Buffer | undefined> {
     const { type, name } = query.question;
-    const key = `${this.#generation} ${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
+    const key = `${this.#generation} ${routed?.join()} ${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
     const nowMs = this.#options.clock.monotonicMs();
     const cached = this.#cache.get(key);
     const isHit = cached !== undefined && cached.untilMs > nowMs;
@@ -82,14 +88,16 @@ export class Forwarder {
     if (isHit)
       return rewrite(cached.reply, query.id, query.questionBytes, Math.floor((nowMs - cached.atMs) / 1000));
 
-    let pending = this.#pending.get(key);
+    const overrides = this.#options.serversFor?.(name, routed) ?? [];
+    const inFlight = this.#pending.getOrInsertComputed(overrides.join(), () => new Map());
+    let pending = inFlight.get(key);
     if (pending === undefined) {
-      if (this.#pending.size >= pendingMax) {
+      if (inFlight.size >= pendingMax) {
         this.#options.meter?.rejected();
         return undefined;
       }
-      pending = this.#forward(query).finally(() => this.#pending.delete(key));
-      this.#pending.set(key, pending);
+      pending = this.#forward(query, overrides).finally(() => inFlight.delete(key));
+      inFlight.set(key, pending);
     }
     const reply = await pending;
     if (reply === undefined) return undefined;
@@ -97,9 +105,8 @@ export class Forwarder {
     return rewrite(reply, query.id, query.questionBytes, 0);
   }
 
-  async #forward(query: Query): Promise<RawReply | undefined> {
-    const { clock, random, logger, ownAddresses, meter } = this.#options;
-    const overrides = this.#options.serversFor?.(query.question.name) ?? [];
+  async #forward(query: Query, overrides: readonly string[]): Promise<RawReply | undefined> {
+    const { random, ownAddresses, meter } = this.#options;
     const upstreams = (overrides.length > 0 ? overrides : await this.#upstreams()).filter(
       (each) => !ownAddresses?.includes(each),
     );
@@ -111,26 +118,9 @@ export class Forwarder {
       questions: [query.question],
       additionals: query.edns ? [optRecord(query.dnssec)] : [],
     });
-    let errorReply: RawReply | undefined;
-    for (let attempt = 0; attempt < attempts; attempt++) {
-      for (const upstream of upstreams) {
-        try {
-          const seconds = stopwatch(clock);
-          let reply = await queryOverUdp(upstream, packet);
-          if (reply.truncated) reply = await queryOverTcp(upstream, packet);
-          meter?.forwarded(upstream, reply.rcode, seconds());
-          // After SERVFAIL or REFUSED, try the next server.
-          if (reply.rcode !== 2 && reply.rcode !== 5) return reply;
-          errorReply = reply;
-        } catch (error) {
-          meter?.failed(upstream);
-          logger.debug("failed to query upstream DNS server", { upstream, error: String(error) });
-        }
-      }
-      if (errorReply !== undefined) return errorReply;
-    }
-    meter?.allFailed();
-    return undefined;
+    const reply = await this.#pool.query(upstreams, packet);
+    if (reply === undefined) meter?.allFailed();
+    return reply;
   }
 
   #addToCache(key: string, reply: RawReply): void {
@@ -141,71 +131,6 @@ export class Forwarder {
     this.#cache.delete(key);
     this.#cache.set(key, { reply, atMs, untilMs: atMs + Math.min(reply.ttlSeconds, cacheSecondsMax) * 1000 });
   }
-}
-
-function queryOverUdp(upstream: string, packet: Buffer): Promise<RawReply> {
-  const { host, port } = splitAddress(upstream);
-  return new Promise((resolve, reject) => {
-    const socket = createSocket(host.includes(":") ? "udp6" : "udp4");
-    const finish = (result: RawReply | Error) => {
-      clearTimeout(timer);
-      socket.close();
-      if (result instanceof Error) reject(result);
-      else resolve(result);
-    };
-    const timer = setTimeout(() => finish(new Error("UDP query timed out")), attemptTimeoutMs);
-    socket.once("error", finish);
-    socket.on("message", (bytes) => {
-      const reply = parseMatchingReply(packet, bytes);
-      if (reply === undefined) return; // Unrelated or spoofed, so keep waiting.
-      socket.removeAllListeners("message");
-      finish(reply);
-    });
-    // On a connected socket, the kernel drops datagrams from other addresses and reports a closed port.
-    socket.once("connect", () => socket.send(packet));
-    socket.connect(port, host);
-  });
-}
-
-function queryOverTcp(upstream: string, packet: Buffer): Promise<RawReply> {
-  const { host, port } = splitAddress(upstream);
-  return new Promise((resolve, reject) => {
-    const socket = connect({ host, port });
-    const fail = (error: Error) => {
-      clearTimeout(timer);
-      socket.destroy();
-      reject(error);
-    };
-    const timer = setTimeout(() => fail(new Error("TCP query timed out")), attemptTimeoutMs);
-    let received = Buffer.alloc(0);
-    socket.once("error", fail);
-    socket.once("close", () => fail(new Error("connection closed before a response arrived")));
-    socket.on("data", (chunk: Buffer) => {
-      received = Buffer.concat([received, chunk]);
-      if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) return;
-      const reply = parseMatchingReply(packet, received.subarray(2, 2 + received.readUInt16BE(0)));
-      if (reply === undefined) return fail(new Error("response does not match the query"));
-      resolve(reply);
-      clearTimeout(timer);
-      socket.destroy();
-    });
-    const length = Buffer.alloc(2);
-    length.writeUInt16BE(packet.length);
-    socket.write(Buffer.concat([length, packet]));
-  });
-}
-
-function parseMatchingReply(packet: Buffer, bytes: Buffer): RawReply | undefined {
-  if (bytes.length < 12 || bytes.readUInt16BE(0) !== packet.readUInt16BE(0)) return undefined;
-  if ((bytes.readUInt16BE(2) & (1 << 15)) === 0) return undefined;
-  const reply = readRawReply(bytes);
-  if (reply === undefined || bytes.readUInt16BE(4) !== 1) return undefined;
-  const sentQuestion = questionBytes(packet).toString("latin1").toLowerCase();
-  return questionBytes(bytes).toString("latin1").toLowerCase() === sentQuestion ? reply : undefined;
-}
-
-function splitAddress(upstream: string): { host: string; port: number } {
-  return isIP(upstream) === 0 ? splitHostPort(upstream.replace("#", ":")) : { host: upstream, port: 53 };
 }
 
 /** Caches a read of the host's files for a second. Reading on demand costs an idle node nothing. */

@@ -79,7 +79,7 @@ export function readQuery(bytes: Buffer): Query | { id: number; rejectWith: Rcod
  * client retries over TCP.
  */
 export function writeReply(query: Query, reply: Reply, limitBytes: number): Buffer {
-  const options = query.edns ? (query.dnssec ? optWithDnssec : optWithoutDnssec) : undefined;
+  const options = optBytesFor(query);
   const availableBytes = limitBytes - (options?.length ?? 0);
   scratch.set(query.questionBytes, headerBytes);
   let end = headerBytes + query.questionBytes.length;
@@ -114,6 +114,11 @@ export function writeReply(query: Query, reply: Reply, limitBytes: number): Buff
   header.forEach((word, index) => scratch.writeUInt16BE(word, 2 * index));
   end += options?.copy(scratch, end) ?? 0;
   return Buffer.from(scratch.subarray(0, end));
+}
+
+/** Returns the OPT record of the reply, if the query has one. */
+export function optBytesFor({ edns, dnssec }: Query): Buffer | undefined {
+  return edns ? (dnssec ? optWithDnssec : optWithoutDnssec) : undefined;
 }
 
 /** Encodes a header-only reply to a rejected query. */

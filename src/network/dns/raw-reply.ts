@@ -15,11 +15,13 @@ export interface RawReply {
 export const headerBytes = 12;
 const soaType = 6;
 const optType = 41;
+const truncatedFlag = 1 << 9;
 
-/** Returns undefined if the message is incomplete. */
+/** Returns undefined if the message is incomplete without being marked as truncated. */
 export function readRawReply(bytes: Buffer): RawReply | undefined {
   try {
-    return parse(bytes);
+    // Some servers cut a message in the middle of a record.
+    return parse(bytes.readUInt16BE(2) & truncatedFlag ? truncate(bytes, bytes.length) : bytes);
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     throw error;
@@ -50,12 +52,13 @@ function parse(bytes: Buffer): RawReply {
     offset = end;
   }
   const rcode = flags & 15;
-  const isCacheable = (rcode === 0 || rcode === 3) && Number.isFinite(ttlSeconds);
+  const truncated = (flags & truncatedFlag) !== 0;
+  const isCacheable = !truncated && (rcode === 0 || rcode === 3) && Number.isFinite(ttlSeconds);
   return {
     bytes,
     ttlOffsets,
     ttlSeconds: isCacheable ? ttlSeconds : 0,
-    truncated: (flags & (1 << 9)) !== 0,
+    truncated,
     rcode,
   };
 }
@@ -70,12 +73,34 @@ export function rewrite(reply: RawReply, id: number, question: Buffer, ageSecond
   return bytes;
 }
 
-/** Keeps only the header and the question, and sets the TC bit so that the client retries over TCP. */
-export function truncate(bytes: Buffer): Buffer {
-  const shortened = Buffer.from(bytes.subarray(0, headerBytes + questionBytes(bytes).length));
-  shortened.writeUInt16BE(shortened.readUInt16BE(2) | (1 << 9), 2);
-  shortened.fill(0, 6, headerBytes);
+/**
+ * Keeps the answers that fit, because musl before 1.2.4 never retries over TCP, and drops the other sections. Sets the
+ * TC bit. `options` is an OPT record to append.
+ */
+export function truncate(bytes: Buffer, limitBytes: number, options: Buffer = Buffer.alloc(0)): Buffer {
+  const available = bytes.subarray(0, limitBytes - options.length);
+  let [end, answers] = [headerBytes + questionBytes(bytes).length, 0];
+  for (; answers < bytes.readUInt16BE(6); answers++) {
+    const next = endOfRecord(available, end);
+    if (next > available.length) break;
+    end = next;
+  }
+  const shortened = Buffer.concat([bytes.subarray(0, end), options]);
+  shortened.writeUInt16BE(shortened.readUInt16BE(2) | truncatedFlag, 2);
+  shortened.writeUInt16BE(answers, 6);
+  shortened.writeUInt32BE(options.length > 0 ? 1 : 0, 8);
   return shortened;
+}
+
+/** The offset is past the end of `bytes` if the record is incomplete. */
+function endOfRecord(bytes: Buffer, start: number): number {
+  try {
+    const lengthOffset = endOfName(bytes, start) + 8;
+    return lengthOffset + 2 + bytes.readUInt16BE(lengthOffset);
+  } catch (error) {
+    if (error instanceof RangeError) return Infinity;
+    throw error;
+  }
 }
 
 /** Returns the question section of a message with one question. */

@@ -4,14 +4,14 @@ import type { Answer } from "dns-packet";
 import { stopwatch } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import type { Forwarder } from "./forwarder.ts";
-import { withQueryName, rcodes, readQuery, writeRejection, writeReply } from "./message.ts";
+import { optBytesFor, withQueryName, rcodes, readQuery, writeRejection, writeReply } from "./message.ts";
 import type { Query, Reply } from "./message.ts";
 import type { MessageHandler } from "./listener.ts";
 import type { DnsMeter } from "./meter.ts";
 import { truncate } from "./raw-reply.ts";
 import { preEncode } from "./record-bytes.ts";
 import { resolve, startOfAuthority } from "./zone.ts";
-import type { ZoneOptions, ZoneView } from "./zone.ts";
+import type { Router, ZoneOptions, ZoneResult, ZoneView } from "./zone.ts";
 
 export interface ResolverOptions {
   view: ZoneView;
@@ -19,6 +19,7 @@ export interface ResolverOptions {
   /** Returns false until the view is complete. Until then, a name that is missing from the view may still exist. */
   isSynced: () => boolean;
   forwarder: Forwarder;
+  router?: () => Router | undefined;
   /** Returns the client's search domains in order, if they are known and autopath is enabled. */
   searchPathOf?: (client: string) => Promise<readonly string[] | undefined> | undefined;
   random: Random;
@@ -73,14 +74,20 @@ function answer(
   options: ResolverOptions,
 ): Buffer | Promise<Buffer> {
   const write = (reply: Reply): Buffer => writeReply(query, reply, limitBytes);
-  const result = resolve(query.question, options.view, options.zone);
+  const result = route(query, options);
   if (result.kind === "forward")
-    return options.forwarder.resolve(query).then((forwarded) => {
+    return options.forwarder.resolve(query, result.servers).then((forwarded) => {
+      const hasFailed =
+        forwarded === undefined || ![rcodes.NOERROR, rcodes.NXDOMAIN].includes(forwarded.readUInt8(3) & 0xf);
+      // Pods first try a Service's name with the host's search domains, and musl ends its search at a failure.
+      if (hasFailed && query.question.name.toLowerCase().includes(`.${options.zone.clusterDomain}.`))
+        return write({ ...failure, rcode: "NXDOMAIN" });
       if (forwarded === undefined) return write(failure);
-      return forwarded.length <= limitBytes ? forwarded : truncate(forwarded);
+      return forwarded.length <= limitBytes ? forwarded : truncate(forwarded, limitBytes, optBytesFor(query));
     });
   if (!options.isSynced()) return write(failure);
-  if (result.kind === "alias") return followAlias(query, result.answer, options).then(write);
+  if (result.kind !== "records" && result.kind !== "unknown-name")
+    return complete(query, result, options).then(write);
   if (result.kind === "records")
     return write({
       rcode: "NOERROR",
@@ -110,9 +117,9 @@ async function walkSearchPath(
   const bare = name.slice(0, -`.${first}`.length);
   for (const candidate of [...rest.map((domain) => `${bare}.${domain}`), bare]) {
     if (candidate.length > nameLengthMax) continue;
-    const answers = await lookUp(query, candidate, options);
-    if (answers === "unknown-name") continue;
-    if (answers === "failure") return undefined;
+    const { rcode, answers } = await lookUp(query, candidate, options);
+    if (rcode === "NXDOMAIN") continue;
+    if (rcode !== "NOERROR") return undefined;
     options.meter?.autopathSucceeded();
     const alias: Answer = { type: "CNAME", name, ttl: options.zone.ttlSeconds, data: candidate };
     return { rcode: "NOERROR", authoritative: true, answers: [alias, ...answers] };
@@ -120,38 +127,66 @@ async function walkSearchPath(
   return undefined;
 }
 
-/** Returns the CNAME record, followed by the records of its target if they can be resolved. */
-async function followAlias(
-  query: Query,
-  alias: Answer & { data: string },
-  options: ResolverOptions,
-  aliasesLeft = aliasesMax,
-): Promise<Reply> {
-  const reply: Reply = { rcode: "NOERROR", authoritative: true, answers: [alias] };
-  if (query.question.type === "CNAME" || aliasesLeft === 0) return reply;
-  const answers = await lookUp(query, alias.data, options, aliasesLeft - 1);
-  if (Array.isArray(answers)) reply.answers.push(...answers);
-  return reply;
+function route({ question }: Query, { router, view, zone }: ResolverOptions): ZoneResult {
+  return (router?.() ?? resolve)(question, view, zone);
 }
 
 /** Repeats the query for another name, inside or outside the zone. */
-async function lookUp(
+function lookUp(
   query: Query,
   name: string,
   options: ResolverOptions,
   aliasesLeft = aliasesMax,
-): Promise<Answer[] | "unknown-name" | "failure"> {
+): Promise<Reply> {
   const subquery = withQueryName(query, name);
-  const result = resolve(subquery.question, options.view, options.zone);
-  if (result.kind === "unknown-name") return "unknown-name";
-  if (result.kind === "records") return shuffled(result.answers, options.random);
-  if (result.kind === "alias")
-    return (await followAlias(subquery, result.answer, options, aliasesLeft)).answers;
-  const forwarded = await options.forwarder.resolve(subquery);
-  if (forwarded === undefined) return "failure";
-  const rcode = forwarded.readUInt8(3) & 0xf;
-  if (rcode === rcodes.NOERROR) return decode(forwarded).answers ?? [];
-  return rcode === rcodes.NXDOMAIN ? "unknown-name" : "failure";
+  return complete(subquery, route(subquery, options), options, aliasesLeft);
+}
+
+/** Makes the further lookups that a result needs. A CNAME is returned even if its target cannot be resolved. */
+async function complete(
+  query: Query,
+  result: ZoneResult,
+  options: ResolverOptions,
+  aliasesLeft = aliasesMax,
+): Promise<Reply> {
+  const reply = (rcode: Reply["rcode"], answers: Answer[] = []): Reply => ({
+    rcode,
+    authoritative: true,
+    answers,
+  });
+  switch (result.kind) {
+    case "unknown-name":
+      return reply("NXDOMAIN");
+    case "empty":
+      return reply(result.rcode);
+    case "records":
+      return reply("NOERROR", shuffled(result.answers, options.random));
+    case "alias": {
+      if (query.question.type === "CNAME" || aliasesLeft === 0) return reply("NOERROR", [result.answer]);
+      const { answers } = await lookUp(query, result.answer.data, options, aliasesLeft - 1);
+      return reply("NOERROR", [result.answer, ...answers]);
+    }
+    case "rewritten": {
+      const { name } = query.question;
+      const { rcode, answers } = await complete(
+        withQueryName(query, result.name),
+        result.result,
+        options,
+        aliasesLeft,
+      );
+      return reply(
+        rcode,
+        answers.map((each) => (each.name.toLowerCase() === result.name ? { ...each, name } : each)),
+      );
+    }
+    case "forward": {
+      const forwarded = await options.forwarder.resolve(query, result.servers);
+      if (forwarded === undefined) return failure;
+      const rcode = forwarded.readUInt8(3) & 0xf;
+      if (rcode === rcodes.NOERROR) return reply("NOERROR", decode(forwarded).answers);
+      return rcode === rcodes.NXDOMAIN ? reply("NXDOMAIN") : failure;
+    }
+  }
 }
 
 /** Shuffling spreads the load of clients that always use the first answer. */

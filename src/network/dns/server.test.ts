@@ -58,7 +58,7 @@ before(async () => {
           : [{ type: "A", name: question!.name, ttl: 60, data: "192.0.2.1" }];
     const flags = (1 << 7) | (question!.name === "refused.example" ? 5 : 0);
     const reply = encode({ id: query.id!, type: "response", flags, questions: [question!], answers });
-    return transport === "udp" && reply.length > 512 ? truncate(reply) : reply;
+    return transport === "udp" && reply.length > 512 ? truncate(reply, 512) : reply;
   });
   port = await freePort();
   const silent = createSocket("udp4");

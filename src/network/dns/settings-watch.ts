@@ -1,15 +1,21 @@
 /**
- * Watches the kube-dns ConfigMap and reports invalid settings in an event. Nothing waits for this informer to sync,
- * because an API server of release 0.1.0 does not let workers read the ConfigMap.
+ * Watches the ConfigMaps kube-dns and coredns-custom, and reports invalid settings in events. Nothing waits for these
+ * informers to sync, because the API servers of earlier releases do not let workers read the ConfigMaps.
  */
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
-import type { Client } from "#kube/client/types.ts";
+import type { Client, Informer } from "#kube/client/types.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
-import { dnsSettingsName, dnsSettingsNamespace } from "#kube/contracts/settings.ts";
+import {
+  customDnsName,
+  dnsSettingsName,
+  dnsSettingsNamespace as namespace,
+  settingsName,
+} from "#kube/contracts/settings.ts";
 import { noSettings, readSettings } from "./settings.ts";
 import type { DnsSettings } from "./settings.ts";
+import type { Router } from "./zone.ts";
 
 export interface SettingsWatchOptions {
   client: Client;
@@ -24,25 +30,37 @@ const problemsShownMax = 5;
 export function watchSettings(
   { client, nodeName, clusterDomain, clock, logger }: SettingsWatchOptions,
   onSettings: (settings: DnsSettings) => void,
+  onRouter: (router: Router | undefined) => void,
 ): { stop(): void } {
-  const [namespace, name] = [dnsSettingsNamespace, dnsSettingsName];
-  const informer = createInformer<ConfigMap>({
-    client,
-    clock,
-    logger,
-    resource: { group: "", version: "v1", plural: "configmaps" },
-    namespace,
-    fieldSelector: `metadata.name=${name}`,
-  });
+  const informers: Informer<ConfigMap>[] = [];
+  const watch = (name: string): Informer<ConfigMap> => {
+    const resource = { group: "", version: "v1", plural: "configmaps" };
+    const fieldSelector = `metadata.name=${name}`;
+    informers.push(createInformer<ConfigMap>({ client, clock, logger, resource, namespace, fieldSelector }));
+    return informers.at(-1)!;
+  };
   const recorder = createEventRecorder({ client, clock, logger, component: "kube-dns", host: nodeName });
+  const report = ({ metadata: { name = "", uid = "" } }: ConfigMap, problems: string[]): void => {
+    if (problems.length === 0) return;
+    const target = { apiVersion: "v1", kind: "ConfigMap", namespace, name, uid };
+    recorder.event(target, "Warning", "InvalidSetting", problems.slice(0, problemsShownMax).join("; "));
+  };
+
   let current = noSettings;
-  informer.onChange((map) => {
+  watch(dnsSettingsName).onChange((map) => {
     const { settings, problems } = readSettings(map?.data ?? {}, current, clusterDomain);
     current = settings;
     onSettings(settings);
-    if (map === undefined || problems.length === 0) return;
-    const target = { apiVersion: "v1", kind: "ConfigMap", namespace, name, uid: map.metadata.uid! };
-    recorder.event(target, "Warning", "InvalidSetting", problems.slice(0, problemsShownMax).join("; "));
+    if (map !== undefined) report(map, problems);
   });
-  return informer;
+
+  const custom = watch(customDnsName);
+  const unsubscribe = custom.onChange(() => {
+    unsubscribe();
+    const options = { custom, clusterSettings: watch(settingsName), clusterDomain, report, onRouter };
+    import("./custom/watch.ts")
+      .then(({ followCustomConfig }) => followCustomConfig(options))
+      .catch((error: unknown) => logger.error("failed to apply coredns-custom", { error: String(error) }));
+  });
+  return { stop: () => informers.forEach((each) => each.stop()) };
 }

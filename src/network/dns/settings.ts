@@ -15,6 +15,8 @@ export interface DnsSettings {
   /** Replaces the host's nameservers, unless it is empty. */
   upstreams: readonly string[];
   hosts: Hosts;
+  /** Maps a name to its CNAME target. Here and in `hosts`, a name may start with "*.". */
+  aliases: ReadonlyMap<string, string>;
   autopath: boolean;
 }
 
@@ -27,6 +29,7 @@ export const noSettings: DnsSettings = {
   stubDomains: new Map(),
   upstreams: [],
   hosts: { addressesOf: new Map(), namesOf: new Map() },
+  aliases: new Map(),
   autopath: false,
 };
 
@@ -40,9 +43,10 @@ export function readSettings(
   previous: DnsSettings,
   clusterDomain: string,
 ): { settings: DnsSettings; problems: string[] } {
-  const { stubDomains, upstreamNameservers, hosts = "", autopath = "false", ...unknown } = data;
+  const { stubDomains, upstreamNameservers, hosts = "", aliases, autopath = "false", ...unknown } = data;
   const problems = Object.keys(unknown).map(
-    (key) => `${key}: unknown key; valid keys are stubDomains, upstreamNameservers, hosts and autopath`,
+    (key) =>
+      `${key}: unknown key; valid keys are stubDomains, upstreamNameservers, hosts, aliases and autopath`,
   );
   const reporterFor =
     (key: string): ReportProblem =>
@@ -58,22 +62,27 @@ export function readSettings(
       readServers(tryParseJson(upstreamNameservers, []), reporterFor("upstreamNameservers")) ??
       previous.upstreams,
     hosts: readHosts(hosts, reporterFor("hosts")),
+    aliases: readAliases(tryParseJson(aliases, {}), reporterFor("aliases")) ?? previous.aliases,
     autopath: autopath.trim() === "true",
   };
   return { settings, problems };
 }
 
 /**
- * Returns the servers of the longest matching stub domain, or else the upstreams. An empty list means the host's
- * nameservers.
+ * Returns the servers of the longest matching stub domain, or else `routed`, or else the upstreams. An empty list means
+ * the host's nameservers.
  */
-export function serversFor(name: string, { stubDomains, upstreams }: DnsSettings): readonly string[] {
+export function serversFor(
+  name: string,
+  { stubDomains, upstreams }: DnsSettings,
+  routed?: readonly string[],
+): readonly string[] {
   const labels = stubDomains.size === 0 ? [] : name.toLowerCase().split(".");
   for (let first = 0; first < labels.length; first++) {
     const servers = stubDomains.get(labels.slice(first).join("."));
     if (servers !== undefined) return servers;
   }
-  return upstreams;
+  return routed ?? upstreams;
 }
 
 function readStubDomains(
@@ -95,21 +104,38 @@ function readStubDomains(
   return domains;
 }
 
-/** The returned addresses include a port only if it is not 53. */
+function readAliases(value: unknown, report: ReportProblem): DnsSettings["aliases"] | undefined {
+  if (!isObject(value))
+    return report('must be a JSON object such as {"login.example": "web.shop.svc.cluster.local"}');
+  const aliases = new Map<string, string>();
+  for (const [from, to] of Object.entries(value)) {
+    const [name, target] = [normalizeWildcard(from), typeof to === "string" ? normalizeName(to) : undefined];
+    if (name === undefined || target === undefined) report(`${quoted(name ? to : from)} is not a valid name`);
+    else if (isIP(target) !== 0) report(`${quoted(to)} is an IP address; list it in hosts`);
+    else aliases.set(name, target);
+  }
+  return aliases;
+}
+
 function readServers(value: unknown, report: ReportProblem): string[] | undefined {
   if (!Array.isArray(value))
     return report('must be a JSON list such as ["192.0.2.53", "[2001:db8::53]:5353"]');
   return value.flatMap((each: unknown) => {
-    const text = typeof each === "string" ? each : "";
-    const { host, port } = isIP(text) === 0 ? splitHostPort(text) : { host: text, port: 53 };
-    if (isIP(host) !== 0 && port >= 1 && port <= 65_535)
-      return port === 53 ? canonicalAddress(host) : joinHostPort(canonicalAddress(host), port);
+    const server = typeof each === "string" ? parseServer(each) : undefined;
+    if (server !== undefined) return server;
     report(`${quoted(each)} is not a valid IP address or IP:port`);
     return [];
   });
 }
 
-function readHosts(text: string, report: ReportProblem): Hosts {
+/** The returned address includes a port only if it is not 53. */
+export function parseServer(text: string): string | undefined {
+  const { host, port } = isIP(text) === 0 ? splitHostPort(text) : { host: text, port: 53 };
+  if (isIP(host) === 0 || !(port >= 1 && port <= 65_535)) return undefined;
+  return port === 53 ? canonicalAddress(host) : joinHostPort(canonicalAddress(host), port);
+}
+
+export function readHosts(text: string, report: ReportProblem): Hosts {
   const hosts = { addressesOf: new Map<string, string[]>(), namesOf: new Map<string, string[]>() };
   const add = (map: Map<string, string[]>, key: string, value: string): void => {
     const values = map.get(key) ?? [];
@@ -118,10 +144,10 @@ function readHosts(text: string, report: ReportProblem): Hosts {
   };
   // Deduplicate with a set, because a blocklist maps tens of thousands of names to one address.
   const pairs = new Set<string>();
-  for (const [index, line] of text.split("\n").entries()) {
+  for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
     const [address = "", ...raw] = line.replace(/#.*/, "").trim().split(/\s+/);
     if (address === "") continue;
-    const names = raw.flatMap((each) => normalizeName(each) ?? []);
+    const names = raw.flatMap((each) => normalizeWildcard(each) ?? []);
     if (isIP(address) === 0 || address.includes("%") || names.length === 0 || names.length < raw.length) {
       report(`line ${index + 1} is not an IP address followed by names`);
       continue;
@@ -131,13 +157,19 @@ function readHosts(text: string, report: ReportProblem): Hosts {
       if (pairs.has(`${ip} ${name}`)) continue;
       pairs.add(`${ip} ${name}`);
       add(hosts.addressesOf, name, ip);
-      add(hosts.namesOf, ip, name);
+      if (!name.startsWith("*")) add(hosts.namesOf, ip, name);
     }
   }
   return hosts;
 }
 
-function normalizeName(text: string): string | undefined {
+function normalizeWildcard(text: string): string | undefined {
+  const name = normalizeName(text.replace(/^\*\./, ""));
+  return name && text.startsWith("*") ? `*.${name}` : name;
+}
+
+/** Returns the name in lowercase and without a final dot, or undefined if it is invalid. */
+export function normalizeName(text: string): string | undefined {
   const name = text.toLowerCase().replace(/\.$/, "");
   const isName = dnsSubdomainErrors(name.replaceAll("_", "x")).length === 0 && !/[^.]{64}/.test(name);
   return isName ? name : undefined;
@@ -146,7 +178,7 @@ function normalizeName(text: string): string | undefined {
 /** Returns undefined if the text is not valid JSON. */
 function tryParseJson(text: string | undefined, ifEmpty: unknown): unknown {
   try {
-    return text?.trim() ? JSON.parse(text) : ifEmpty;
+    return text?.trim() ? JSON.parse(text.trim()) : ifEmpty;
   } catch {
     return undefined;
   }

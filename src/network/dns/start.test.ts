@@ -50,6 +50,40 @@ test("with autopath, a pod's first query returns the result of its whole search 
   assert.equal(counter?.samples[0]?.value, 3);
 });
 
+test("the most specific alias or hosts entry wins, and wildcards spare the cluster domain", async (t) => {
+  const { configure, addressOf } = await start(t);
+  configure({
+    hosts: "192.0.2.5 *.apps.example *.local",
+    aliases: JSON.stringify({
+      "login.apps.example": "web.blog.svc.cluster.local",
+      "*.example": "www.example",
+    }),
+  });
+  await until(async () => (await addressOf("login.apps.example")) === "10.43.0.7", "the alias");
+  assert.deepEqual(
+    await Promise.all(
+      ["a.b.Apps.example", "apps.example", "nas.local", "web.blog.svc.cluster.local"].map(addressOf),
+    ),
+    ["192.0.2.5", "192.0.2.1", "192.0.2.5", "10.43.0.7"],
+  );
+});
+
+test("coredns-custom applies only while the cluster's settings enable it", async (t) => {
+  const { configure, addressOf } = await start(t);
+  configure({ "a.override": "rewrite name www.example web.blog.svc.cluster.local" }, "coredns-custom");
+  configure({ "coredns-custom": "on" }, "trivet-settings");
+  await until(async () => (await addressOf("www.example")) === "10.43.0.7", "the rewrite");
+  configure({}, "trivet-settings");
+  await until(async () => (await addressOf("www.example")) === "192.0.2.1", "the upstream's answer");
+});
+
+test("without upstream servers, the search for a cluster name continues", async (t) => {
+  const { configure, addressOf } = await start(t);
+  configure({ upstreamNameservers: JSON.stringify([`${loopback}:${await freePort()}`]) });
+  await until(async () => (await addressOf("www.example")) === "ESERVFAIL", "the closed port");
+  assert.equal(await addressOf("web.blog.svc.cluster.local.lan"), "ENOTFOUND");
+});
+
 async function start(t: TestContext) {
   const api = createFakeApi();
   const put = (plural: string, namespace: string, name: string, rest: object) =>
@@ -82,7 +116,7 @@ async function start(t: TestContext) {
   const addressOf = (name: string) =>
     dns.resolve4(name).then(String, ({ code }: NodeJS.ErrnoException) => code);
   await until(async () => (await addressOf("web.blog.svc.cluster.local")) === "10.43.0.7", "the zone");
-  const configure = (data: object) => put("configmaps", "kube-system", "kube-dns", { data });
+  const configure = (data: object, name = "kube-dns") => put("configmaps", "kube-system", name, { data });
   return { dns, metrics, addressOf, configure };
 }
 

@@ -20,8 +20,9 @@ import type { SearchPaths } from "./search-paths.ts";
 import { watchSearchPaths } from "./search-paths.ts";
 import { watchSettings } from "./settings-watch.ts";
 import { noSettings, serversFor } from "./settings.ts";
+import type { DnsSettings } from "./settings.ts";
 import { clusterIPs } from "./zone.ts";
-import type { EndpointSlice, Service, ZoneView } from "./zone.ts";
+import type { EndpointSlice, Router, Service, ZoneView } from "./zone.ts";
 
 export interface DnsOptions {
   client: Client;
@@ -52,20 +53,21 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   const { clock, logger, clusterDomain, dnsServiceIP } = options;
   const random = options.random ?? systemRandom;
   let settings = noSettings;
+  let router: Router | undefined;
   let searchPaths: SearchPaths | undefined;
-  const { view, slices, informers } = watchZone(options, () => settings.hosts);
+  const { view, slices, informers } = watchZone(options, () => settings);
   const { upstreams, bindAddresses: ownAddresses } = options;
   const meter = options.metrics && dnsMeter(options.metrics);
   const forwarder = new Forwarder({
     upstreams,
-    serversFor: (name) => serversFor(name, settings),
+    serversFor: (name, routed) => serversFor(name, settings, routed),
     ownAddresses,
     clock,
     random,
     logger,
     meter,
   });
-  const settingsWatch = watchSettings(options, (next) => {
+  const applySettings = (next: DnsSettings): void => {
     settings = next;
     forwarder.clearCache();
     meter?.registerHostsGauges(next.hosts.addressesOf.size + next.hosts.namesOf.size, clock.nowMs());
@@ -76,12 +78,14 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
       searchPaths?.stop();
       searchPaths = undefined;
     }
-  });
+  };
+  const settingsWatch = watchSettings(options, applySettings, (next) => (router = next));
   const handle = createResolver({
     view,
     zone: { clusterDomain, dnsServiceIP, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
     forwarder,
+    router: () => router,
     searchPathOf: (address) => searchPaths?.of(address),
     clock,
     meter,
@@ -92,6 +96,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   const lifecycle = new Lifecycle(logger);
   const stopWatches = () => [...informers, settingsWatch, searchPaths].forEach((each) => each?.stop());
   lifecycle.add("the DNS watches", { close: stopWatches });
+  lifecycle.add("the DNS forwarder", forwarder);
   return lifecycle.start(async () => {
     for (const address of ownAddresses)
       lifecycle.add(`the DNS listener on ${address}`, await listen(address, options.port ?? 53, handle));
@@ -105,7 +110,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
 }
 
 /** Starts the informers from which the cluster zone is served. */
-function watchZone({ client, clock, logger, avoids }: DnsOptions, hosts: () => typeof noSettings.hosts) {
+function watchZone({ client, clock, logger, avoids }: DnsOptions, settings: () => DnsSettings) {
   const common = { client, clock, logger };
   const services = createInformer<Service>({
     ...common,
@@ -128,7 +133,8 @@ function watchZone({ client, clock, logger, avoids }: DnsOptions, hosts: () => t
     servicesByAddress: (ip) => services.byIndex("address", ip),
     slicesByAddress: (ip) => slices.byIndex("address", ip),
     avoids,
-    hosts,
+    hosts: () => settings().hosts,
+    aliases: () => settings().aliases,
   };
   return { view, slices, informers: [services, slices, namespaces] };
 }

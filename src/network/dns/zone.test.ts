@@ -90,7 +90,7 @@ for (const [name, type, expected] of cases) {
     const result = resolve({ name, type }, view, options);
     if (result.kind === "alias") return assert.equal(`alias ${result.answer.data}`, expected);
     if (result.kind === "unknown-name") return assert.equal("NXDOMAIN", expected);
-    if (result.kind === "forward") return assert.equal("forward", expected);
+    if (result.kind !== "records") return assert.equal(result.kind, expected);
     const data = result.answers.map((answer) => {
       assert.equal(answer.name, name, "the query's letter case is preserved");
       return answer.type === "SRV"

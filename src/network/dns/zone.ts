@@ -8,6 +8,7 @@ import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { formatIp } from "#kube/kinds/ip.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import type { EndpointSlice } from "#kube/kinds/types/discovery-v1.d.ts";
+import type { Rcode } from "./message.ts";
 import type { Hosts } from "./settings.ts";
 
 export type { EndpointSlice, Service };
@@ -23,6 +24,8 @@ export interface ZoneView {
   avoids?: (ip: string) => boolean;
   /** Returns the administrator's hosts entries, which take precedence over other records. */
   hosts?: () => Hosts;
+  /** Returns the target of each of the administrator's aliases. */
+  aliases?: () => ReadonlyMap<string, string>;
 }
 
 export interface ZoneOptions {
@@ -34,13 +37,20 @@ export interface ZoneOptions {
 
 export type ZoneResult =
   /** The name is outside the zone, so the query must be forwarded. */
-  | { kind: "forward" }
+  | { kind: "forward"; servers?: readonly string[] }
+  /** The result for another name is returned under the queried name. */
+  | { kind: "rewritten"; name: string; result: ZoneResult }
+  | { kind: "empty"; rcode: Rcode }
   | { kind: "unknown-name" }
   /** `answers` may be empty: the name exists, but has no such record. */
   | { kind: "records"; answers: Answer[]; additionals?: Answer[] }
-  /** The name is a CNAME, from an ExternalName Service. */
+  /** The name is a CNAME, such as that of an ExternalName Service. */
   | { kind: "alias"; answer: StringAnswer };
 
+/** Replaces `resolve` while coredns-custom applies. */
+export type Router = typeof resolve;
+
+export const serverFailure: ZoneResult = { kind: "empty", rcode: "SERVFAIL" };
 const unknownName: ZoneResult = { kind: "unknown-name" };
 const noRecords: ZoneResult = { kind: "records", answers: [] };
 const schemaVersion = "1.1.0";
@@ -49,10 +59,8 @@ export function resolve(question: Question, view: ZoneView, options: ZoneOptions
   const name = question.name.toLowerCase().replace(/\.$/, "");
   const reverse = addressOfReverseName(name);
   if (reverse !== undefined) return resolveReverse(question, reverse, view, options);
-  const hostsIPs = view.hosts?.().addressesOf.get(name);
-  // A hosts entry overrides only addresses. Other record types, such as MX, resolve as usual.
-  if (hostsIPs !== undefined && (question.type === "A" || question.type === "AAAA"))
-    return addresses(question, options, hostsIPs);
+  const overridden = resolveOverride(question, name, view, options);
+  if (overridden !== undefined) return overridden;
   const { clusterDomain } = options;
   if (name === clusterDomain) return resolveApex(question, options);
   if (!name.endsWith(`.${clusterDomain}`)) return { kind: "forward" };
@@ -65,6 +73,42 @@ export function resolve(question: Question, view: ZoneView, options: ZoneOptions
   if (root === "svc") return resolveService(question, labels, view, options);
   if (root === "pod") return resolvePod(question, labels, view, options);
   return unknownName;
+}
+
+/** Applies the most specific hosts entry or alias. A wildcard such as `*.local` does not cover the cluster domain. */
+function resolveOverride(
+  question: Question,
+  name: string,
+  view: ZoneView,
+  options: ZoneOptions,
+): ZoneResult | undefined {
+  const [hosts, aliases] = [view.hosts?.().addressesOf, view.aliases?.()];
+  if (!hosts?.size && !aliases?.size) return undefined;
+  for (let [key, domain] = [name, name]; ; key = `*.${domain}`) {
+    const [ips, target] = [hosts?.get(key), aliases?.get(key)];
+    // A hosts entry overrides only addresses. Other record types, such as MX, resolve as usual.
+    if (ips !== undefined)
+      return question.type === "A" || question.type === "AAAA"
+        ? addresses(question, options, ips)
+        : undefined;
+    if (target !== undefined && target !== name)
+      return { kind: "alias", answer: alias(question, options, target) };
+    if (domain === options.clusterDomain || !domain.includes(".")) return undefined;
+    domain = domain.slice(domain.indexOf(".") + 1);
+  }
+}
+
+/** Returns undefined if the entries contain neither the name nor, for a reverse lookup, the address. */
+export function resolveFromHosts(
+  question: Question,
+  hosts: Hosts,
+  ttlSeconds: number,
+): ZoneResult | undefined {
+  const name = question.name.toLowerCase();
+  const names = question.type === "PTR" && hosts.namesOf.get(addressOfReverseName(name) ?? "");
+  if (names) return records(names.map((each) => record(question, { ttlSeconds }, each)));
+  const ips = hosts.addressesOf.get(name);
+  return ips && addresses(question, { ttlSeconds }, ips);
 }
 
 /** Returns the SOA record, which sets the TTL of negative responses. */
@@ -269,7 +313,7 @@ function records(answers: Answer[]): ZoneResult {
 }
 
 /** Returns A or AAAA records for the addresses that match the query type. */
-function addresses(question: Question, options: ZoneOptions, ips: readonly string[]): ZoneResult {
+function addresses(question: Question, options: { ttlSeconds: number }, ips: readonly string[]): ZoneResult {
   const matchingIPs = ips.filter((ip) => question.type === (ip.includes(":") ? "AAAA" : "A"));
   return records(
     matchingIPs.map((ip) => ({
@@ -282,7 +326,7 @@ function addresses(question: Question, options: ZoneOptions, ips: readonly strin
 }
 
 /** Returns a record with the question's name and type. */
-function record(question: Question, { ttlSeconds }: ZoneOptions, data: string): Answer {
+function record(question: Question, { ttlSeconds }: { ttlSeconds: number }, data: string): Answer {
   return { type: question.type, name: question.name, ttl: ttlSeconds, data } as Answer;
 }
 

@@ -1,0 +1,43 @@
+/** Parses the syntax of CoreDNS's configuration. Pure. */
+
+export interface Directive {
+  words: string[];
+  block: Directive[];
+  line: number;
+}
+
+/** A directive ends with its line, or with the block that starts on its line. A trailing comma continues the line. */
+export function parseCorefile(text: string): { directives: Directive[]; isBalanced: boolean } {
+  const root: Directive = { words: [], block: [], line: 0 };
+  const open = [root];
+  let current: Directive | undefined;
+  let [line, isBalanced] = [1, true];
+  for (const [token, quoted] of text
+    .replaceAll(/\r\n?/g, "\n")
+    .matchAll(/#.*|"((?:\\.|[^"\\])*)"|\n|[^\s#]+/g)) {
+    const parent = open.at(-1)!;
+    if (token === "{") open.push(parent.block.at(-1) ?? parent);
+    else if (token === "}" && open.length > 1) open.pop();
+    else if (token === "}" || (token.startsWith('"') && quoted === undefined)) isBalanced = false;
+    if (!/^([{}\n]$|#)/.test(token)) {
+      if (current === undefined) parent.block.push((current = { words: [], block: [], line }));
+      current.words.push(quoted?.replaceAll('\\"', '"') ?? token);
+    } else if (/^[{}]/.test(token) || !current?.words.at(-1)?.endsWith(",")) current = undefined;
+    line += token.split("\n").length - 1;
+  }
+  return { directives: root.block, isBalanced: isBalanced && open.length === 1 };
+}
+
+/** Returns true for a plugin that does not change any answer. */
+export function isOperational(plugin: string): boolean {
+  return /^(errors|health|ready|log|prometheus|cache|loop|reload|loadbalance|debug|bufsize|autopath)$/.test(
+    plugin,
+  );
+}
+
+/** A directive is invalid or not implemented. */
+export class DirectiveError extends Error {}
+
+export function unsupported(...words: string[]): DirectiveError {
+  return new DirectiveError(`"${words.join(" ").slice(0, 80)}" is not supported`);
+}

@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { test } from "node:test";
+import { createServer, setDefaultCACertificates } from "node:tls";
+import { encode, streamEncode } from "dns-packet";
+
+import { createAuthority, issue } from "#cluster/pki/signing.ts";
+import { exchange } from "./exchange.ts";
+
+test("DNS over TLS verifies the server's name", async (t) => {
+  const authority = await createAuthority("test", 1);
+  const request = { commonName: "dns", hosts: ["dns.example"], validDays: 1 };
+  const { certificate: cert, key } = await issue(authority, { ...request, usages: ["server"] });
+  setDefaultCACertificates([authority.certificate]);
+  const query = { id: 7, questions: [{ type: "A" as const, name: "missing.example" }] };
+  await using server = createServer({ cert, key }, (socket) =>
+    socket
+      .on("error", () => {})
+      .resume()
+      .end(streamEncode({ ...query, type: "response", flags: 3 })),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const send = (name: string) =>
+    exchange(`tls://127.0.0.1:${(server.address() as AddressInfo).port}/${name}`, encode(query), t.signal);
+  assert.equal((await send("dns.example")).rcode, 3);
+  for (const name of ["other.example", ""])
+    await assert.rejects(send(name), { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
+});
