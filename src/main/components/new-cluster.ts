@@ -12,8 +12,9 @@ import {
 } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { hostTimeZone } from "#lib/host/time-zone.ts";
 import { retentionKey, retentionOfNewClusters } from "#ops/undo/journal/retention.ts";
-import { flowControlKey, nginxRulesKey } from "#kube/contracts/settings.ts";
+import { cronJobTimeZoneKey, customDnsKey, flowControlKey, nginxRulesKey } from "#kube/contracts/settings.ts";
 import { volumeTrashKey, volumeTrashOfNewClusters } from "#kube/contracts/volume-trash.ts";
 
 const enabledAddons = [
@@ -44,5 +45,8 @@ export async function applyNewClusterDefaults(
   await writeSetting(client, nginxRulesKey, "on");
   await writeSetting(client, privateImagesKey, "on");
   await writeSetting(client, hugePageLimitsKey, "on");
+  await writeSetting(client, customDnsKey, "on");
+  // The zone is stored, so that schedules do not shift when a node in another zone becomes the leader.
+  await writeSetting(client, cronJobTimeZoneKey, hostTimeZone());
   await updateEnabledAddons(client, (enabled) => new Set([...enabled, ...enabledAddons]));
 }

@@ -1,5 +1,7 @@
 /** Creates Jobs on a CronJob's schedule, subject to its starting deadline, concurrency policy and history limits. */
 import { hasReason } from "#lib/base/errors.ts";
+import { cronJobTimeZoneKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { isTimeZone } from "#kube/kinds/batch/cron-job.ts";
 import type { CronJobStatus } from "#kube/kinds/types/batch-v1.d.ts";
 import { create, on, record, remove, requeueAfter, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
@@ -10,7 +12,7 @@ import {
 } from "#kube/kinds/batch/cron-schedule.ts";
 import { equal } from "../equality.ts";
 import { isFinished } from "./job.ts";
-import { cronJobs, jobs } from "../kubernetes.ts";
+import { configMaps, cronJobs, jobs } from "../kubernetes.ts";
 import type { CronJob, Job } from "../kubernetes.ts";
 import { controllerKeys, controllerReference } from "../owner.ts";
 import { messageOf } from "./pod-control.ts";
@@ -24,7 +26,15 @@ const slackMs = 100;
 
 export const cronJobController: Controller = {
   name: "cronjob-controller",
-  triggers: [on(cronJobs, self), on(jobs, (job) => controllerKeys(cronJobs, job))],
+  triggers: [
+    on(cronJobs, self),
+    on(jobs, (job) => controllerKeys(cronJobs, job)),
+    on(configMaps, ({ metadata }, view) =>
+      metadata.namespace === settingsNamespace && metadata.name === settingsName
+        ? view.list(cronJobs).flatMap(self)
+        : [],
+    ),
+  ],
   writes: [cronJobs, jobs],
   concurrency: 2,
   plan: planCronJob,
@@ -41,10 +51,17 @@ export function* planCronJob(view: View, key: string, nowMs: number): Plan {
   const remaining = ownedJobs.filter((job) => !trimmed.includes(job));
   removeFromActive(trimmed, status);
   yield* syncActiveJobs(cronJob, remaining, status);
-  if (cronJob.spec.suspend !== true) yield* startDue(cronJob, remaining, status, nowMs);
+  if (cronJob.spec.suspend !== true) yield* startDue(withTimeZone(cronJob, view), remaining, status, nowMs);
   if (!equal(status, cronJob.status)) {
     yield* updateStatus(cronJobs, { ...cronJob, status });
   }
+}
+
+/** Upstream defaults to the zone of the leader's host. The cluster's setting is the same for every leader. */
+function withTimeZone(cronJob: CronJob, view: View): CronJob {
+  const timeZone = view.get(configMaps, settingsNamespace, settingsName)?.data?.[cronJobTimeZoneKey] ?? "UTC";
+  if (cronJob.spec.timeZone !== undefined || timeZone === "UTC" || !isTimeZone(timeZone)) return cronJob;
+  return { ...cronJob, spec: { ...cronJob.spec, timeZone } };
 }
 
 function updateLastSuccessfulTime(ownedJobs: readonly Job[], status: CronJobStatus): void {
