@@ -42,6 +42,7 @@ export function admissionPlugins(options: {
   clock: Clock;
   client: WebhookClient;
   logger: Logger;
+  extra: readonly AdmissionPlugin[];
 }): AdmissionPlugin[] {
   const { registry, hub, random, authorizer } = options;
   return [
@@ -66,6 +67,7 @@ export function admissionPlugins(options: {
     nodeDeclaredFeatures(registry),
     podResize(registry),
     versionSkew(registry),
+    ...options.extra,
     rbacEscalation(options),
     policyParameters(registry, authorizer),
     mutatingAdmissionPolicy(registry, authorizer),

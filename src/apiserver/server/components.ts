@@ -65,6 +65,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     clock,
     client: webhooks,
     logger,
+    extra: options.extraAdmission ?? [],
   });
   const admissionMeter = new AdmissionMetrics(clock);
   const core: ApiCore = {

@@ -1,4 +1,5 @@
 /** Defines the options of `createApiServer`. All external dependencies are injected. */
+import type { AdmissionPlugin } from "#apiserver/admission/admission.ts";
 import type { Socket } from "node:net";
 import type { Backend } from "#lib/backend/backend.ts";
 import type { HttpRoute, HttpUser } from "#lib/base/http.ts";
@@ -59,6 +60,8 @@ export interface ApiServerOptions {
   agentDialer?: AgentDialer;
   /** The addresses to avoid if a webhook, an aggregated API server or a proxied Service has other endpoints. */
   machines?: AvoidedAddresses;
+  /** Plugins of other packages. They run before policies and webhooks. */
+  extraAdmission?: readonly AdmissionPlugin[];
   /** Returns the current errors of KMS plugins. Enables the `kms-providers` health check. */
   kmsProblems?: () => string[];
   /**

@@ -28,6 +28,7 @@ import { createApiFiles, startNodeEncryption, startNodeAuthentication } from "./
 import type { ApiFiles } from "./api-flags.ts";
 import type { ControlPlaneContext, StartupPhase } from "./context.ts";
 import { managementOptions } from "./management.ts";
+import { SettingsWarnings } from "./settings-warnings.ts";
 import { nodePortRangeOf } from "./own-ports.ts";
 
 export type NodeApi = Awaited<ReturnType<typeof startApiServer>>;
@@ -49,8 +50,12 @@ export async function startApiServer(
   const files = createApiFiles(node, () => phase().services?.client);
   lifecycle.add("configuration reloader", files.reloader);
   const encryption = lifecycle.add("encryption", await startNodeEncryption(node, files));
+  const settingsWarnings = new SettingsWarnings(() => server.registry, identity.settings.clusterDomain);
   const management = createManagement(
-    managementOptions(node, phase, () => encryptionWarnings(encryption, server.registry)),
+    managementOptions(node, phase, async () => [
+      ...encryptionWarnings(encryption, server.registry),
+      ...(await settingsWarnings.ofCluster()),
+    ]),
   );
   const audit = await startNodeAudit(dataDir, files, () => server.registry, logger);
   lifecycle.add("audit log", audit.auditor);
@@ -69,6 +74,7 @@ export async function startApiServer(
     auditor: audit.auditor,
     signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), logger),
     resourcesAdded: addonsStarted,
+    extraAdmission: [settingsWarnings],
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },
       { prefix: "/trivet/v1/backup", handler: createBackupRoute(backup) },

@@ -24,7 +24,7 @@ const nodeTimeoutMs = 700;
 export function managementOptions(
   node: ControlPlaneContext,
   phase: () => StartupPhase,
-  apiWarnings: () => string[],
+  apiWarnings: () => Promise<string[]>,
 ): ManagementOptions {
   const { identity, replica, currentPki: certificates, mesh, logger } = node;
   const client = (): ApiClient => {
@@ -74,7 +74,7 @@ export function managementOptions(
       const warnings = [
         ...memberWarnings(datastore.members),
         ...expiryWarnings(expiringAuthorities(certificates.pki), systemClock.nowMs()),
-        ...apiWarnings(),
+        ...(await apiWarnings()),
         ...(addons?.warnings() ?? []),
       ];
       return {
