@@ -1,5 +1,7 @@
 /** Reads the parts of a CoreDNS configuration that Trivet's DNS settings can express. */
 import { parseIp } from "#kube/kinds/ip.ts";
+import { isOperational, parseCorefile } from "#network/dns/custom/corefile.ts";
+import type { Directive } from "#network/dns/custom/corefile.ts";
 
 interface DnsSettings {
   /** The servers for each domain. "." stands for all other names. */
@@ -9,30 +11,9 @@ interface DnsSettings {
   untranslated: string[];
 }
 
-interface Directive {
-  words: string[];
-  block: Directive[];
-}
-
-/** These plugins do not change any answer. */
-const operational = new Set([
-  "errors",
-  "health",
-  "ready",
-  "log",
-  "prometheus",
-  "cache",
-  "loop",
-  "reload",
-  "loadbalance",
-  "debug",
-  "bufsize",
-  "autopath",
-]);
-
 export function readCorefile(text: string): DnsSettings {
   const settings: DnsSettings = { forwarders: new Map(), hosts: [], untranslated: [] };
-  for (const server of parse(text)) {
+  for (const server of parseCorefile(text).directives) {
     const zones = server.words
       .flatMap((word) => word.split(","))
       .filter(Boolean)
@@ -67,10 +48,10 @@ function translate({ words, block }: Directive, zones: readonly string[], settin
     case "kubernetes":
       return domainOf(first) === "cluster.local";
     case "import":
-      // k3s mounts the ConfigMap coredns-custom here, which the caller appends.
+      // k3s mounts the ConfigMap coredns-custom here, which the caller handles.
       return first.startsWith("/etc/coredns/custom/");
     default:
-      return operational.has(plugin);
+      return isOperational(plugin);
   }
 }
 
@@ -80,20 +61,4 @@ function isServer(text: string): boolean {
 
 function domainOf(zone: string): string {
   return zone.replace(/^dns:\/\//, "").replace(/\.?(:53)?$/, "") || ".";
-}
-
-/** A directive ends with its line, or with the block that starts on its line. */
-function parse(text: string): Directive[] {
-  const root: Directive = { words: [], block: [] };
-  const open = [root];
-  let current: Directive | undefined;
-  for (const [token] of text.matchAll(/#.*|"[^"]*"|[\r\n]|\S+/g)) {
-    const parent = open.at(-1)!;
-    if (token === "{") open.push(parent.block.at(-1) ?? parent);
-    else if (token === "}" && open.length > 1) open.pop();
-    if (/^([{}\r\n]$|#)/.test(token)) current = undefined;
-    else if (current === undefined) parent.block.push((current = { words: [token], block: [] }));
-    else current.words.push(token);
-  }
-  return root.block;
 }

@@ -1,6 +1,15 @@
-/** Translates the source's CoreDNS configuration into the ConfigMap of Trivet's DNS. */
-import { dnsSettingsName, dnsSettingsNamespace } from "#kube/contracts/settings.ts";
+/** Translates the source's CoreDNS configuration into the ConfigMaps of Trivet's DNS. */
+import {
+  customDnsKey,
+  customDnsName,
+  dnsSettingsName,
+  dnsSettingsNamespace,
+  settingsName,
+  settingsNamespace,
+} from "#kube/contracts/settings.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
+import { readCustomConfig } from "#network/dns/custom/server-blocks.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { readCorefile } from "./corefile.ts";
 import type { Draft } from "./draft.ts";
@@ -8,10 +17,32 @@ import { dataOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
 
 export function translateDns(draft: Draft): void {
-  checkDnsAddress(draft);
-  const [main, custom] = ["coredns", "coredns-custom"].map((name) =>
+  const [main, custom] = ["coredns", customDnsName].map((name) =>
     draft.source.get("ConfigMap", "kube-system", name),
   );
+  const settings = dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName));
+  const appliesCustom = draft.target.objects.length === 0 || settings[customDnsKey] === "on";
+  if (custom !== undefined && appliesCustom) copyCustomConfig(draft, custom);
+  checkDnsAddress(draft);
+  translateCorefile(draft, main, appliesCustom ? undefined : custom);
+}
+
+function copyCustomConfig(draft: Draft, custom: KubeObject): void {
+  draft.addSettings({ namespace: dnsSettingsNamespace, name: customDnsName }, dataOf(custom), [custom]);
+  if (draft.copyOf(custom))
+    draft.plan.leftBehind = draft.plan.leftBehind.filter(
+      ({ namespace, name }) => namespace !== dnsSettingsNamespace || name !== customDnsName,
+    );
+  const { problems } = readCustomConfig(dataOf(custom), "cluster.local");
+  if (problems.length > 0)
+    draft.report(
+      [custom],
+      `Trivet's DNS does not apply all of this ConfigMap: ${problems.join("; ")}.`,
+      'Remove these parts, or run CoreDNS as a workload and "forward" their zones to it.',
+    );
+}
+
+function translateCorefile(draft: Draft, main: KubeObject | undefined, custom: KubeObject | undefined): void {
   const origins = [main, custom].filter((each) => each !== undefined);
   const imported = Object.entries(dataOf(custom))
     .filter(([file]) => /\.(server|override)$/.test(file))
@@ -22,8 +53,8 @@ export function translateDns(draft: Draft): void {
   if (untranslated.length > 0)
     draft.report(
       origins,
-      `Trivet's DNS has no equivalent of these CoreDNS directives: ${untranslated.join("; ")}.`,
-      'Add "hosts" to the ConfigMap kube-system/kube-dns, or run CoreDNS as a workload and list it in "stubDomains".',
+      `These CoreDNS directives are not translated: ${untranslated.join("; ")}.`,
+      'Add "hosts" or "aliases" to the ConfigMap kube-system/kube-dns, or run CoreDNS as a workload and list it in "stubDomains".',
     );
   const { ".": upstream, ...stubDomains } = Object.fromEntries(forwarders);
   const data = {

@@ -264,16 +264,26 @@ test("the Corefile's servers and hosts are translated, and other directives are 
       "corp.example.:53, lan {\r\n forward . 192.0.2.54\r\n}\r\nsafe { forward . tls://192.0.2.55 }",
     "b.override": "rewrite name a b",
   };
-  const plan = planFor([
+  const objects = [
     make("ConfigMap kube-system/coredns", { data: { Corefile } }),
     make("ConfigMap kube-system/coredns-custom", { data: custom }),
-  ]);
+  ];
+  const upgraded = snapshot(make("ConfigMap kube-system/trivet-settings"));
+  const plan = planFor(objects, { target: upgraded });
   assert.deepEqual(fieldOf(plan, "kube-dns", "data"), {
     upstreamNameservers: '["192.0.2.53","[2001:db8::53]:5353"]',
     stubDomains: '{"corp.example":["192.0.2.54"],"lan":["192.0.2.54"]}',
     hosts: "192.0.2.7 printer\n",
   });
   assert.match(plan.problems[0]!.cause, /: forward . tls:\/\/192.0.2.55; rewrite name a.$/);
+});
+
+test("a new cluster gets coredns-custom unchanged, and the unsupported parts are reported", () => {
+  const data = { "a.override": "rewrite name a b\nwhoami" };
+  const plan = planFor([make("ConfigMap kube-system/coredns-custom", { data })]);
+  assert.deepEqual(fieldOf(plan, "coredns-custom", "data"), data);
+  assert.deepEqual(plan.leftBehind, []);
+  assert.match(plan.problems[0]!.cause, /: a.override, line 2 is ignored: "whoami" is not supported.$/);
 });
 
 test("the report names what depended on MicroK8s, without terminal escapes", () => {

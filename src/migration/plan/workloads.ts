@@ -1,4 +1,5 @@
 /** Prepares Jobs, CronJobs and pods, and reports what workloads need from their hosts. */
+import { cronJobTimeZoneKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { CronJobSpec, JobStatus } from "#kube/kinds/types/batch-v1.d.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
@@ -6,6 +7,7 @@ import { isControlled } from "#ops/undo/plan/identity.ts";
 import { isFinishedJob, prepareJob, preparePod } from "#ops/undo/plan/special-kinds.ts";
 import { componentOf, k3sOwnerOf } from "./components.ts";
 import type { Draft } from "./draft.ts";
+import { dataOf } from "./inventory.ts";
 import type { Copy } from "./plan.ts";
 
 /** Paths whose content every node provides. */
@@ -24,6 +26,7 @@ export function translateWorkloads(draft: Draft): void {
   for (const copy of draft.copies("Pod")) preparePod({ ...copy, notes: [] });
   // The writer resumes a CronJob after it has restored the time of its last run.
   for (const object of draft.objects("CronJob.batch")) specOf<CronJobSpec>(object).suspend = true;
+  noteTimeZone(draft);
   checkHostPaths(draft);
   draft.report(
     draft.workloadsWhere(({ spec }) => spec.runtimeClassName),
@@ -37,6 +40,16 @@ export function translateWorkloads(draft: Draft): void {
     "These objects are copied, but Trivet does not watch their files in /var/lib/rancher/k3s/server/manifests.",
     'Move your files out of that directory. Apply later changes with kubectl, or list the files in "custom-addons".',
   );
+}
+
+/** The source's API does not reveal its zone. A cluster that is created on the source's machine gets the same one. */
+function noteTimeZone(draft: Draft): void {
+  if (draft.target.objects.length === 0) return;
+  const zone =
+    dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName))[cronJobTimeZoneKey] ?? "UTC";
+  for (const { object, notes } of draft.copies("CronJob.batch"))
+    if (specOf<CronJobSpec>(object).timeZone === undefined)
+      notes.push(`has no timeZone, and runs in ${zone}`);
 }
 
 function translateJob(draft: Draft, copy: Copy): void {
