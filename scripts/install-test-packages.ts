@@ -46,6 +46,8 @@ const endToEndPackages = {
   fish: "fish",
   "chromium-headless-shell": "chromium-headless-shell",
   "mkfs.xfs": "xfsprogs",
+  gcc: "gcc",
+  "musl-gcc": "musl-tools",
   getfattr: "attr",
   pgrep: "procps",
   restic: "restic",
