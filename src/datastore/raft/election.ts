@@ -60,6 +60,12 @@ export function campaign(raft: RaftState, type: CampaignType): void {
 export function handleVoteRequest(raft: RaftState, message: Message): void {
   const { from } = message;
   const term = message.term ?? 0;
+  if (message.type === "preVote" && raft.isFlushingVote) {
+    raft.trace(
+      `ignored preVote from ${from.toString(16)}: the election of term ${raft.term} is still in progress`,
+    );
+    return;
+  }
   const isRepeated = raft.vote === from;
   const hasNoVoteOrLeader = raft.vote === 0 && raft.leader === 0;
   const isFuturePreVote = message.type === "preVote" && term > raft.term;
@@ -85,7 +91,15 @@ export function handleVoteRequest(raft: RaftState, message: Message): void {
   if (message.type === "vote") {
     raft.electionElapsed = 0;
     raft.vote = from;
+  } else if (raft.role === "preCandidate" && isStrongerCandidate(raft, message)) {
+    // Two pre-candidates that grant each other's requests would split the vote.
+    raft.becomeFollower(raft.term, 0);
   }
+}
+
+/** Ranks the sender of a granted request against this member: by log, and then by ID. */
+function isStrongerCandidate({ id, log }: RaftState, { from, index, logTerm }: Message): boolean {
+  return index !== log.lastIndex() || logTerm !== log.lastTerm() || from < id;
 }
 
 /**

@@ -49,6 +49,15 @@ export class RaftState {
   heartbeatElapsed = 0;
   /** A random value in [electionTicks, 2 * electionTicks), chosen again at each role change. */
   randomizedElectionTicks = 0;
+  /** How much the application has extended the election timeout, because disks or links are slow. */
+  extraElectionTicks = 0;
+  /**
+   * The responses to this member's candidacy in the current term, or undefined if it has none. They outlast an election
+   * timeout, so a vote counts however long its flush took.
+   */
+  votes: Map<NodeId, boolean> | undefined;
+  /** The responses to the current pre-vote. */
+  preVotes = new Map<NodeId, boolean>();
 
   // Only the leader uses the following fields. They are reset when the term or role changes.
   /** The target of the leadership transfer in progress, or 0. Proposals are rejected during a transfer. */
@@ -98,6 +107,13 @@ export class RaftState {
     return this.log.termIfKnown(this.log.committed) === this.term;
   }
 
+  /** True while this member's vote in the current term is not durable, and so has not been delivered. */
+  get isFlushingVote(): boolean {
+    if (this.vote === 0 || !this.config.asyncStorageWrites) return false;
+    const { term, vote } = this.config.storage.initialState().hardState;
+    return term !== this.term || vote !== this.vote;
+  }
+
   trace(line: string): void {
     this.config.trace(`${this.id.toString(16)} ${line}`);
   }
@@ -132,7 +148,7 @@ export class RaftState {
   /** A pre-vote changes neither the term nor the vote. */
   becomePreCandidate(): void {
     assert(this.role !== "leader", "a leader must not campaign");
-    this.tracker.resetVotes();
+    this.preVotes = new Map();
     this.role = "preCandidate";
     this.leader = 0;
     this.trace(`became pre-candidate at term ${this.term}`);
@@ -143,6 +159,7 @@ export class RaftState {
     this.#reset(this.term + 1);
     this.role = "candidate";
     this.vote = this.id;
+    this.votes = new Map();
     this.trace(`became candidate at term ${this.term}`);
   }
 
@@ -193,7 +210,7 @@ export class RaftState {
     this.uncommittedBytes = 0;
     this.readOnly = new ReadOnly();
     this.earlyReads = [];
-    this.tracker.resetVotes();
+    this.votes = undefined;
     this.tracker.progress = new Map(
       [...this.tracker.progress].map(([id, { isLearner }]) => [id, this.#newProgress(id, isLearner)]),
     );

@@ -28,17 +28,23 @@ export class Raft extends RaftState {
 
   /** Advances the logical clock by one tick. */
   tick(): void {
-    this.electionElapsed++;
     if (this.role === "leader") this.#tickLeader();
-    else if (this.isPromotable && this.electionElapsed >= this.randomizedElectionTicks) {
-      this.electionElapsed = 0;
-      this.step({ type: "hup", to: this.id, from: this.id });
-    }
+    // The election timeout starts when this member's vote is delivered.
+    else if (!this.isFlushingVote) this.#tickElection();
+  }
+
+  #tickElection(): void {
+    if (++this.electionElapsed < this.randomizedElectionTicks + this.extraElectionTicks) return;
+    if (!this.isPromotable) return;
+    this.electionElapsed = 0;
+    this.step({ type: "hup", to: this.id, from: this.id });
   }
 
   #tickLeader(): void {
     this.heartbeatElapsed++;
-    if (this.electionElapsed >= this.config.electionTicks) {
+    // A transfer's target may need two flushes and a round trip to catch up.
+    const extraTicks = this.extraElectionTicks * (this.transferTarget === 0 ? 1 : 3);
+    if (++this.electionElapsed >= this.config.electionTicks + extraTicks) {
       this.electionElapsed = 0;
       if (this.config.checkQuorum) this.step({ type: "checkQuorum", to: this.id, from: this.id });
       // Abort a leadership transfer that did not finish within an election timeout.

@@ -43,7 +43,9 @@ export class RawNode {
     this.#previousHardState = this.raft.hardState;
   }
 
-  tick(): void {
+  /** Advances the clock. `extraElectionTicks` extends the election timeout, for slow disks and links. */
+  tick(extraElectionTicks = 0): void {
+    this.raft.extraElectionTicks = extraElectionTicks;
     this.raft.tick();
   }
 

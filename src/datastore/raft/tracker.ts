@@ -31,7 +31,6 @@ export const emptyConfiguration: Configuration = {
 export class Tracker {
   configuration: Configuration = emptyConfiguration;
   progress: ReadonlyMap<NodeId, Progress> = new Map();
-  #votes = new Map<NodeId, boolean>();
 
   /** Returns all members, including learners, in ascending order. */
   memberIds(): NodeId[] {
@@ -65,17 +64,8 @@ export class Tracker {
     return jointVoteResult(this.configuration.voters, active) === "won";
   }
 
-  resetVotes(): void {
-    this.#votes = new Map();
-  }
-
-  /** Only the first vote of each member counts. */
-  recordVote(id: NodeId, granted: boolean): void {
-    if (!this.#votes.has(id)) this.#votes.set(id, granted);
-  }
-
-  voteResult(): VoteResult {
-    return jointVoteResult(this.configuration.voters, this.#votes);
+  voteResult(votes: ReadonlyMap<NodeId, boolean>): VoteResult {
+    return jointVoteResult(this.configuration.voters, votes);
   }
 
   confState(): ConfState {

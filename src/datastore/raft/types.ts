@@ -146,6 +146,7 @@ export interface Ready {
  * The core's read access to the durable log. It is synchronous, because it is served from memory or the log's cache.
  */
 export interface RaftStorage {
+  /** Returns the durable state. The core reads it at startup, and to learn whether its vote has been flushed. */
   initialState(): { hardState: HardState; confState: ConfState };
   /**
    * Returns the entries in [low, high) that fit in `maxBytes`, but always the first. Throws CompactedError or

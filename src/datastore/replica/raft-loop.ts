@@ -134,7 +134,7 @@ export class RaftLoop {
     const write: LogWrite = {
       entries,
       done: () => {
-        this.#guarded(() => this.#dispatch(responses));
+        this.#guarded(() => this.#dispatch(responses.filter((each) => !isPreVoteResponse(each))));
         this.schedule();
       },
     };
@@ -146,6 +146,8 @@ export class RaftLoop {
       write.reset = { index: snapshot.metadata.index, term: snapshot.metadata.term };
     }
     this.#options.log.write(write);
+    // A pre-vote promises nothing. If it waited for the log, rivals would all win theirs when their flushes end.
+    if (responses.some(isPreVoteResponse)) this.#dispatch(responses.filter(isPreVoteResponse));
   }
 
   #onSendFailed(to: NodeId, messages: Message[]): void {
@@ -153,4 +155,8 @@ export class RaftLoop {
     node.reportUnreachable(to);
     if (messages.some((message) => message.type === "snapshot")) node.reportSnapshot(to, false);
   }
+}
+
+function isPreVoteResponse({ type }: Message): boolean {
+  return type === "preVoteResponse";
 }
