@@ -50,6 +50,8 @@ export class FileDisk implements Disk {
 const maxSyncFlushMs = 1;
 /** Larger flushes always use the thread pool, because other work is probably waiting. */
 const maxSyncFlushBytes = 16 << 10;
+/** After a flush this slow, the next ones use the thread pool, so that heartbeats continue. */
+const stallMs = 100;
 /** How far one flush moves the estimate of the median. */
 const medianStepMs = 0.05;
 
@@ -119,6 +121,7 @@ class OpenFile implements DiskFile {
 
   #recordDuration(ms: number): void {
     this.#medianMs += ms > this.#medianMs ? medianStepMs : -medianStepMs;
+    if (ms >= stallMs) this.#medianMs = 2 * maxSyncFlushMs;
   }
 
   close(): void {
