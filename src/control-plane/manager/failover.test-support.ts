@@ -34,6 +34,8 @@ export class SimulatedCluster {
   readonly world = new World();
   /** The number of ports probed so far. */
   probes = 0;
+  /** The flush time that every replica reports. */
+  flushMs = 0;
   readonly #hosts = new Map<string, Host & { lastContactMs: number }>();
   readonly #observer: NodeObserver;
   #loops: { controller: Controller; dueMs: Map<string, number> }[] = [];
@@ -183,6 +185,7 @@ export class SimulatedCluster {
         online: this.world.nowMs - Math.max(lastContactMs, this.#termStartMs) < 3000,
         lagEntries: lastContactMs >= this.#termStartMs ? 0 : -1,
         isLeader: name === this.#leader,
+        flushMs: this.flushMs,
       }));
     this.#onPeers?.({ ready: this.#leader !== undefined, term: this.#term, members });
   }

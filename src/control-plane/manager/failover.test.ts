@@ -227,3 +227,18 @@ test("a node that hangs before a new leader has seen it renew its Lease still fa
   cluster.set("n3", hung);
   assert.equal(cluster.secondsUntil("n3", "evicted"), 15);
 });
+
+test("a long election is not an outage if slow disks explain it", () => {
+  for (const [flushMs, isDeferred] of [
+    [0, true],
+    [2000, false],
+  ] as const) {
+    const cluster = running(["n2", "n3"], "n2");
+    cluster.flushMs = flushMs;
+    cluster.set("n2", dead);
+    cluster.elect(undefined);
+    cluster.advance(9);
+    cluster.elect("n1");
+    assert.equal(cluster.secondsUntil("n2", "evicted") > 20, isDeferred);
+  }
+});

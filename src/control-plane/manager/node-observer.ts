@@ -11,6 +11,8 @@ import type { ManagerOptions, PeerStatus } from "./options.ts";
 
 /** A longer gap than this counts as an outage, because an election or a busy event loop cannot explain it. */
 const outageThresholdMs = 5000;
+/** On slow disks, an election takes up to this many flushes longer. */
+const flushesPerElection = 4;
 /** A late timer is the only way to detect that the process was paused. */
 const tickMs = 4000;
 /** Messages that are received this soon after a pause may have been sent before it. */
@@ -36,6 +38,7 @@ export class NodeObserver implements NodeSignalSource {
   readonly #subscriptions: ((() => void) | undefined)[];
   #replicas = new Map<string, NonNullable<NodeSignals["replica"]>>();
   #term = 0;
+  #slowestFlushMs = 0;
   #leader: string | undefined;
   #leaderlessSinceMs: number | undefined;
   #listeningSinceMs: number;
@@ -134,6 +137,7 @@ export class NodeObserver implements NodeSignalSource {
     if (this.#leader !== undefined) this.#recordAlive(this.#leader, nowMs - detectionDelayMs);
     this.#leader = ready ? members.find(({ isLeader }) => isLeader)?.name : undefined;
     this.#term = term;
+    this.#slowestFlushMs = Math.max(0, ...members.map(({ flushMs = 0 }) => flushMs));
     this.#leaderlessSinceMs = ready ? undefined : (this.#leaderlessSinceMs ?? nowMs);
     for (const name of new Set([...before.keys(), ...this.#replicas.keys()])) {
       if (before.get(name) !== this.#replicas.get(name)) this.#notify(name);
@@ -150,7 +154,8 @@ export class NodeObserver implements NodeSignalSource {
       this.#listeningSinceMs = this.#tickDueMs = nowMs;
       this.#outageEndMs = nowMs + backlogMs;
     }
-    if (nowMs - (this.#leaderlessSinceMs ?? nowMs) > outageThresholdMs)
+    const electionMs = outageThresholdMs + flushesPerElection * this.#slowestFlushMs;
+    if (nowMs - (this.#leaderlessSinceMs ?? nowMs) > electionMs)
       this.#outageEndMs = Math.max(this.#outageEndMs, nowMs);
     return nowMs;
   }

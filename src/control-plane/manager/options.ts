@@ -51,7 +51,13 @@ export interface PeerStatus {
   ready: boolean;
   term: number;
   /** An offline member's `lagEntries` is -1 or missing unless it has responded to the current leader. */
-  members: readonly { name: string; online: boolean; isLeader: boolean; lagEntries?: number }[];
+  members: readonly {
+    name: string;
+    online: boolean;
+    isLeader: boolean;
+    lagEntries?: number;
+    flushMs?: number;
+  }[];
 }
 
 export interface CertificateSigner {

@@ -33,7 +33,7 @@ export class LinearizableReads {
   readonly #contextPrefix: string;
   readonly #hasLeader: () => boolean;
   #rounds = 0;
-  #leaderlessSinceMs: number;
+  #leaderDeadlineMs: number;
   #waiting: Reader[] = [];
   /** The only round in flight. Invariant: all of its reads arrived before it started. */
   #round: Round | undefined;
@@ -49,7 +49,7 @@ export class LinearizableReads {
   ) {
     this.#clock = clock;
     this.#hasLeader = hasLeader;
-    this.#leaderlessSinceMs = clock.monotonicMs();
+    this.#leaderDeadlineMs = clock.monotonicMs() + leaderlessTimeoutMs;
     this.#contextPrefix = contextPrefix;
     this.#readIndex = readIndex;
   }
@@ -88,9 +88,10 @@ export class LinearizableReads {
     }
   }
 
-  tick(): void {
+  /** Enforces deadlines and retries. A follower's round takes two round trips: to the leader, and on to a quorum. */
+  tick(commitMs: number, roundTripMs: number): void {
     const now = this.#clock.monotonicMs();
-    if (this.#hasLeader()) this.#leaderlessSinceMs = now;
+    if (this.#hasLeader()) this.#leaderDeadlineMs = now + leaderlessTimeoutMs + commitMs;
     const leaderless = this.#isLeaderless(now);
     const keepOrReject = (reader: Reader) => {
       if (now < reader.deadlineMs && !leaderless) return true;
@@ -102,7 +103,7 @@ export class LinearizableReads {
     if (this.#round === undefined) return;
     this.#round.readers = this.#round.readers.filter(keepOrReject);
     // The retry also serves the reads that have arrived in the meantime.
-    if (now - this.#round.startedMs >= retryMs) {
+    if (now - this.#round.startedMs >= retryMs + 3 * roundTripMs) {
       const readers = [...this.#round.readers, ...this.#waiting];
       this.#waiting = [];
       this.#round = undefined;
@@ -123,7 +124,7 @@ export class LinearizableReads {
   }
 
   #isLeaderless(now: number): boolean {
-    return now - this.#leaderlessSinceMs > leaderlessTimeoutMs;
+    return now > this.#leaderDeadlineMs;
   }
 
   #start(readers: Reader[]): void {

@@ -114,14 +114,14 @@ export class Proposals {
   #sequence = 0;
   /** The highest term among the entries applied since the start. */
   #appliedTerm = 0;
-  #leaderlessSinceMs: number;
+  #leaderDeadlineMs: number;
 
   constructor(clock: Clock, route: ProposalRoute, incarnation: number, maxPending = 8192) {
     this.#clock = clock;
     this.#route = route;
     this.incarnation = incarnation;
     this.#maxPending = maxPending;
-    this.#leaderlessSinceMs = clock.monotonicMs();
+    this.#leaderDeadlineMs = clock.monotonicMs() + leaderlessTimeoutMs;
   }
 
   /**
@@ -193,10 +193,10 @@ export class Proposals {
     pending.forwards = 0;
   }
 
-  /** Enforces deadlines and resends proposals. Must be called periodically. */
-  tick(): void {
+  /** Enforces deadlines and resends proposals. Must be called periodically, with the time that a commit takes. */
+  tick(commitMs: number): void {
     const now = this.#clock.monotonicMs();
-    if (this.#route.leadership().leader !== 0) this.#leaderlessSinceMs = now;
+    if (this.#route.leadership().leader !== 0) this.#leaderDeadlineMs = now + leaderlessTimeoutMs + commitMs;
     for (const [, pending] of this.#pending.entries()) {
       if (now >= pending.deadlineMs || this.#isLeaderless(now)) {
         this.#remove(pending);
@@ -242,7 +242,7 @@ export class Proposals {
 
   /** Whether there has been no leader for longer than elections take. Further waiting would only pile up requests. */
   #isLeaderless(now: number): boolean {
-    return now - this.#leaderlessSinceMs > leaderlessTimeoutMs;
+    return now > this.#leaderDeadlineMs;
   }
 
   #resendLost(term: number): void {

@@ -101,6 +101,7 @@ export class ReplicaNode {
       },
       onPeerLost: (peer) => this.#backend.onPeerLost(peer),
       onTick: () => {
+        this.replica.latency.tick(this.view.cluster().members.map(({ id }) => parseMemberId(id)));
         this.membership.onTick();
         this.#lessor.onTick();
         this.#statusFeed?.tick(this.replica.ports.clock.monotonicMs());
@@ -116,7 +117,6 @@ export class ReplicaNode {
         backup: (_, body) => this.backups.serve(body),
         loseCopy: (from) => Buffer.from(String(this.membership.mayDiscardData(formatMemberId(from)))),
         lease: (_, body) => this.#lessor.serve(body),
-        probe: () => new Uint8Array(0),
       },
       onCorruption: (error) => corruptionHandler.report(error),
       onFatal: (error) => options.onFatal(error),

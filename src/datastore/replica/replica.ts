@@ -38,6 +38,7 @@ import { FormatUpgrader } from "./roles/format-upgrader.ts";
 import type { Frame } from "./peers/frames.ts";
 import { encodeFrame } from "./peers/frames.ts";
 import { Housekeeping } from "./housekeeping.ts";
+import { LatencyTracker } from "./latency.ts";
 import { bestSuccessor, LeadershipFeed } from "./leadership-feed.ts";
 import { ReplicaLog } from "./log/log.ts";
 import { formatMemberId, parseMemberId } from "./member-id.ts";
@@ -58,6 +59,7 @@ export class Replica {
   readonly config: ReplicaConfig;
   readonly ports: ReplicaPorts;
   readonly rpc: PeerRpc;
+  readonly latency: LatencyTracker;
   readonly proposals: Proposals;
   readonly reads: LinearizableReads;
   readonly hub: WatchHub;
@@ -97,12 +99,14 @@ export class Replica {
       onCorruption: (error) => hooks.onCorruption(error),
       onFatal: (error) => this.#fail(error),
     });
+    this.latency = this.#createLatencyTracker();
     this.log = new ReplicaLog({
       disk,
       logger,
       segmentBytes: config.segmentBytes,
       formats: config.formats,
       onFatal: (error) => this.#fail(error),
+      timeFlush: () => this.latency.timeFlush(),
       onFull: (full) => this.#onDiskFull(full),
       retryLater: (retry) => void clock.setTimer(1000, retry),
     });
@@ -121,6 +125,7 @@ export class Replica {
     );
     this.rpc = new PeerRpc(clock, transport, {
       ...hooks.handlers,
+      probe: () => this.latency.serveProbe(),
       formats: () => this.#formatUpgrader.serve(),
       chunk: (from, body) => this.#snapshotSender.chunk(from, body),
       snapshotFailed: (from) => {
@@ -175,6 +180,17 @@ export class Replica {
       keptLogBytes: config.keptLogBytes,
     });
     this.scrubber = this.#createScrubber();
+  }
+
+  #createLatencyTracker(): LatencyTracker {
+    const { clock, transport } = this.ports;
+    return new LatencyTracker({
+      id: this.id,
+      clock,
+      call: (...request) => this.rpc.call(...request),
+      isConnected: (id) => transport.isConnected(id),
+      voters: () => this.confState.voters,
+    });
   }
 
   #createRaftLoop(): RaftLoop {
@@ -457,14 +473,25 @@ export class Replica {
   }
 
   #tick(): void {
-    this.#node.tick();
-    this.reads.tick();
-    this.proposals.tick();
+    const { commitMs, roundTripMs } = this.latency;
+    this.#node.tick(this.#extraElectionTicks());
+    this.reads.tick(commitMs, roundTripMs);
+    this.proposals.tick(commitMs);
     this.#housekeeping.tick(!this.#applier.full);
     this.scrubber.tick();
     this.#formatUpgrader.tick();
     this.#hooks.onTick();
     this.#loop.schedule();
+  }
+
+  /**
+   * A healthy member can be silent for one flush, if that blocks its thread, and for a retransmission. Half of the
+   * configured timeout is available for this, so the timeout of a fast cluster is not extended.
+   */
+  #extraElectionTicks(): number {
+    const { tickMs, electionTicks } = this.config.timing;
+    const { flushMs, roundTripMs } = this.latency;
+    return Math.max(0, Math.ceil((flushMs + 2 * roundTripMs) / tickMs - electionTicks / 2));
   }
 
   /** Replaces the store with a received snapshot. Watches would miss the skipped events, so they fail. */
@@ -522,7 +549,7 @@ export class Replica {
    */
   bestSuccessor(): NodeId | undefined {
     const { tickMs, electionTicks } = this.config.timing;
-    const sinceMs = this.ports.clock.monotonicMs() - tickMs * electionTicks;
+    const sinceMs = this.ports.clock.monotonicMs() - tickMs * (electionTicks + this.#extraElectionTicks());
     const isLive = (id: NodeId) =>
       (this.respondedMs.get(id) ?? -Infinity) >= sinceMs && this.#hooks.isReplicating(id);
     return bestSuccessor(this.id, this.#node.status(), this.cluster, isLive);

@@ -76,6 +76,8 @@ export interface ReplicaMemberStatus extends MemberRecord, MemberAssessment {
   lagEntries: number;
   /** The member has recently offered to hold the virtual IP; see `standForApi`. A 0.1.0 leader does not report this. */
   standsForApi?: boolean;
+  /** The median duration of its latest log flushes. Absent below 50 ms, and for a member of 0.3.0 or earlier. */
+  flushMs?: number;
 }
 
 /** The datastore's part of `trivet status`. Liveness and lag come from the leader. */
@@ -163,7 +165,7 @@ export interface ReplicaTiming {
   tickMs: number;
   /** Default 2 (100 ms). */
   heartbeatTicks: number;
-  /** Randomized up to twice this. Default 10 (500 ms to 1 s). */
+  /** Randomized up to twice this. Default 10 (500 ms to 1 s). Slow disks and links extend it. */
   electionTicks: number;
 }
 

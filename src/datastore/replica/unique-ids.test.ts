@@ -18,7 +18,7 @@ test("each ReadIndex attempt has its own ID, and a late response to an earlier a
   void reads.read(5000).then(() => (resolved = true));
   reads.startRound();
   await world.run(400);
-  reads.tick();
+  reads.tick(0, 0);
   assert.equal(contexts.length, 2, "the first attempt timed out");
   assert.equal(new Set(contexts).size, 2);
   reads.onReadState(contexts[0] ?? "", 1, 1);

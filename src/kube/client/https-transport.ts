@@ -14,7 +14,8 @@ import type { AvoidedAddresses } from "#lib/base/ports.ts";
 const headStartMs = 300;
 /** A server is probed if its response headers take this long. */
 const slowResponseMs = 1_000;
-const probeTimeoutMs = 2_000;
+/** Allows for a handshake and a linearizable read, which take about six round trips, on a link with 500 ms each. */
+const probeTimeoutMs = 4_000;
 /** Limits the probe rate, so that clients do not add a storm of handshakes when all servers are slow. */
 const minProbeIntervalMs = 2_000;
 

@@ -14,6 +14,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { version } from "#lib/base/version.ts";
+import { slowDiskWarnings } from "#ops/diagnostics/slow-disk.ts";
 import { composeStatus } from "#ops/status/compose-status.ts";
 import type { ControlPlaneContext, StartupPhase } from "./context.ts";
 import { etcdEndpoint } from "./etcd-api.ts";
@@ -73,6 +74,7 @@ export function managementOptions(
       const apiAddress = hasStarted ? current.apiAddress : undefined;
       const warnings = [
         ...memberWarnings(datastore.members),
+        ...slowDiskWarnings(datastore.members),
         ...expiryWarnings(expiringAuthorities(certificates.pki), systemClock.nowMs()),
         ...(await apiWarnings()),
         ...(addons?.warnings() ?? []),

@@ -19,6 +19,7 @@ import { upgradeProtocol, acceptUpgrade } from "#ops/upgrade/endpoint.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { renewWitnessPki } from "#cluster/pki/witness-renewal.ts";
 import type { NodeContext } from "../components/context.ts";
+import { slowDiskWarnings } from "#ops/diagnostics/slow-disk.ts";
 import { composeStatus, serveWitnessStatus } from "#ops/status/compose-status.ts";
 
 export async function startWitness({ dataDir, identity, lifecycle, logger }: NodeContext): Promise<void> {
@@ -58,7 +59,11 @@ export async function startWitness({ dataDir, identity, lifecycle, logger }: Nod
   };
   const statusServer = await serveWitnessStatus(dataDir, () => {
     const datastore = replica.opened.node.status();
-    const warnings = [...expiryWarnings(expiring, systemClock.nowMs()), ...memberWarnings(datastore.members)];
+    const warnings = [
+      ...expiryWarnings(expiring, systemClock.nowMs()),
+      ...memberWarnings(datastore.members),
+      ...slowDiskWarnings(datastore.members),
+    ];
     return { ...composeStatus(identity.name, datastore), ...(warnings.length > 0 && { warnings }) };
   });
   lifecycle.add("status socket", statusServer);

@@ -38,6 +38,8 @@ export interface LogOptions {
   onFull(full: boolean): void;
   /** Schedules a retry after a write failed on a full disk. */
   retryLater(retry: () => void): void;
+  /** Called when a flush starts. Returns a function to call when it has finished. */
+  timeFlush?(): () => void;
 }
 
 /** A change to make durable. Absent fields leave that part of the log unchanged. */
@@ -98,8 +100,7 @@ export class ReplicaLog {
     if (this.#segments.isEmpty) return;
     // A killed process may have left its last batch only in the page cache. Flush it before acknowledging it or
     // appending to it.
-    this.#flushing = true;
-    this.#segments.flush((error) => this.#onFlushed([], error));
+    this.#flush([]);
   }
 
   /** The durable term and vote. `commit` may lag behind Raft's commit index. */
@@ -231,9 +232,17 @@ export class ReplicaLog {
         this.#onWriteError(error, writes);
         return;
       }
-      this.#flushing = true;
-      this.#segments.flush((error) => this.#onFlushed(writes, error));
+      this.#flush(writes);
     }
+  }
+
+  #flush(writes: LogWrite[]): void {
+    this.#flushing = true;
+    const stopTiming = this.#options.timeFlush?.();
+    this.#segments.flush((error) => {
+      stopTiming?.();
+      this.#onFlushed(writes, error);
+    });
   }
 
   /** Dequeues the waiting writes, up to a size that keeps the flush short. */

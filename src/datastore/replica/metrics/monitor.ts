@@ -1,17 +1,16 @@
 /**
  * Collects the metrics of a replica (a node's member of the Raft datastore) in its thread. It instruments the I/O
- * interfaces (ports) and the key-value API (backend), probes the round-trip time to each peer, detects event loop
+ * interfaces (ports) and the key-value API (backend), records the round-trip time to each peer, detects event loop
  * delays, and renders the metrics for Prometheus.
  */
 
 import { performance } from "node:perf_hooks";
 import type { Backend } from "#lib/backend/backend.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
-import { hasReason } from "#lib/base/errors.ts";
 import { defaultSlowRequests, measuredBackend } from "./measured-backend.ts";
 import type { SlowRequestOptions } from "./measured-backend.ts";
 import { measuredPorts } from "./measured-ports.ts";
-import { formatMemberId, parseMemberId } from "../member-id.ts";
+import { formatMemberId } from "../member-id.ts";
 import { ReplicaMeter } from "./meter.ts";
 import { replicaFamilies } from "./metrics.ts";
 import type { ReplicaPorts } from "../ports.ts";
@@ -19,8 +18,6 @@ import type { ReplicaNode } from "../replica-node.ts";
 
 /** The thread counts as blocked if a tick is this late. */
 const lateMs = 25;
-const probeIntervalMs = 5000;
-const probeTimeoutMs = 4000;
 const activeMs = 5000;
 /** Counting keys scans an index, so the count is cached across scrapes. */
 const keyCountTtlMs = 15_000;
@@ -30,7 +27,6 @@ export class ReplicaMonitor {
   readonly ports: ReplicaPorts;
   #node: ReplicaNode | undefined;
   #lastTickMs: number;
-  #probedMs = -Infinity;
   #leader: { id: number; term: number } = { id: 0, term: 0 };
   #keyCount = { keys: 0, atMs: -Infinity };
   #stopped = false;
@@ -44,6 +40,8 @@ export class ReplicaMonitor {
   start(node: ReplicaNode): void {
     this.#node = node;
     node.onTick(() => this.#onTick());
+    node.replica.latency.onRoundTrip = (peer, tookMs) =>
+      this.meter.peer(formatMemberId(peer)).roundTripSeconds.observe(tookMs / 1000);
   }
 
   /** Returns the backend instrumented with metrics. */
@@ -96,23 +94,6 @@ export class ReplicaMonitor {
       this.meter.leaderChanges++;
       this.#leader = leader;
     }
-    if (now - this.#probedMs < probeIntervalMs) return;
-    this.#probedMs = now;
-    for (const { id } of replica.cluster?.members ?? []) void this.#probe(id);
-  }
-
-  async #probe(id: string): Promise<void> {
-    const replica = this.#node!.replica;
-    const to = parseMemberId(id);
-    if (to === replica.id) return;
-    const startedMs = this.ports.clock.monotonicMs();
-    try {
-      await replica.rpc.call(to, "probe", new Uint8Array(0), probeTimeoutMs);
-    } catch (error) {
-      // NotImplemented is a response from an older release, so it still measures a round trip.
-      if (!hasReason(error, "NotImplemented")) return;
-    }
-    this.meter.peer(id).roundTripSeconds.observe((this.ports.clock.monotonicMs() - startedMs) / 1000);
   }
 
   #countKeys(nowMs: number): number {

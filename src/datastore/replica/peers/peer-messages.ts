@@ -175,6 +175,8 @@ const leaseCallSchema = v.variant("call", [
 
 export const readReport = reader(reportSchema, "leader report");
 export const readHealth = reader(memberHealthSchema, "health report");
+/** Releases up to 0.3.0 respond to a probe with an empty body, and ignore the body of a response. */
+export const readProbeResponse = reader(v.object({ flushMs: count }), "probe response");
 export const readLeaseCall = reader<LeaseCall>(leaseCallSchema, "lease call");
 export const readBackupRequest = reader(backupRequestSchema, "backup request");
 export const readOpenedBackup = reader(openedBackupSchema, "backup response");

@@ -76,12 +76,16 @@ export class ClusterChanges {
     await this.until(() => this.#replica.confState.votersOutgoing.length === 0, changeTimeoutMs);
   }
 
-  /** Polls until the condition holds. Rejects with a timeout error after `timeoutMs`, or if the replica stops. */
+  /**
+   * Polls until the condition holds. Rejects with a timeout error after `timeoutMs` plus the time for two commits, or if
+   * the replica stops.
+   */
   async until(condition: () => boolean, timeoutMs: number): Promise<void> {
     const { clock } = this.#replica.ports;
     const deadline = clock.monotonicMs() + timeoutMs;
     while (!condition()) {
-      if (this.#replica.stopped || clock.monotonicMs() > deadline) throw timeoutError();
+      if (this.#replica.stopped || clock.monotonicMs() > deadline + 2 * this.#replica.latency.commitMs)
+        throw timeoutError();
       await new Promise<void>((resolve) => {
         clock.setTimer(10, resolve);
       });

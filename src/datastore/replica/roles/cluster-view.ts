@@ -116,9 +116,11 @@ export class ClusterView {
       highlyAvailable: failures >= 1,
       members: cluster.members.map((member) => {
         const assessment = report?.members.find((each) => each.id === member.id);
+        const flushMs = this.#replica.latency.flushMsOf(parseMemberId(member.id));
         return {
           ...member,
           ...assessment,
+          ...(flushMs > 0 && { flushMs }),
           ...(isOutdated && assessment?.role === "voter" && { mayFail: false }),
           role: assessment?.role ?? this.roleOf(parseMemberId(member.id)),
           online: assessment?.online ?? member.id === formatMemberId(this.#replica.id),

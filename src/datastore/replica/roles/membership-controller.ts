@@ -302,10 +302,11 @@ export class MembershipController {
     const own = formatMemberId(this.#replica.id);
     const { members } = this.#view.cluster();
     // A new leader's followers may flush before it does, so a short stall is not a fault.
-    const isStalled = this.#view.replication.stalledMs(this.#replica.id) > transferTimeoutMs;
+    const timeoutMs = transferTimeoutMs + this.#replica.latency.commitMs;
+    const isStalled = this.#view.replication.stalledMs(this.#replica.id) > timeoutMs;
     if (!isStalled && members.find(({ id }) => id === own)?.witness !== true) return false;
     const successor = this.#replica.bestSuccessor();
-    if (successor === undefined || now - this.#lastYieldMs < transferTimeoutMs) return false;
+    if (successor === undefined || now - this.#lastYieldMs < timeoutMs) return false;
     const { name, witness } = members.find(({ id }) => parseMemberId(id) === successor) ?? { witness: true };
     if (witness && !isStalled) return false;
     this.#lastYieldMs = now;
