@@ -94,6 +94,12 @@ export class FencingGuard {
     this.#updateState({ renewedAtMs, spared, covered: this.covered.filter((uid) => !spared.includes(uid)) });
   }
 
+  /** Like `confirm`, but only postpones the deadline. An expired promise stays expired. */
+  extend(renewedAtMs: number): void {
+    if (!this.hasExpired && renewedAtMs > (this.#state?.renewedAtMs ?? Infinity))
+      this.#updateState({ renewedAtMs });
+  }
+
   /**
    * Returns whether the pod may start now. An admitted pod becomes covered, unless it is spared or there is no promise.
    */

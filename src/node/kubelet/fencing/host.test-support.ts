@@ -25,7 +25,7 @@ import { FencingRenewer } from "./renewer.ts";
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Faults apply only to updates, which is how the Lease is written. */
+/** Faults apply only to updates, which is how the Lease is written. Reads still work. */
 class FaultyApi extends MemoryClient {
   readonly clock = new SimulatedClock();
   fault: "partitioned" | "responses lost" | undefined;

@@ -1,9 +1,12 @@
 /**
  * Sends the API requests for a node's fencing. Timeouts are short, because a promise expires after only a few attempts.
+ * They grow while the datastore is slow, because a retry would only queue behind the write that it repeats.
  */
 import { StatusError } from "#lib/base/errors.ts";
 import {
+  fencingAnnotation,
   fencingCondition,
+  fencingTimes,
   readFencingPromise,
   withFencingPromise,
 } from "#kube/kinds/coordination/fencing.ts";
@@ -20,14 +23,31 @@ export interface Readiness {
   message: string;
 }
 
-const requestTimeoutMs = 4000;
+const minTimeoutMs = 4000;
+/** The datastore's own request timeout. */
+const maxTimeoutMs = 10_000;
 
 export class PromiseWriter {
   readonly #options: LeaseOptions;
   #lease: Lease | undefined;
+  /** The recent writes, oldest first. A promise's annotation identifies its write by count and renewal time. */
+  #sent: { annotation: string | undefined; atMs: number }[] = [];
+  /** How long the last successful write took, even if its response came after the timeout. */
+  #writeMs = 0;
 
   constructor(options: LeaseOptions) {
     this.#options = options;
+  }
+
+  /** Long enough for a write to outlast a leader election. */
+  get timeoutMs(): number {
+    return Math.min(minTimeoutMs + 3 * this.#writeMs, maxTimeoutMs);
+  }
+
+  /** When this process sent the promise that `read` returned. Undefined if it did not send that promise recently. */
+  get sentAtMs(): number | undefined {
+    const stored = this.#lease?.metadata.annotations?.[fencingAnnotation];
+    return this.#sent.find(({ annotation }) => annotation === stored)?.atMs;
   }
 
   /** Returns the current promise, which the next `write` replaces. */
@@ -47,13 +67,20 @@ export class PromiseWriter {
    * still be.
    */
   async write(node: Node, promise: FencingPromise | undefined): Promise<void> {
-    const { client, nodeName } = this.#options;
+    const { client, clock, nodeName } = this.#options;
     const cached = this.#lease;
     this.#lease = undefined;
     const renewed = renewedLease(cached ?? newLease(nodeName), node.metadata.uid ?? "", this.#options);
     const lease = withFencingPromise(renewed, promise);
+    const atMs = clock.monotonicMs();
+    this.#sent = this.#sent.filter((each) => atMs - each.atMs < fencingTimes.expiryMs);
+    this.#sent.push({ annotation: lease.metadata.annotations?.[fencingAnnotation], atMs });
+    const request = cached ? client.update(leases, lease) : client.create(leases, lease);
     const written = await this.#withTimeout(
-      cached ? client.update(leases, lease) : client.create(leases, lease),
+      request.then((response) => {
+        this.#writeMs = clock.monotonicMs() - atMs;
+        return response;
+      }),
     );
     // Cache the Lease only in this state. In all other states, another component writes it next.
     if (promise?.state === "promised") this.#lease = written;
@@ -90,7 +117,7 @@ export class PromiseWriter {
 
   #withTimeout<T>(request: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const timer = this.#options.clock.setTimer(requestTimeoutMs, () =>
+      const timer = this.#options.clock.setTimer(this.timeoutMs, () =>
         reject(new Error("API request timed out")),
       );
       void request.then(resolve, reject).finally(() => timer.cancel());

@@ -56,6 +56,7 @@ test("the first promise is enforced even if the response is lost", async () => {
   await host.startPod("db-0");
   host.api.fault = "responses lost";
   await host.requestFencing("");
+  host.api.fault = "partitioned";
   assert.equal((await host.promise())?.state, "promised");
   await host.advance(killMs);
   assert.equal(host.running.size, 0);
@@ -65,7 +66,27 @@ test("after a lost response, a pod is spared only if both promises spare it", as
   const host = await healthyHost();
   host.api.fault = "responses lost";
   await host.requestFencing("db-0");
+  host.api.fault = "partitioned";
   await assertRunningWithoutReset(host, ["web"]);
+});
+
+test("a renewal whose response is lost counts once it is read back, from when it was sent", async () => {
+  const host = await healthyHost();
+  host.api.fault = "responses lost";
+  await host.advance(3000);
+  host.api.fault = "partitioned";
+  await host.advance(expiryMs - 1);
+  assert.deepEqual(host.askedToStop, []);
+  await host.advance(killMs - expiryMs + 1);
+  assert.equal(host.running.has("db-0"), false);
+});
+
+test("a node keeps its pods while writes are slow, also when Trivet stops during a renewal", async () => {
+  const host = await healthyHost();
+  host.api.responseDelayMs = 4500;
+  await assertRunningWithoutReset(host);
+  await host.stopProcess("close");
+  assert.deepEqual([await host.promise(), host.askedToStop], [undefined, []]);
 });
 
 test("the host resets in time if the process hangs at any point and is killed just before the watchdog fires", async () => {

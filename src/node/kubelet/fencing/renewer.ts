@@ -31,8 +31,6 @@ export interface FencingRenewerOptions extends LeaseOptions {
 const renewMs = 3000;
 const retryMs = 500;
 const watchdogRetryMs = 30_000;
-/** Long enough to outlast a leader election. */
-const withdrawTimeoutMs = 4000;
 const expiryGraceSeconds = (fencingTimes.killMs - fencingTimes.expiryMs) / 1000;
 /** Fits within the 30 s that a node is given to stop. */
 const shutdownGraceSeconds = 20;
@@ -93,7 +91,7 @@ export class FencingRenewer {
    */
   async close(): Promise<void> {
     const { clock, guard } = this.#options;
-    const deadlineMs = clock.monotonicMs() + withdrawTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + this.#writer.timeoutMs;
     await this.#stopRounds();
     while (guard.hasPromise && clock.monotonicMs() < deadlineMs) {
       await this.#attempt();
@@ -125,7 +123,8 @@ export class FencingRenewer {
 
   /** Runs one round and returns the delay until the next. */
   async #attempt(): Promise<number> {
-    const { leaseRenewMs, logger } = this.#options;
+    const { clock, leaseRenewMs, logger } = this.#options;
+    const nextRoundMs = clock.monotonicMs() + Math.min(renewMs, leaseRenewMs);
     const node = this.#options.node();
     if (node === undefined || this.#options.pods() === undefined) return retryMs;
     try {
@@ -135,7 +134,7 @@ export class FencingRenewer {
         this.#options.onPermit();
       }
       await this.#writer.report(node, readiness);
-      return readiness === undefined ? Infinity : Math.min(renewMs, leaseRenewMs);
+      return readiness === undefined ? Infinity : Math.max(0, nextRoundMs - clock.monotonicMs());
     } catch (error) {
       logger.debug("failed to update fencing lease; will retry", { error: String(error) });
       return retryMs;
@@ -153,6 +152,9 @@ export class FencingRenewer {
       await this.#reportClean(node, current);
       return fenced;
     }
+    // The stored promise may be a renewal whose response was late or lost.
+    const { sentAtMs } = this.#writer;
+    if (current !== undefined && sentAtMs !== undefined) guard.extend(sentAtMs);
     if (!shouldPromise) {
       await this.#withdraw(node);
       return notReady;
