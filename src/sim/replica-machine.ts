@@ -49,6 +49,7 @@ export interface MachineSettings {
   keptLogBytes: number;
   segmentBytes: number;
   snapshotChunkBytes: number;
+  timeoutMs: number;
   targets: RoleTargets;
 }
 
@@ -321,7 +322,7 @@ export class ReplicaMachine {
         keptLogBytes: settings.keptLogBytes,
         segmentBytes: settings.segmentBytes,
         snapshotChunkBytes: settings.snapshotChunkBytes,
-        timeoutMs: 3000,
+        timeoutMs: settings.timeoutMs,
       },
       ports: {
         clock,

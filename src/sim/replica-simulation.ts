@@ -52,6 +52,8 @@ export interface ReplicaSimulationOptions {
   faultySteps?: number;
   /** Restricts the kinds of faults. By default, the seed selects them. */
   faults?: readonly string[];
+  /** Overrides the settings that the seed selects. */
+  settings?: Partial<MachineSettings>;
   trace?(line: string): void;
   /** Injects a deliberate bug into a machine. Called just before and just after each start. */
   patchMachine?(machine: ReplicaMachine): void;
@@ -106,6 +108,8 @@ export class ReplicaSimulation {
       segmentBytes: pick([1 << 12, 1 << 16], 1 << 16),
       snapshotChunkBytes: pick([512, 8192, 256 << 10], 8192),
       targets: { voters: pick([3, 3, 5], 3), standbys: pick([0, 1, 3], 1), unresponsiveMs: 3000 },
+      timeoutMs: 3000,
+      ...options.settings,
     };
   }
 
@@ -128,7 +132,7 @@ export class ReplicaSimulation {
   }
 
   async #run(): Promise<ReplicaReport> {
-    await this.#bootstrap(this.#random.pick([1, 2, 3, 3, 3, 3, 4, 5]) ?? 3);
+    await this.bootstrap(this.#random.pick([1, 2, 3, 3, 3, 3, 4, 5]) ?? 3);
     const profile = {
       maxPauseMs: this.#random.pick([20, 150, 600]) ?? 150,
       maxValueBytes: this.#random.pick([20, 400, 3000]) ?? 400,
@@ -256,7 +260,7 @@ export class ReplicaSimulation {
   }
 
   /** Bootstraps the first machine and joins the others, as real nodes do. */
-  async #bootstrap(count: number): Promise<void> {
+  async bootstrap(count: number): Promise<void> {
     const first = this.addMachine({ id: "0000000000000001", name: "node1" }, []);
     const member = {
       id: first.memberId,

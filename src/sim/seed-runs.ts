@@ -3,16 +3,17 @@
 import { simulateMachines } from "./control-plane/machines/simulation.ts";
 import { ControlPlaneSimulation } from "./control-plane/simulation.ts";
 import { CoreSimulation } from "./core-simulation.ts";
+import { simulateLatency } from "./latency/simulation.ts";
 import { ReplicaSimulation } from "./replica-simulation.ts";
 import { ReplicationSimulation } from "./replication/simulation.ts";
 
 export interface SeedRun {
   seed: number;
-  /** "replica", "core", "control-plane", "machines" or "replication". */
+  /** "replica", "core", "latency", "control-plane", "machines" or "replication". */
   kind: string;
   /** The number of steps with faults. Applies only to "replica". */
   steps?: number;
-  /** Restricts the kinds of faults. Applies to "replica", "machines" and "replication". */
+  /** Restricts the kinds of faults. Applies to "replica", "latency", "machines" and "replication". */
   only?: string[];
 }
 
@@ -31,10 +32,13 @@ export async function simulate(run: SeedRun, trace?: (line: string) => void): Pr
   if (kind === "core") return new CoreSimulation(seed, trace === undefined ? {} : { trace }).run();
   if (kind === "control-plane")
     return new ControlPlaneSimulation(seed, trace === undefined ? {} : { trace }).run();
+  if (kind === "latency") return simulateLatency(seed, { trace, only });
   if (kind === "machines") return simulateMachines(seed, { trace, only });
   if (kind === "replication") return new ReplicationSimulation(seed, { trace, only }).run();
   if (kind !== "replica")
-    throw new Error(`unknown kind ${kind}; valid kinds: core, replica, control-plane, machines, replication`);
+    throw new Error(
+      `unknown kind ${kind}; valid kinds: core, replica, latency, control-plane, machines, replication`,
+    );
   return new ReplicaSimulation(seed, {
     ...(steps === undefined ? {} : { faultySteps: steps }),
     ...(only === undefined ? {} : { faults: only }),

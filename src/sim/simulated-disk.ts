@@ -42,6 +42,8 @@ const sectorBytes = 512;
 export class SimulatedDisk {
   /** The current flush latency. */
   flushMs = 2;
+  /** Each flush takes `flushMs` times a random factor in this range. */
+  flushSpread: [number, number] = [0.5, 2];
   /** While true, a write that would grow a file fails with ENOSPC. */
   isFull = false;
   /** Called at the end of each flush. If it returns true, the flush fails and persists only part of the data. */
@@ -160,7 +162,7 @@ export class SimulatedDisk {
 
   #flush(name: string, file: File, hooks: DiskHooks, done: (error: Error | undefined) => void): void {
     const count = file.unflushed.length;
-    hooks.later(this.flushMs * this.#random.between(0.5, 2), () => {
+    hooks.later(this.flushMs * this.#random.between(...this.flushSpread), () => {
       hooks.onOperation("before the end of a flush");
       const writes = this.liesAboutFlushes ? [] : file.unflushed.splice(0, count);
       if (this.failsFlush?.() === true) {

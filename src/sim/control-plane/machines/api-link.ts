@@ -56,6 +56,7 @@ export class ApiLink {
       await this.#clock.sleep(0);
       await this.#transmit(leaderlessMs);
       if (request.query.includes("watch=1")) return await this.#watch(request);
+      if (request.method !== "GET") await this.#flush();
       const response = await this.#site.world.api({ ...request, signal: new AbortController().signal });
       await this.#transmit(leaderlessMs);
       return response;
@@ -73,6 +74,14 @@ export class ApiLink {
 
   cutWatches(): void {
     for (const watch of this.#watches) watch.cut(unavailable());
+  }
+
+  /** A write waits for the rest of the flush in progress, and then for its own. */
+  async #flush(): Promise<void> {
+    const { flushMs } = this.#site.quorum;
+    if (flushMs === 0) return;
+    const { clock } = this.#site.world;
+    await clock.sleep(2 * flushMs - (clock.monotonicMs() % flushMs));
   }
 
   async #transmit(timeoutMs: number): Promise<void> {

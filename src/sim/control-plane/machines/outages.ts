@@ -44,6 +44,7 @@ export const outages = {
   siteBoot: (driver) => blackout(driver, "powerLoss", driver.site.machines, 90),
   siteSleep: (driver) => blackout(driver, "pause", driver.site.machines, 3),
   storm,
+  slowDisks,
 } satisfies Record<string, (driver: OutageDriver) => Promise<void>>;
 
 export type OutageName = keyof typeof outages;
@@ -53,6 +54,7 @@ export const requiredLayouts: Partial<Record<OutageName, Partial<Layout>>> = {
   hungProcess: { fencing: true },
   leaderDiesFencing: { fencing: true, voters: 3 },
   lastMomentReturn: { fencing: true, podFailover: false },
+  slowDisks: { voters: 3, mixed: false },
   staleReturn: { fencing: true },
   workersSwitchRestart: { workers: 3 },
 };
@@ -73,6 +75,26 @@ async function nodeFailure(driver: OutageDriver, fault: FaultName): Promise<void
     driver.expectRunning("pinned", isAlive ? site.machines : others, moves),
   ]);
   await driver.wait(0, 30);
+  repair();
+}
+
+/** With flushes of 2 s, only the node that fails loses its pods. They move later, because each write takes longer. */
+async function slowDisks(driver: OutageDriver): Promise<void> {
+  const { site } = driver;
+  const victim = site.quorum.leader ?? driver.pickVictim();
+  site.quorum.flushMs = 2000;
+  await driver.expectRunning("db", site.machines, driver.wait(0, 40));
+  driver.allowEviction(victim);
+  const repair = driver.startFault("powerLoss", victim);
+  const move = site.fences(victim)
+    ? driver.expectMove("db", victim, 3 * moveSeconds.db)
+    : driver.wait(moveSeconds.db);
+  await driver.expectRunning(
+    "db",
+    site.machines.filter((each) => each !== victim),
+    move,
+  );
+  site.quorum.flushMs = 0;
   repair();
 }
 

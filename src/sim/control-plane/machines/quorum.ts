@@ -12,9 +12,13 @@ import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 
 const electionMs = 500;
+/** As measured by the `latency` simulation. */
+const flushesPerElection = 3.5;
 
 export class Quorum {
   readonly voters: readonly Machine[];
+  /** How long a flush takes on every voter. */
+  flushMs = 0;
   readonly #world: World;
   readonly #network: Network;
   readonly #random: SeededRandom;
@@ -58,6 +62,7 @@ export class Quorum {
       online: clock.monotonicMs() - (this.#lastContactMs.get(each) ?? this.#electedAtMs) < offlineMs,
       lagEntries: this.#lastContactMs.has(each) ? 0 : -1,
       isLeader: each === elected,
+      flushMs: this.flushMs,
     }));
     return {
       ready: elected !== undefined && this.#network.canReach(elected, machine),
@@ -81,7 +86,8 @@ export class Quorum {
       this.#lastContactMs.clear();
       if (machine !== undefined) trace(`${machine.name} leads in term ${++backend.term}`);
     }
-    this.#electionAtMs = nowMs + this.#random.between(electionMs, 2 * electionMs);
+    this.#electionAtMs =
+      nowMs + this.#random.between(electionMs, 2 * electionMs) + flushesPerElection * this.flushMs;
   }
 
   /** Forces an election without a node failure, as lost heartbeats would. */
