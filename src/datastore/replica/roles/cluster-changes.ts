@@ -31,7 +31,8 @@ export class ClusterChanges {
    * Runs `work` once no other change is in progress. Rejects with "no leader" if this replica no longer leads by then.
    */
   async exclusively<T>(work: () => Promise<T>): Promise<T> {
-    await this.until(() => !this.#busy, queueTimeoutMs);
+    // Check again after each wait, because another caller may have resumed first.
+    while (this.#busy) await this.until(() => !this.#busy, queueTimeoutMs);
     this.#busy = true;
     try {
       if (!this.#replica.leadership.leading) throw noLeaderError();
