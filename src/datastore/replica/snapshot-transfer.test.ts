@@ -35,6 +35,7 @@ async function startPopulatedLeader(): Promise<ManualWorld> {
 }
 
 function spy(world: ManualWorld, traffic: Traffic): void {
+  const chunkCalls = new Set<number>();
   const watch = (at: number, type: string, record: (frame: Uint8Array, size: number) => void) => {
     const machine = world.hosts[at];
     const events = machine?.events as PeerTransportEvents;
@@ -43,8 +44,9 @@ function spy(world: ManualWorld, traffic: Traffic): void {
       ...events,
       onFrame(from, bytes, reply) {
         const frame = decodeFrame(bytes);
-        const isChunk = frame.type === "call" && frame.method === "chunk";
-        if (frame.type === type && (isChunk || type === "answer")) record(bytes, bytes.length);
+        if (frame.type === "call" && frame.method === "chunk") chunkCalls.add(frame.id);
+        const isChunk = (frame.type === "call" || frame.type === "answer") && chunkCalls.has(frame.id);
+        if (frame.type === type && isChunk) record(bytes, bytes.length);
         events.onFrame(from, bytes, reply);
       },
     };
