@@ -62,7 +62,7 @@ export const hostPackages: readonly HostPackage[] = [
     programs: ["nft"],
     debian: ["nftables"],
     rpm: "nftables",
-    oldest: "0.9.8",
+    oldest: "1.0.2",
     versionFlag: "--version",
     need: "required",
     purpose: "Services and NetworkPolicy",
