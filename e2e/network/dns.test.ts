@@ -88,6 +88,7 @@ test("coredns-custom gives the same answers as in CoreDNS", { skip }, async () =
       template IN TXT wild.example {
         match ^(\w+)[.]wild
         answer "{{ .Name }} 60 IN TXT \"{{ index .Match 1 }} in {{ .Zone }}\""
+        fallthrough
       }
       template IN SRV wild.example {
         answer "{{ .Name }} 60 IN SRV 1 2 389 ldap.example."

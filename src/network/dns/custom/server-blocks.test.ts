@@ -33,6 +33,16 @@ test("the names of a zone with an unsupported plugin do not reach public servers
   assert.deepEqual(route({ "a.server": "lan {\n file lan.db\n}" }, "nas.lan"), serverFailure);
 });
 
+// CoreDNS documents this, but version 1.8 sends no response.
+test("a template without fallthrough fails the names that it does not match", () => {
+  assert.deepEqual(route({ "a.override": "template IN A lan {\n match ^nas\n}" }, "tv.lan"), serverFailure);
+});
+
+test("rewriting ends at the first matching rule that does not continue", () => {
+  const files = { "a.override": "rewrite continue name a b\nrewrite name b c\nrewrite name c d" };
+  assert.partialDeepStrictEqual(route(files, "a"), { name: "c" });
+});
+
 test("forward selects the transport, whatever the file's line ends", () => {
   const lines = [
     "\uFEFFlan,",
