@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { quantityValue } from "#kube/kinds/quantity.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import type { Pod, PodSpec } from "#node/kubelet/types.ts";
 import { hostCgroups } from "#ops/lab/cgroups.ts";
@@ -67,7 +68,8 @@ describe("a node in a container", { skip: skipUnlessRoot }, () => {
 
   test("capacity and statistics follow the limits", async () => {
     const { status } = await kubectl.json<Node>(["get", "node", "n1"]);
-    assert.partialDeepStrictEqual(status?.capacity, { cpu: "1500m", memory: "768Mi" });
+    assert.equal(status?.capacity?.["cpu"], "1500m");
+    assert.equal(quantityValue(status.capacity["memory"] ?? 0), limitBytes);
     const { availableBytes, workingSetBytes } = (await summary()).node.memory;
     assert.equal(availableBytes + workingSetBytes, limitBytes);
   });

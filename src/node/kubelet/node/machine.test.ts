@@ -19,7 +19,8 @@ function limitsOf(context: TestContext, files: Record<string, string>): NodeLimi
 
 const containers = {
   v1: {
-    "memory/memory.stat": "hierarchical_memory_limit 8000\ntotal_inactive_file 2000\ntotal_rss 3000",
+    "memory/memory.stat":
+      "hierarchical_memory_limit 8000\ntotal_inactive_file 500\ntotal_active_file 1500\ntotal_rss 3000",
     "memory/memory.usage_in_bytes": "7000",
     "cpu/cpu.cfs_quota_us": "25000",
     "cpu/cpu.cfs_period_us": "50000",
@@ -28,7 +29,7 @@ const containers = {
   v2: {
     "cgroup.controllers": "cpu memory",
     "memory.max": "8000",
-    "memory.stat": "anon 3000\ninactive_file 2000",
+    "memory.stat": "anon 3000\ninactive_file 500\nactive_file 1400\nslab_reclaimable 100",
     "memory.current": "7000",
     "cpu.max": "25000 50000",
     "cpu.stat": "usage_usec 9",

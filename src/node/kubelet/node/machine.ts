@@ -91,12 +91,13 @@ export async function readMemory(limits = new NodeLimits()): Promise<Memory> {
   const [machine, limitBytes] = await Promise.all([readMachineMemory(), limits.memoryBytes()]);
   const used = limitBytes < machine.memoryBytes && (await limits.usedMemory());
   if (!used) return machine;
+  const freeBytes = Math.max(0, limitBytes - used.usageBytes);
   return {
     ...machine,
     memoryBytes: limitBytes,
     // The machine can run out of memory before the container reaches its limit.
-    availableBytes: Math.min(machine.availableBytes, Math.max(0, limitBytes - used.workingSetBytes)),
-    freeBytes: Math.max(0, limitBytes - used.usageBytes),
+    availableBytes: Math.min(machine.availableBytes, freeBytes + (await limits.reclaimableBytes())),
+    freeBytes,
     anonymousBytes: used.rssBytes,
   };
 }

@@ -46,6 +46,19 @@ export class NodeLimits {
     return memoryUsage(this.#version, this.#read);
   }
 
+  /**
+   * Like MemAvailable on a machine, this counts the active page cache too. Otherwise a container that has only read
+   * many files would evict its pods.
+   */
+  async reclaimableBytes(): Promise<number> {
+    const counts = await this.#read("memory", "memory.stat");
+    const keys =
+      this.#version === 2
+        ? ["active_file", "inactive_file", "slab_reclaimable"]
+        : ["total_active_file", "total_inactive_file"];
+    return keys.reduce((sum, key) => sum + (numberOf(counts, key) || 0), 0);
+  }
+
   usedCpuNanoSeconds(): Promise<number> {
     return cpuNanoSeconds(this.#version, this.#read);
   }
