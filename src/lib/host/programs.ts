@@ -125,7 +125,8 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "volumes, add-ons and the lab",
   },
   {
-    programs: names(`sync cat chgrp chmod cksum cp cut date dd df dirname du env head id ln ls mkdir mkfifo mknod
+    programs:
+      names(`sync cat chgrp chmod cksum cp cut date dd df dirname du env head id ln ls mkdir mkfifo mknod
       mktemp mv readlink rm rmdir sha256sum sleep stat tail timeout touch tr true truncate uname`),
     debian: ["coreutils"],
     rpm: "coreutils",
@@ -279,6 +280,14 @@ export const hostPackages: readonly HostPackage[] = [
     oldest: "1.0",
     need: "optional",
     purpose: "hosts that run firewalld",
+  },
+  {
+    programs: ["nmcli"],
+    debian: ["network-manager"],
+    rpm: "NetworkManager",
+    oldest: "1.22",
+    need: "optional",
+    purpose: "hosts that run NetworkManager",
   },
   {
     programs: ["lvm"],
