@@ -7,6 +7,9 @@ export const networkConditions = {
   podCidr: "trivet.dev/PodCIDRProblem",
 } as const;
 
+/** A Node condition that is True while the node cannot start any pod. It is absent until the first such failure. */
+export const sandboxCondition = "trivet.dev/SandboxProblem";
+
 /** The reason if a whole table is not applied. */
 export const rulesetRefused = "RulesetRefused";
 /** The reason if the table is applied, except for the objects that the message names. */

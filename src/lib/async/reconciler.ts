@@ -4,6 +4,7 @@
  */
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { backoffMs } from "#lib/base/backoff.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 
 export interface ReconcilerOptions {
   name: string;
@@ -13,9 +14,12 @@ export interface ReconcilerOptions {
   coalesceMs: number;
   /** The interval between runs if there is no trigger. */
   resyncMs: number;
+  /** Called for each failure once several runs in a row have failed. */
+  onRepeatedFailure?: ((message: string) => void) | undefined;
 }
 
 const retryBackoff = { initialMs: 200, maxMs: 15_000 };
+const transientFailuresMax = 4;
 
 export class Reconciler {
   readonly #reconcile: () => Promise<void>;
@@ -68,6 +72,8 @@ export class Reconciler {
         error: String(error),
         retryMs: nextMs,
       });
+      if (this.#failures > transientFailuresMax)
+        this.#options.onRepeatedFailure?.(`${this.#options.name} failed: ${errorMessage(error)}`);
     }
     this.#running = undefined;
     if (this.#closed) return;

@@ -14,6 +14,8 @@ import { isStatic } from "#node/kubelet/plan/static-pod.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { verifyNodeByReview } from "#cluster/pki/certificate-review.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
+import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
+import type { SandboxState } from "#cluster/state/sandbox-state.ts";
 import { nthAddressInCidr, wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { limitBandwidth } from "#network/cni/bandwidth.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
@@ -115,6 +117,11 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   networkStarted.resolve(startPodNetwork(node, kubelet, dns));
   const network = networking.add("pod network", await networkStarted.promise);
   if (settings.cni === "none") dns.moveTo(dnsServiceIP);
+  network.ready.then(
+    // A third-party CNI plugin may not be installed yet, and may reject a sandbox that has no Pod.
+    () => kubelet.sandboxProbe.start({ hostNetwork: settings.cni === "none" }),
+    (error: unknown) => kubelet.sandboxProbe.reportNetworkFailure(String(error)),
+  );
   const { transport } = system;
   const ingress = {
     nodeName: identity.name,
@@ -152,6 +159,7 @@ function startKubelet(
   const { settings } = identity;
   const unit = process.env["TRIVET_UNIT"];
   const storage = startStorage(node);
+  recordSandboxState(node, {});
   return startAgent({
     client: createComponentClient(node.agentTransport, "kubelet", metrics.agent),
     metrics: metrics.agent,
@@ -199,6 +207,7 @@ function startKubelet(
       await limitBandwidth(pod.metadata.annotations ?? {}, sandboxId);
     },
     clusterDomain: settings.clusterDomain,
+    onSandboxProbe: (problem) => recordSandboxState(node, problem === undefined ? undefined : { problem }),
     fencing: node.fencing,
     settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
     shutdown: {
@@ -214,6 +223,15 @@ function startKubelet(
     clock: systemClock,
     logger,
   });
+}
+
+/** A node must also start on a full disk. */
+function recordSandboxState({ dataDir, logger }: NodeContext, state: SandboxState | undefined): void {
+  try {
+    writeSandboxState(dataDir, state);
+  } catch (error) {
+    logger.warn("failed to record the result of the test sandbox", { error: String(error) });
+  }
 }
 
 function startStorage({
@@ -260,6 +278,7 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Mova
     servedPorts: [identity.ports.agent, ...(identity.role === "worker" ? [] : [identity.ports.api])],
     ownPorts: ownPortsOf(identity, paths.dataDir, kubelet),
     onPodCIDR: ({ gatewayIP }) => dns.moveTo(gatewayIP),
+    onRepeatedFailure: (message) => kubelet.sandboxProbe.reportNetworkFailure(message),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     machines: node.machines,
     cniConfDir: paths.cniConf,

@@ -74,6 +74,8 @@ export interface NetworkOptions {
   onPodCIDR?(network: NodeNetwork): void;
   /** Stops sandboxes that are unreachable because their addresses are from a previous pod CIDR. */
   stopSandboxes?(ids: string[]): Promise<void>;
+  /** Called while a step keeps failing that `ready` depends on. */
+  onRepeatedFailure?: (message: string) => void;
   /** True if an external proxy implements Services. */
   hasExternalProxy?: boolean;
   /** The tunnel device on which this node may relay packets between other nodes. */
@@ -179,10 +181,19 @@ class NetworkManager implements Network {
     const subjects = { apiVersion: "v1", kind: "Node", informer: nodes };
     this.#podCidrReporter = new ProblemReporter(networkConditions.podCidr, subjects, context);
     this.#recorder = createEventRecorder({ client, clock, logger, component: "kube-proxy", host: node.name });
-    const loop = (name: string, resyncMs: number, reconcile: () => Promise<void>) =>
-      new Reconciler({ name, clock, logger, coalesceMs: 20, resyncMs }, reconcile);
+    const loop = (
+      name: string,
+      resyncMs: number,
+      reconcile: () => Promise<void>,
+      onRepeatedFailure?: NetworkOptions["onRepeatedFailure"],
+    ) => new Reconciler({ name, clock, logger, coalesceMs: 20, resyncMs, onRepeatedFailure }, reconcile);
     this.#loops = {
-      overlay: loop("syncing the overlay network", 60_000, () => this.#syncOverlay()),
+      overlay: loop(
+        "syncing the overlay network",
+        60_000,
+        () => this.#syncOverlay(),
+        context.onRepeatedFailure,
+      ),
       firewall: loop("opening the host's firewall", watchedResyncMs, () => this.#syncFirewall()),
       sandboxes: loop("repairing pod networks", watchedResyncMs, () => this.#syncSandboxes()),
     };

@@ -13,7 +13,14 @@ import { RulesetApplier } from "#network/nftables/ruleset-applier.ts";
 
 const keptChains = new Set(["nat-postrouting", "guard-prerouting"]);
 
-export function startMasquerade({ node, nodes, run, clock, logger }: ProxyOptions): ServiceProxy {
+export function startMasquerade({
+  node,
+  nodes,
+  run,
+  clock,
+  logger,
+  onRepeatedFailure,
+}: ProxyOptions): ServiceProxy {
   const tables = familiesIn(node.serviceCidr).map((family) => {
     const whole = compileHooks(nodeForFamily(node, family));
     const chains = new Map([...whole.chains].filter(([name]) => keptChains.has(name)));
@@ -21,7 +28,14 @@ export function startMasquerade({ node, nodes, run, clock, logger }: ProxyOption
   });
   const applied = Promise.withResolvers<void>();
   const reconciler = new Reconciler(
-    { name: "writing the masquerade rules", clock, logger, coalesceMs: 0, resyncMs: 600_000 },
+    {
+      name: "writing the masquerade rules",
+      clock,
+      logger,
+      coalesceMs: 0,
+      resyncMs: 600_000,
+      onRepeatedFailure,
+    },
     async () => {
       await attemptAll(tables.map((table) => () => table.applier.apply(table.ruleset)));
       applied.resolve();

@@ -50,6 +50,7 @@ export interface ProxyOptions {
   clock: Clock;
   logger: Logger;
   run: Runner;
+  onRepeatedFailure?: ((message: string) => void) | undefined;
   metrics?: Metrics | undefined;
 }
 
@@ -129,7 +130,9 @@ class Proxier implements ServiceProxy {
     const subjects = { apiVersion: "v1", kind: "Service", informer: this.#services };
     this.#reporter = new ProblemReporter(networkConditions.services, subjects, options);
     const loop = { name: "syncing the Service rules", clock, logger, coalesceMs: 20, resyncMs: 30_000 };
-    this.#reconciler = new Reconciler(loop, () => this.#sync());
+    this.#reconciler = new Reconciler({ ...loop, onRepeatedFailure: options.onRepeatedFailure }, () =>
+      this.#sync(),
+    );
     this.#avoided = reachability.avoidance.covers;
     this.#unsubscribe = reachability.onAvoidance(() => this.#reconciler.trigger());
     this.#addEventHandlers();

@@ -17,6 +17,7 @@ import { linkAdoptedLogs } from "./log-directories.ts";
 import { readMachine, readMemory } from "./node/machine.ts";
 import type { Machine } from "./node/machine.ts";
 import { Registration } from "./node/registration.ts";
+import { SandboxProbe } from "./node/sandbox-probe.ts";
 import { readNodeStatus } from "./node/status-reader.ts";
 import { AgentPaths } from "./paths.ts";
 import type { PodRequests } from "./plan/admission.ts";
@@ -46,6 +47,7 @@ export interface Agent {
   readonly port: number;
   /** The Service informer, which other node components share. */
   readonly services: Informer;
+  readonly sandboxProbe: Pick<SandboxProbe, "start" | "reportNetworkFailure">;
   /** Returns this node's pods with their latest local status. */
   pods(): Pod[];
   /** Replaces the serving certificate of the kubelet API. */
@@ -74,6 +76,7 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
 }
 
 class NodeAgent implements Agent {
+  readonly sandboxProbe: SandboxProbe;
   #options: AgentOptions;
   #machine: Machine;
   #context: AgentContext;
@@ -115,6 +118,7 @@ class NodeAgent implements Agent {
       workers: () => this.#workers,
       registration: this.#registration,
       upkeep: () => this.#upkeep,
+      onSandboxFailure: () => this.sandboxProbe.recheck(),
       onRequestsChanged: (podRequests) => this.#updateQosWeights(podRequests),
     });
     const { hardware } = context;
@@ -122,6 +126,10 @@ class NodeAgent implements Agent {
     this.#context = context;
     this.#imageSharing = imageSharing;
     this.#workers = new PodWorkers(this.#context);
+    this.sandboxProbe = new SandboxProbe(context, (problem) => {
+      options.onSandboxProbe?.(problem);
+      this.#registration.requestStatusUpdate();
+    });
     this.#plugins = new PluginRegistry({
       directory: join(paths.kubeletDir, "plugins_registry"),
       handlers: { CSIPlugin: () => plugins.csiHandler(), ...hardware.handlers },
@@ -263,6 +271,7 @@ class NodeAgent implements Agent {
     references.close();
     await Promise.all([
       this.#workers.close(),
+      this.sandboxProbe.close(),
       this.#context.hardware.close(),
       this.#server?.close(),
       this.#weightUpdate,
@@ -344,6 +353,7 @@ class NodeAgent implements Agent {
       allocatable: allocatableOf(this.#machine, this.#context.settings.current),
       swapBytes: (await readMemory()).swapBytes,
       cgroupProblem: cgroupProblem(),
+      sandboxProblem: this.sandboxProbe.problem,
       isShuttingDown: this.#shutdown.hasBegun,
       runtimeVersion: this.#runtimeVersion,
       version: version ?? kubernetesVersion,

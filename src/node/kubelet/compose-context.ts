@@ -50,6 +50,7 @@ export interface ContextOwner {
   workers(): PodWorkers;
   registration: Registration;
   upkeep(): Upkeep;
+  onSandboxFailure: () => void;
   /** Called when the resource requests of the admitted pods change. */
   onRequestsChanged(podRequests: readonly PodRequests[]): void;
 }
@@ -116,6 +117,7 @@ export function composeContext(core: AgentCore, options: AgentOptions, owner: Co
     fencing: options.fencing,
     rediscoverRuntimes: options.rediscoverRuntimes,
     onSandbox: options.onSandbox,
+    onSandboxFailure: owner.onSandboxFailure,
     hugePages: machine.hugePages,
     memoryCapacityBytes: machine.memoryBytes,
     get clusterDns() {

@@ -55,6 +55,8 @@ export interface AgentContext {
   clusterDns: ClusterDns;
   /** Called after the pod's network is set up and before its first container starts. A rejection blocks the start. */
   onSandbox?: ((pod: Pod, sandboxId: string, ips: readonly string[]) => Promise<void>) | undefined;
+  /** Called when the runtime has failed to create a pod's sandbox. */
+  onSandboxFailure: () => void;
   /** Reads the host's resolver configuration on each call. */
   hostDns: () => Promise<DnsConfig>;
   node: () => NodeFacts;

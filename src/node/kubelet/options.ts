@@ -47,6 +47,8 @@ export interface AgentOptions extends PullOptions {
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
   onSandbox?: AgentContext["onSandbox"];
+  /** Receives each result of the sandbox probe: why no pod can start, or undefined. */
+  onSandboxProbe?: (problem: string | undefined) => void;
   clusterDomain: string;
   staticLabels?: Readonly<Record<string, string>>;
   initialLabelsAndTaints?: RegistrationOptions["initialLabelsAndTaints"];

@@ -3,6 +3,7 @@
  * objects that its user may read.
  */
 import { commandToProvide } from "#kube/contracts/compatibility-classes.ts";
+import { sandboxCondition } from "#kube/contracts/conditions.ts";
 import type { Deployment } from "#kube/kinds/types/apps-v1.d.ts";
 import type { Node, PersistentVolumeClaim, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
@@ -24,7 +25,11 @@ export interface ClusterObjects {
   replicatedVolumes?: readonly ReplicatedVolume[];
 }
 
-const pressures: Readonly<Record<string, { title: string; nextStep: string }>> = {
+const adverseConditions: Readonly<Record<string, { title: string; nextStep: string }>> = {
+  [sandboxCondition]: {
+    title: "cannot start pods",
+    nextStep: 'Run "trivet check" on that node. To keep new pods off the node, run "kubectl cordon".',
+  },
   DiskPressure: {
     title: "has a full disk",
     nextStep: "Free disk space on the node. No new pods start there until then.",
@@ -61,7 +66,7 @@ function nodeProblems(node: Node): Problem[] {
     const finding =
       type === "Ready"
         ? status !== "True" && { title: "is not ready", nextStep }
-        : status === "True" && Object.hasOwn(pressures, type) && pressures[type];
+        : status === "True" && Object.hasOwn(adverseConditions, type) && adverseConditions[type];
     return finding
       ? { severity: "failure", subject: subjectOf("v1", "Node", node), cause: message, ...finding }
       : [];

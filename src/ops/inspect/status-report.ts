@@ -20,7 +20,7 @@ import type { NodeStatus } from "#ops/status/node-status.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import type { ProblemCheck } from "#ops/status/problems.ts";
 import { readProblems, createListCachingClients } from "#ops/status/problems.ts";
-import { explainWorkerError } from "#ops/status/readiness.ts";
+import { explainWorkerError, sandboxProblem } from "#ops/status/readiness.ts";
 import { readWitnessStatus } from "#ops/status/witness-status.ts";
 import { releaseStatus } from "#ops/upgrade/release-status.ts";
 import type { ReleaseStatus } from "#ops/upgrade/release-status.ts";
@@ -51,8 +51,10 @@ export async function collectStatus(identity: NodeIdentity, options: ReportOptio
   const status = await (isWitness ? readWitnessStatus(dataDir) : readStatus(dataDir).catch(ignoreStopped));
   const readsCluster = status !== undefined && !isWitness && !isBrief;
   const restarts = recentRestarts(dataDir);
+  const reason = sandboxProblem(dataDir);
   return {
     ...(status ?? stoppedStatus(identity.name, version, dataDir)),
+    ...(reason !== undefined && { ready: false, reason }),
     ...(readsCluster && (await checkWorkloads(status, options))),
     ...(await releaseStatus(dataDir, identity, version, readsCluster && status.ready)),
     ...(restarts && { restarts }),
@@ -65,6 +67,11 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
   const problem = running
     ? await probeApi(dataDir, identity).catch((error) => explainWorkerError(dataDir, error))
     : undefined;
+  const sandbox = sandboxProblem(dataDir);
+  const warnings = [
+    problem && `${problem.isRevoked ? "" : "failed to reach the API: "}${problem.message}`,
+    sandbox,
+  ].filter((each) => each !== undefined);
   const report = {
     node: identity.name,
     role: "worker",
@@ -73,11 +80,9 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
     version: runningVersion(dataDir) ?? version,
     ...(await releaseStatus(dataDir, identity, version, false)),
     ...(restarts && { restarts }),
-    ...(problem && {
-      warnings: [`${problem.isRevoked ? "" : "failed to reach the API: "}${problem.message}`],
-    }),
+    ...(warnings.length > 0 && { warnings }),
   };
-  return { report, isHealthy: running && !problem?.isRevoked };
+  return { report, isHealthy: running && !problem?.isRevoked && sandbox === undefined };
 }
 
 async function probeApi(dataDir: string, identity: NodeIdentity): Promise<undefined> {

@@ -29,7 +29,7 @@ import {
   requireDisk,
   requireFreePort,
 } from "#ops/service/preflight.ts";
-import { waitReady } from "#ops/status/readiness.ts";
+import { sandboxProblem, waitReady } from "#ops/status/readiness.ts";
 import { prepareCommands } from "./command-tools.ts";
 
 export interface StartOptions {
@@ -100,8 +100,9 @@ export async function startAndWait(
   const identity = readIdentity(options.dataDir);
   // Check the PKI here, so that the user sees the error and its exit code. The node would only log them.
   if (identity !== undefined) checkPki(options.dataDir, identity.role);
-  // Skip the restart backoff, because the user may have fixed the cause.
-  if (runState(options.dataDir).phase === "restarting") await stopNode(options.dataDir, stopTimeoutMs);
+  // Skip the backoff after a failure, because the user may have fixed the cause.
+  if (runState(options.dataDir).phase === "restarting" || sandboxProblem(options.dataDir) !== undefined)
+    await stopNode(options.dataDir, stopTimeoutMs);
   const previousExit = isStarted(options.dataDir) ? readRestarts(options.dataDir) : undefined;
   await context.progress.step("compile cache", async () => {
     if (!isStarted(options.dataDir)) await ensureOwnRelease(options.dataDir, context.launcher);
@@ -120,7 +121,13 @@ export async function startAndWait(
     const allowMissingNetwork = identity?.settings.cni === "none";
     try {
       const outcome = await Promise.race([
-        waitReady(options.dataDir, { timeoutMs, report, signal: stopWatching.signal, allowMissingNetwork }),
+        waitReady(options.dataDir, {
+          timeoutMs,
+          report,
+          signal: stopWatching.signal,
+          allowMissingNetwork,
+          failFast: true,
+        }),
         watchForFailedStart(options.dataDir, previousExit, stopWatching.signal),
       ]);
       if (outcome === "no-network")

@@ -8,6 +8,7 @@ import { isPortOpen } from "#lib/host/port-check.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { readSandboxState } from "#cluster/state/sandbox-state.ts";
 import { withClient } from "#ops/admin-client/node-access.ts";
 import { clockProblem } from "#ops/service/host-problems.ts";
 import { findNode, serviceManagerOf, runState } from "#ops/service/process-control.ts";
@@ -29,12 +30,14 @@ interface ReadinessWait {
   signal?: AbortSignal;
   /** Also return if only a network plugin is missing. */
   allowMissingNetwork?: boolean;
+  /** Throw as soon as the node is known to be unable to start pods. */
+  failFast?: boolean;
 }
 
 /** Throws with the last reason on timeout. */
 export async function waitReady(
   dataDir: string,
-  { timeoutMs, report, signal, allowMissingNetwork }: ReadinessWait,
+  { timeoutMs, report, signal, allowMissingNetwork, failFast }: ReadinessWait,
 ): Promise<"ready" | "no-network"> {
   let lastCause = "";
   const observe = createWaitReporter(report);
@@ -43,6 +46,8 @@ export async function waitReady(
     const state = await checkReadiness(dataDir);
     signal?.throwIfAborted();
     if (state === undefined) return "ready";
+    if (failFast && state.isConfirmed)
+      throw new Error(`${state.cause}; run "trivet check" for a remedy, then repeat this command`);
     if (allowMissingNetwork && state.waitingFor === podNetwork) return "no-network";
     lastCause = state.cause;
     observe(state, performance.now());
@@ -62,7 +67,32 @@ export async function readinessProblem(dataDir: string): Promise<string | undefi
   return (await checkReadiness(dataDir))?.cause;
 }
 
+/** Returns why the running node cannot start pods, if its test sandbox has failed. */
+export function sandboxProblem(dataDir: string): string | undefined {
+  const state = checkSandbox(dataDir);
+  return state?.isConfirmed && state.cause;
+}
+
 async function checkReadiness(dataDir: string): Promise<NotReady | undefined> {
+  const node = await checkNode(dataDir);
+  // The order matters: a node records its pending test before it can look Ready.
+  const sandbox = checkSandbox(dataDir);
+  const isLastStep = node === undefined || node.waitingFor === podNetwork;
+  return (isLastStep || sandbox?.isConfirmed ? sandbox : undefined) ?? node;
+}
+
+function checkSandbox(dataDir: string): NotReady | undefined {
+  const state = readSandboxState(dataDir, findNode(dataDir)?.pid);
+  if (state === undefined) return undefined;
+  return state.problem === undefined
+    ? {
+        cause: "the node has not set up its pod network and started a test pod yet",
+        waitingFor: "a test pod",
+      }
+    : { cause: `the node cannot start pods: ${state.problem}`, isConfirmed: true };
+}
+
+async function checkNode(dataDir: string): Promise<NotReady | undefined> {
   const identity = readIdentity(dataDir);
   if (identity?.role === "worker") return checkWorker(dataDir, identity);
   if (identity?.role === "witness") return checkWitness(dataDir);

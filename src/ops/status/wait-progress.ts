@@ -5,6 +5,8 @@ export interface NotReady {
   cause: string;
   /** What a normal start waits for in this state. Absent if the state is always a fault. */
   waitingFor?: string;
+  /** Set for a fault that the node has already retried. */
+  isConfirmed?: true;
 }
 
 /** A step normally takes a few seconds. This leaves a margin for small or busy hosts. */

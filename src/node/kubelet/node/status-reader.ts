@@ -13,7 +13,11 @@ type Health = { problem: string | undefined; isRuntimeDown?: true };
 /** `old` is the status in the API server, which supplies the transition times. */
 export async function readNodeStatus(
   context: AgentContext,
-  facts: NodeFactsInput & { isShuttingDown: boolean; cgroupProblem: string | undefined },
+  facts: NodeFactsInput & {
+    isShuttingDown: boolean;
+    cgroupProblem: string | undefined;
+    sandboxProblem?: string | undefined;
+  },
   pressures: readonly Pressure[],
   old: NodeStatus | undefined,
 ): Promise<NodeStatus> {
@@ -26,7 +30,7 @@ export async function readNodeStatus(
     (old?.images ?? []).map(({ names = [], sizeBytes = 0 }) => ({ names, sizeBytes }));
   const status = nodeStatus(
     facts,
-    { problem, pressures },
+    { problem, pressures, sandboxProblem: facts.sandboxProblem },
     images,
     old?.conditions ?? [],
     context.clock.nowMs(),

@@ -1,4 +1,5 @@
 /** Builds the Node's status: capacity, conditions, addresses and system information. */
+import { sandboxCondition } from "#kube/contracts/conditions.ts";
 import type { NodeCondition, NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
 import { initContainerResize, podLevelResize } from "#kube/kinds/core/declared-features.ts";
 import { canonicalizeQuantity } from "#kube/kinds/quantity.ts";
@@ -32,6 +33,8 @@ export interface NodeFactsInput {
 export interface NodeHealth {
   /** The message for Ready=False, or undefined if the node is healthy. */
   problem: string | undefined;
+  /** Why a Ready node cannot start pods. */
+  sandboxProblem?: string | undefined;
   pressures: readonly Pressure[];
 }
 
@@ -148,6 +151,11 @@ export function nodeConditions(
       ? ["Ready", true, "KubeletReady", "kubelet is posting ready status"]
       : ["Ready", false, "KubeletNotReady", health.problem],
   ];
+  // Some clients expect Ready to be the last condition.
+  if (health.sandboxProblem !== undefined)
+    own.unshift([sandboxCondition, true, "FailedCreatePodSandBox", health.sandboxProblem]);
+  else if (old.some(({ type }) => type === sandboxCondition))
+    own.unshift([sandboxCondition, false, "NoSandboxProblem", "kubelet can start pod sandboxes"]);
   const now = timestamp(nowMs);
   return own.map(([type, on, reason, message]) => {
     const status = on ? "True" : "False";

@@ -163,6 +163,7 @@ async function createSandbox(
     return await startLimit.use(() => runtime.runSandbox(config, handler));
   } catch (error) {
     if (/no runtime for .* is configured/.test(formatGrpcError(error))) await context.rediscoverRuntimes?.();
+    else context.onSandboxFailure();
     return failSandbox(context, pod, error);
   }
 }
