@@ -38,10 +38,7 @@ export const metricsAddon: Addon = {
       ],
     },
   ],
-  nextSteps: () => [
-    "kubectl top nodes              # metrics are available after a few seconds",
-    "kubectl top pods -A",
-  ],
+  nextSteps: () => ["kubectl top nodes", "kubectl top pods -A"],
   async start(context) {
     const [{ Scraper }, nodes, pods] = await Promise.all([
       import("./scraper.ts"),

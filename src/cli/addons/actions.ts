@@ -10,13 +10,14 @@ import { parseAddonArguments } from "./arguments.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { resolveCustomAddonName, isAddonSource } from "#addons/installer/source.ts";
 import type { AddonSource } from "#addons/installer/source.ts";
+import { waitForAddons } from "#addons/readiness/wait.ts";
 import { splitAddonWord, translateAddons } from "#migration/microk8s/addon-names.ts";
 import type { AddonRequest } from "#migration/microk8s/addon-names.ts";
-import { applyAddonSettings, awaitClass, describeRequest } from "#migration/microk8s/addons.ts";
+import { applyAddonSettings, describeRequest } from "#migration/microk8s/addons.ts";
 import { builtInAddons } from "#ops/config/entries.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
 import type { AddonArgumentFlags } from "../microk8s/flags.ts";
-import { json, table } from "../shared/output.ts";
+import { json, printable, table } from "../shared/output.ts";
 
 const silentWaitMs = 10_000;
 
@@ -80,7 +81,7 @@ export async function enableCommand(
   // Apply settings first, or the add-on would briefly run with its previous setting.
   for (const { setting, given } of settings)
     if (given.length > 0) await setting.set(dataDir, given, (text) => context.progress.line(text));
-  await toggleAll(context, dataDir, "enable", names, requests);
+  await toggleAll(context, flags, "enable", names, requests);
   for (const { setting } of settings) context.print(`  ${await setting.describe(dataDir)}`);
   for (const source of sources) {
     const { planCustomAddon } = await import("#addons/installer/enable.ts");
@@ -104,7 +105,7 @@ export async function disableCommand(
   );
   const custom = words.map((word) => resolveCustomAddonName(addons, word));
   const names = words.filter((_, index) => custom[index] === undefined);
-  await toggleAll(context, dataDir, "disable", names, requests);
+  await toggleAll(context, flags, "disable", names, requests);
   for (const name of custom.filter((each) => each !== undefined)) {
     const { disableCustomAddon } = await import("#addons/installer/disable.ts");
     await disableCustomAddon(context, dataDir, name, { timeoutMs, hooks });
@@ -131,22 +132,20 @@ function hasNativeMeaning(
 
 async function toggleAll(
   context: CommandContext,
-  dataDir: string,
+  flags: ToggleFlags,
   verb: "enable" | "disable",
   names: string[],
   requests: readonly AddonRequest[],
 ): Promise<void> {
+  const { dataDir } = flags;
   const warn = (text: string): void => context.progress.line(text);
   // The node rejects an unknown name. It must do so before any setting changes.
   const unknown = names.filter((name) => !builtInAddons.includes(name));
   if (unknown.length > 0 && requests.length > 0) await toggleAddons(dataDir, { [verb]: unknown });
   for (const request of requests) await applyAddonSettings(dataDir, request, warn);
   const all = [...names, ...requests.flatMap(({ addons }) => addons)];
-  if (all.length > 0) await toggleBuiltIn(context, dataDir, verb, all);
-  for (const request of requests) {
-    if (verb === "enable") await awaitClass(dataDir, request, warn);
-    context.print((await describeRequest(dataDir, verb, request)).join("\n"));
-  }
+  if (all.length > 0) await toggleBuiltIn(context, flags, verb, all);
+  for (const request of requests) context.print((await describeRequest(dataDir, verb, request)).join("\n"));
 }
 
 function checkBuiltInNames(addons: readonly ListedAddon[], names: readonly string[]): void {
@@ -161,7 +160,7 @@ function checkBuiltInNames(addons: readonly ListedAddon[], names: readonly strin
 
 async function toggleBuiltIn(
   context: CommandContext,
-  dataDir: string,
+  { dataDir, timeout }: ToggleFlags,
   verb: "enable" | "disable",
   names: string[],
 ): Promise<void> {
@@ -169,10 +168,22 @@ async function toggleBuiltIn(
   if (verb === "enable" && !(await resolvesWithin(toggled, silentWaitMs)))
     context.progress.line("still working: an add-on that downloads packages can take a few minutes");
   const { changed, failures, nextSteps } = await toggled;
-  const lines = changed.map(({ name }) => `${name} is ${verb}d`);
+  const report = (line: string): void => context.progress.line(printable([line]));
+  const found =
+    verb === "enable" ? await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report }) : [];
+  for (const { kind, cause } of found) if (kind === "warning") report(`warning: ${cause}`);
+  const obstacles = found.filter(({ kind }) => kind !== "warning");
+  const lines = changed.map(
+    ({ name }) =>
+      `${name} is ${verb}d${obstacles.some(({ addon }) => addon === name) ? ", but does not work yet" : ""}`,
+  );
   context.print([...lines, ...nextSteps.map((each) => `  ${each}`)].join("\n"));
-  for (const failure of failures) context.progress.line(failure);
-  if (failures.length > 0) process.exitCode = 1;
+  const errors =
+    verb === "enable"
+      ? obstacles.map(({ addon, cause }) => `${addon}: ${cause} (the cluster keeps retrying)`)
+      : failures;
+  for (const error of errors) report(error);
+  if (errors.length > 0) process.exitCode = 1;
 }
 
 function stateOf({ enabled, running, trouble: lastError, waitsFor, origin }: ListedAddon): string {

@@ -31,6 +31,6 @@ function sourceFlags(command: Command): Command {
 
 function customAddonFlags(command: Command): Command {
   return command
-    .addOption(timeout("how long to wait for a custom add-on", 300))
+    .addOption(timeout("how long to wait for an add-on", 300))
     .option("--no-hooks", "do not run the chart's hooks");
 }

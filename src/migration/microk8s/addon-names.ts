@@ -7,8 +7,6 @@ interface Equivalent {
   description: string;
   /** Trivet's add-ons; none if the feature is always on. Others may need all but the first, so only it is disabled. */
   addons: readonly string[];
-  /** The class that scripts use right after they have enabled the add-on. */
-  classPath?: string;
   /** Returns undefined for an argument that has no equivalent. */
   parse?(argument: string): AddonSettings | undefined;
 }
@@ -29,7 +27,6 @@ export interface AddonRequest extends AddonSettings {
 const storage: Equivalent = {
   description: "Local volumes, in the class microk8s-hostpath",
   addons: ["storage", classes],
-  classPath: "/apis/storage.k8s.io/v1/storageclasses/microk8s-hostpath",
 };
 const helm: Equivalent = { description: "Helm, downloaded on first use", addons: [] };
 
@@ -44,7 +41,6 @@ export const equivalents: ReadonlyMap<string, Equivalent> = new Map(
     ingress: {
       description: "Ingress, in the classes public and nginx",
       addons: ["ingress", classes],
-      classPath: "/apis/networking.k8s.io/v1/ingressclasses/public",
       parse: parseCertificate,
     },
     metallb: {

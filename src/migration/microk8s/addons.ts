@@ -1,6 +1,4 @@
 /** Applies the arguments of MicroK8s' add-ons, and reads the add-ons' state under MicroK8s' names. */
-import { basename } from "node:path";
-import { waitUntil } from "#lib/async/wait.ts";
 import { readSettings } from "#kube/client/cluster-settings.ts";
 import type { ResourceName } from "#kube/client/types.ts";
 import { dnsSettingsName } from "#kube/contracts/settings.ts";
@@ -9,7 +7,6 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { poolSetting, setPool } from "#ops/setup/addresses/pool.ts";
-import { unlessMissing } from "#addons/manager/custom/dynamic-client.ts";
 import { configMaps } from "#addons/manager/state.ts";
 import { equivalents, splitAddonWord } from "./addon-names.ts";
 import type { AddonRequest } from "./addon-names.ts";
@@ -69,20 +66,6 @@ export async function applyAddonSettings(
       metadata: { namespace: defaultCertificate.namespace, name: "trivet-default-certificate" },
       spec: { ingressClassName: "trivet", tls: [{ secretName: defaultCertificate.name }], rules: [{}] },
     });
-}
-
-/** The leader creates an add-on's class a moment after the add-on is enabled, unless an administrator has deleted it. */
-export async function awaitClass(
-  dataDir: string,
-  { name }: AddonRequest,
-  warn: (text: string) => void,
-): Promise<void> {
-  const path = equivalents.get(name)?.classPath;
-  if (path === undefined) return;
-  const found = await withAdminClient(dataDir, (client) =>
-    waitUntil(() => unlessMissing(client.getPath(path)), { timeoutMs: 30_000 }),
-  );
-  if (found === undefined) warn(`warning: the class ${basename(path)} does not exist: see "trivet addons"`);
 }
 
 /** Returns the lines that tell the user what a request has done in Trivet's terms. */

@@ -60,9 +60,7 @@ export class ProxyAddresses {
 
   /** The errors of all nodes, one line each. */
   get errors(): string[] {
-    return this.nodes.flatMap(({ name, ports, h2cError }) =>
-      [...new Set(ports.values()), h2cError].filter(Boolean).map((each) => `node ${name}: ${each}`),
-    );
+    return proxyErrors(this.nodes);
   }
 
   /**
@@ -80,7 +78,13 @@ export function loadBalancerAddressesOf(service: Objects["Service"] | undefined)
   return (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
 }
 
-function proxyNode(node: Objects["Node"]): ProxyNode {
+export function proxyErrors(nodes: readonly ProxyNode[]): string[] {
+  return nodes.flatMap(({ name, ports, h2cError }) =>
+    [...new Set(ports.values()), h2cError].filter(Boolean).map((each) => `node ${name}: ${each}`),
+  );
+}
+
+export function proxyNode(node: Objects["Node"]): ProxyNode {
   const ofType = (addressType: string): string[] =>
     (node.status?.addresses ?? [])
       .filter(({ type, address }) => type === addressType && parseIp(address) !== undefined)

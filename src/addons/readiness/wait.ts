@@ -1,0 +1,61 @@
+/** Waits until add-ons work, for `trivet enable` and `trivet check`. */
+import { waitUntil } from "#lib/async/wait.ts";
+import { StatusError } from "#lib/base/errors.ts";
+import { listAddons } from "#ops/admin-client/addons.ts";
+import { withAdminClient } from "#ops/admin-client/node-access.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+import { findObstacles } from "./obstacles.ts";
+import type { Obstacle } from "./obstacles.ts";
+
+/** Long enough for a node's next attempt, in case the user has just removed the cause. */
+const gracePeriodMs = 7_000;
+
+/** Returns the obstacles that remain after the timeout, or once a fault has persisted. Reports slow steps. */
+export async function waitForAddons(
+  dataDir: string,
+  names: readonly string[],
+  { timeoutMs, report }: { timeoutMs: number; report?: (line: string) => void },
+): Promise<Obstacle[]> {
+  const firstSeenMs = new Map<string, number>();
+  const reported = new Set<string>();
+  let obstacles: Obstacle[] = [];
+  await withAdminClient(dataDir, (client) =>
+    waitUntil(
+      async () => {
+        obstacles = await findObstacles(client, await listAddons(dataDir), names);
+        const nowMs = performance.now();
+        const lasting = obstacles.filter(
+          ({ cause }) => nowMs - firstSeenMs.getOrInsert(cause, nowMs) >= gracePeriodMs,
+        );
+        const slow = lasting.filter(({ kind }) => kind === "starting");
+        for (const { addon, cause } of slow) {
+          if (!reported.has(cause)) report?.(`${addon}: ${cause}`);
+          reported.add(cause);
+        }
+        // A fault ends the wait even if other nodes are slow, but only once every obstacle has had its grace period.
+        return (
+          lasting.length === obstacles.length &&
+          (slow.length === 0 || lasting.some(({ kind }) => kind === "fault"))
+        );
+      },
+      {
+        timeoutMs,
+        intervalMs: { initialMs: 100, maxMs: 1_000 },
+        retryOn: (error) => error instanceof StatusError && error.code >= 500,
+      },
+    ),
+  );
+  return obstacles;
+}
+
+export async function addonProblems(dataDir: string): Promise<Problem[]> {
+  const enabled = (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
+  return (await waitForAddons(dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
+    ({ addon, cause, kind }) => ({
+      severity: kind === "warning" ? "warning" : "failure",
+      title: `The ${addon} add-on does not work`,
+      cause,
+      nextStep: `Fix the cause, and Trivet retries automatically. Otherwise run "trivet disable ${addon}".`,
+    }),
+  );
+}
