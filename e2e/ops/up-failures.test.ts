@@ -16,6 +16,7 @@ import {
 } from "node:fs";
 import { spawn } from "node:child_process";
 import { after, before, test } from "node:test";
+import { findExecutable } from "#lib/host/paths.ts";
 import { launcher, must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import type { Outcome } from "../harness/harness.ts";
 
@@ -168,3 +169,24 @@ test("reset leaves nothing", options, async () => {
   const processes = await must("ps", ["-eo", "args"]);
   assert.ok(!processes.split("\n").some((line) => line.includes(`${dataDir}/`)), "a process is left");
 });
+
+for (const program of ["runc", "nft"])
+  test(`up prints the error of a broken ${program}, and succeeds after the repair`, options, async (t) => {
+    t.after(() => trivet("reset", "--yes"));
+    const wrapper = `/usr/local/bin/${program}`;
+    const broken = `${scratch}/broken`;
+    const script = `[ "$1" = --version ] || [ ! -e ${broken} ] || { echo "out of luck" >&2; exit 1; }`;
+    writeFileSync(wrapper, `#!/bin/sh\n${script}\nexec ${findExecutable(program)} "$@"\n`, {
+      mode: 0o755,
+      flag: "wx",
+    });
+    t.after(() => rmSync(wrapper));
+    writeFileSync(broken, "");
+    assertFails(await trivet("up", "--timeout", "1h"), 1, new RegExp(`cannot start pods: .*${program}`));
+    const status = await trivet("status");
+    assert.equal(status.code, 1);
+    assert.match(status.stdout, /^trivet is not ready .*cannot start pods/);
+    rmSync(broken);
+    const repaired = await trivet("up");
+    assert.equal(repaired.code, 0, repaired.stderr);
+  });

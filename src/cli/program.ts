@@ -89,7 +89,7 @@ function describeError(error: unknown): string {
 
 /** The headings under which `trivet --help` lists the commands. */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  "Getting started:": ["up", "migrate", "demo", "status", "kubectl", "helm", "config"],
+  "Getting started:": ["up", "migrate", "demo", "status", "check", "kubectl", "helm", "config"],
   "Cluster:": [
     "add-node",
     "join",

@@ -41,6 +41,10 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     "Wait until the node is Ready": "--wait-ready --timeout 5m",
     "Print the full report": "--format json",
   },
+  check: {
+    "Test a host before, or a cluster after, the installation": "",
+    "Print the results for a script": "--format json",
+  },
   config: { "Print the kubeconfig for use on a workstation": "" },
   "config check": { "Validate a file before deploying it": "config.yaml" },
   "add-node": { "Add a control-plane node": "", "Add a worker within the next hour": "--worker --ttl 1h" },

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
 import { addonFlag } from "../microk8s/flags.ts";
-import { dataDir, durationOption, formatOption } from "../shared/flags.ts";
+import { dataDir, durationOption, formatOption, timeout } from "../shared/flags.ts";
 
 export function addStatusCommands(program: Command, context: CommandContext): void {
   dataDir(program.command("status").description("show the health of the node and the cluster"))
@@ -11,6 +11,11 @@ export function addStatusCommands(program: Command, context: CommandContext): vo
     .option(...addonFlag)
     .addOption(formatOption(["pretty", "json", "yaml", "short"]))
     .action(async (flags) => (await import("./status.ts")).statusCommand(context, flags));
+  dataDir(program.command("check").description("test this host and, with real pods, its cluster"))
+    .option("--config <file>", "on a host without a node, the configuration file to check the host for")
+    .addOption(timeout("how long to wait for the test pods", 25))
+    .addOption(formatOption(["pretty", "json"]))
+    .action(async (flags) => (await import("./check.ts")).checkCommand(context, flags));
   dataDir(program.command("certs").description("show this node's certificates and when they expire"))
     .option("--renew", "renew the certificates now")
     .addOption(formatOption(["pretty", "json"]))

@@ -10,6 +10,7 @@ import { collectStatus, collectWorkerStatus } from "#ops/inspect/status-report.t
 import type { StatusReport } from "#ops/inspect/status-report.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { clockProblem } from "#ops/service/host-problems.ts";
+import { describeProblem } from "./problems.ts";
 import { resilienceLines } from "./resilience.ts";
 import { restartsLine } from "#ops/service/restarts.ts";
 import { waitReady } from "#ops/status/readiness.ts";
@@ -169,12 +170,8 @@ function releaseLines({ releases, upgrade, releasesNotChecked }: ReleaseStatus):
 }
 
 function problemLines(problems: readonly Problem[]): string[] {
-  const lines = problems.slice(0, problemsShownMax).flatMap(({ subject, alike, title, cause, nextStep }) => {
-    const name = subject && `${subject.kind} ${[subject.namespace, subject.name].filter(Boolean).join("/")} `;
-    const others = alike === undefined ? "" : `(and ${alike} more) `;
-    return [`  ${name ?? ""}${others}${title}: ${cause}`, `    -> ${nextStep}`];
-  });
+  const lines = problems.slice(0, problemsShownMax).flatMap(describeProblem);
   if (problems.length > problemsShownMax)
     lines.push(`  and ${problems.length - problemsShownMax} more: see "trivet status --format json"`);
-  return ["problems:", ...lines.map((line) => printable([line]))];
+  return ["problems:", ...lines];
 }

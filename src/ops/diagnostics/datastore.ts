@@ -2,6 +2,7 @@
  * Derives problems of the Raft datastore and of backups from a node's /trivet/v1/status response. `trivet status`
  * prints the same data in its own format.
  */
+import { problemOf } from "./problem.ts";
 import type { Problem } from "./problem.ts";
 
 export interface Member {
@@ -58,12 +59,9 @@ export function statusProblems({ highAvailability, backups, warnings = [] }: Clu
         cause: `This ${role} is not responding.`,
         nextStep: "Start the node. It catches up automatically.",
       })),
-    ...warnings.map((text) => warning("The cluster needs attention", text, 'See "trivet status".')),
-    ...(backups?.problems ?? []).map((text) => warning("Backups are failing", text, 'See "trivet backups".')),
+    ...warnings.map((text) => problemOf("warning", "The cluster needs attention", text)),
+    ...(backups?.problems ?? []).map((text) =>
+      problemOf("warning", "Backups are failing", text, { defaultNextStep: 'See "trivet backups".' }),
+    ),
   ];
-}
-
-function warning(title: string, text: string, defaultNextStep: string): Problem {
-  const [, cause = text, nextStep = defaultNextStep] = /^(.*?); (.*)$/s.exec(text) ?? [];
-  return { severity: "warning", title, cause, nextStep };
 }

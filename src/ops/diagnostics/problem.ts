@@ -29,6 +29,17 @@ export function subjectOf(apiVersion: string, kind: string, { metadata }: Named)
 
 type Named = { metadata?: Pick<KubeObject["metadata"], "name" | "namespace"> };
 
+/** Splits a message of the form "cause; next step". */
+export function problemOf(
+  severity: Problem["severity"],
+  title: string,
+  message: string,
+  { separator = "; ", defaultNextStep = 'See "trivet status".' } = {},
+): Problem {
+  const [cause = "", ...rest] = message.split(separator);
+  return { severity, title, cause, nextStep: rest.join(separator) || defaultNextStep };
+}
+
 export function failuresFirst(problems: readonly Problem[]): Problem[] {
   return problems.toSorted((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"));
 }

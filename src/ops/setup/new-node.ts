@@ -26,6 +26,8 @@ import { joinAddress } from "./join-address.ts";
 export interface Bootstrap {
   node: NewNode;
   role: NodeRole;
+  /** A joining node learns this setting only from the join response. */
+  cni?: string | undefined;
   /** The API servers to join. Empty if the node creates a cluster. */
   endpoints: readonly string[];
   /** Writes the node's keys and identity. */
@@ -72,7 +74,7 @@ export function planBootstrap(input: SettingsInput, setup: SetupContext, joinTok
         await (await import("./addresses/api-address.ts")).validateApiAddress(address, settings);
       return createCluster(firstNode, settings, initial);
     };
-    return { node: firstNode, role, endpoints: [], create };
+    return { node: firstNode, role, cni: settings.cni, endpoints: [], create };
   }
   const endpoints = join.filter(
     (each) =>
@@ -109,7 +111,7 @@ export async function bootstrapNode(bootstrap: Bootstrap, { context, dataDir }: 
   if (role === "witness") await requireFreePort(node.ports.peer, "peer");
   else {
     await requireFreePorts(node.ports);
-    await prepareHost(context, dataDir);
+    await prepareHost(context, dataDir, bootstrap.cni);
   }
   const [title, outcome] =
     endpoints.length === 0

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodePorts } from "#cluster/state/identity.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
 import { checkPki } from "#cluster/pki/pki.ts";
 import { ensureOwnRelease } from "#release/release-store.ts";
 import { watchForFailedStart } from "#ops/service/failed-start.ts";
@@ -22,13 +23,12 @@ import type { OperationContext } from "#lib/async/progress.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { execute } from "#lib/host/subprocess.ts";
 import { installKubeconfig, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
-import {
-  installPackages,
-  missingPackages,
-  requireCgroups,
-  requireDisk,
-  requireFreePort,
-} from "#ops/service/preflight.ts";
+import { installPackages, requireCgroups, requireDisk, requireFreePort } from "#ops/service/preflight.ts";
+import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
+import { platformProblems } from "#ops/service/host-platform.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+import { FatalError } from "#lib/base/errors.ts";
+import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { sandboxProblem, waitReady } from "#ops/status/readiness.ts";
 import { prepareCommands } from "./command-tools.ts";
 
@@ -55,10 +55,11 @@ export async function installUserTools(context: OperationContext, options: Start
   return copyKubeconfig(context, options.dataDir, kubectlUsers());
 }
 
-/** Checks cgroups and disk space, and installs missing packages. */
-export async function prepareHost(context: OperationContext, dataDir: string): Promise<void> {
+/** Checks the host, and installs missing packages. */
+export async function prepareHost(context: OperationContext, dataDir: string, cni?: string): Promise<void> {
   requireCgroups();
   requireDisk(dataDir);
+  reportProblems(context, dataDir, await platformProblems(dataDir, { cni }));
   await context.progress.step("containerd, runc, CNI plugins, nftables", async (report) => {
     const missing = missingPackages();
     if (missing.length === 0) return "already installed";
@@ -67,6 +68,17 @@ export async function prepareHost(context: OperationContext, dataDir: string): P
     await runBestEffort("disabling containerd.service", report, () => stopIdleContainerd(report));
     return "installed";
   });
+  reportProblems(context, dataDir, await programProblems());
+}
+
+/** A failure prevents a new node. An existing node may have worked despite it, so its test sandbox decides. */
+function reportProblems(context: OperationContext, dataDir: string, problems: readonly Problem[]): void {
+  for (const { severity, title, cause, nextStep } of problems) {
+    const message = `${title}: ${cause} ${nextStep}`;
+    if (severity === "failure" && !existsSync(nodePaths(dataDir).agent))
+      throw new FatalError("unsupported", message);
+    context.progress.line(`  warning: ${message}`);
+  }
 }
 
 /** Rejects if neither the kernel nor a userspace implementation can provide a WireGuard device. */
@@ -100,6 +112,7 @@ export async function startAndWait(
   const identity = readIdentity(options.dataDir);
   // Check the PKI here, so that the user sees the error and its exit code. The node would only log them.
   if (identity !== undefined) checkPki(options.dataDir, identity.role);
+  for (const error of readEnvironmentFile().errors) context.progress.line(`  warning: ignoring ${error}`);
   // Skip the backoff after a failure, because the user may have fixed the cause.
   if (runState(options.dataDir).phase === "restarting" || sandboxProblem(options.dataDir) !== undefined)
     await stopNode(options.dataDir, stopTimeoutMs);

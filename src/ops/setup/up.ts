@@ -2,6 +2,7 @@
  * Implements `trivet up` and `trivet join`: creates, joins or reconfigures the local node to match its settings. Every
  * step is idempotent.
  */
+import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { requireNoDatastore } from "#cluster/membership/join.ts";
@@ -148,6 +149,8 @@ async function startAndSend(run: Run, plan: Plan): Promise<string> {
 function createRun(request: SetupRequest): Run {
   const { context, dataDir, input } = request;
   const { timeout = defaultTimeoutSeconds.ready } = input.all;
+  const [invalidVariable] = readEnvironmentFile().errors;
+  if (invalidVariable !== undefined) throw new Error(invalidVariable);
   const warned = new Set<string>();
   return {
     ...request,

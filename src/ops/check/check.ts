@@ -1,0 +1,101 @@
+/** Selects and runs the checks of `trivet check` for a bare host, a worker, a witness or a control-plane node. */
+import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
+import type { Node } from "#kube/kinds/types/core-v1.d.ts";
+import { readIdentity } from "#cluster/state/identity.ts";
+import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { withAdminClient } from "#ops/admin-client/node-access.ts";
+import type { Settings } from "#ops/config/settings.ts";
+import { statusProblems } from "#ops/diagnostics/datastore.ts";
+import { objectProblems } from "#ops/diagnostics/objects.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
+import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
+import { readStatus } from "#ops/status/node-status.ts";
+import { readinessProblem } from "#ops/status/readiness.ts";
+import { checkFlushTime, checkFreePorts, checkFreeSpace, checkPodRequirements } from "./host.ts";
+import { aborted, failure, resultOf, skipped } from "./result.ts";
+import type { CheckResult } from "./result.ts";
+import { core } from "./test-namespace.ts";
+import { checkWorkloads, workloadChecks } from "./workloads.ts";
+
+export interface CheckOptions {
+  dataDir: string;
+  /** The configuration file that `trivet up` will read. */
+  config?: string;
+  /** The limit for the test pods. */
+  timeoutMs: number;
+  /** Aborting stops the test pods. */
+  signal: AbortSignal;
+  addonProblems(dataDir: string): Promise<Problem[]>;
+}
+
+export async function* runChecks(options: CheckOptions): AsyncGenerator<CheckResult> {
+  const { dataDir } = options;
+  const identity = readIdentity(dataDir);
+  const { role, ports, settings } = identity ?? plannedNode(options);
+  if (role !== "witness") yield* await attempt("platform", checkPodRequirements(dataDir, settings.cni));
+  yield* await attempt("free-space", checkFreeSpace(dataDir));
+  if (!isStarted(dataDir))
+    yield* await attempt("ports", checkFreePorts(role === "witness" ? { peer: ports.peer } : ports));
+  if (identity === undefined) return;
+
+  yield* await attempt("flush-time", checkFlushTime(dataDir, identity.name, role !== "worker"));
+  const [node] = await attempt("node", checkLocalNode(dataDir));
+  yield node!;
+  if (role === "control-plane" && node!.status === "passed")
+    yield* await attempt("cluster", checkCluster(identity, options));
+  else {
+    const reason = role === "control-plane" ? "this node is not ready" : "needs a control-plane node";
+    yield* ["cluster", "add-ons", ...workloadChecks].map((name) => skipped(name, reason));
+  }
+}
+
+function plannedNode(options: CheckOptions): Pick<NodeIdentity, "role" | "ports"> & { settings: Settings } {
+  const settings = readSettingsInput(options).all;
+  return {
+    role: settings.role ?? "control-plane",
+    ports: newNode(options.dataDir, settings).ports,
+    settings,
+  };
+}
+
+async function checkLocalNode(dataDir: string): Promise<CheckResult> {
+  const cause = await readinessProblem(dataDir);
+  const nextStep =
+    findNode(dataDir) === undefined
+      ? 'Run "trivet start".'
+      : `Fix the cause and any failure above, then run "trivet restart". The log has details: ${serviceManagerOf(dataDir).logLocation}`;
+  return resultOf("node", cause === undefined ? [] : [failure("This node is not ready", cause, nextStep)]);
+}
+
+/** Leaves the user's own workloads to `trivet status`. */
+function checkCluster({ settings }: NodeIdentity, options: CheckOptions): Promise<CheckResult[]> {
+  const { dataDir } = options;
+  return withAdminClient(dataDir, async (client) => {
+    const { items: nodes } = await client.list<Node>(core("nodes"));
+    const problems = [
+      // An offline member or a failing backup does not stop the cluster, but not all is well either.
+      ...statusProblems(await readStatus(dataDir)).map((each): Problem => ({ ...each, severity: "failure" })),
+      ...objectProblems({ nodes, pods: [], deployments: [], claims: [], storageClasses: [] }, Date.now()),
+    ];
+    const nodeNames = nodes.filter(isReadyTrivetNode).map(({ metadata }) => metadata.name!);
+    const results = await Promise.all([
+      attempt(
+        "add-ons",
+        options.addonProblems(dataDir).then((found) => resultOf("add-ons", found)),
+      ),
+      attempt(
+        "pods",
+        checkWorkloads(client, { ...options, nodeNames, clusterDomain: settings.clusterDomain }),
+      ),
+    ]);
+    return [resultOf("cluster", problems), ...results.flat()];
+  });
+}
+
+function attempt(name: string, check: Promise<CheckResult | CheckResult[]>): Promise<CheckResult[]> {
+  return check.then(
+    (results) => [results].flat(),
+    (error: unknown) => [aborted(name, error)],
+  );
+}

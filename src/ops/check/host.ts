@@ -1,0 +1,88 @@
+/** The checks of `trivet check` that concern the local host. Only the flush test writes a file. */
+import { open, unlink } from "node:fs/promises";
+import { join } from "node:path";
+import { FatalError } from "#lib/base/errors.ts";
+import { cgroupProblem } from "#lib/host/cgroups.ts";
+import { readEnvironmentFile } from "#lib/host/environment-file.ts";
+import type { NodePorts } from "#cluster/state/identity.ts";
+import { problemOf } from "#ops/diagnostics/problem.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+import { slowDiskWarning } from "#ops/diagnostics/slow-disk.ts";
+import { platformProblems } from "#ops/service/host-platform.ts";
+import { requireDisk, requireFreePort } from "#ops/service/preflight.ts";
+import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
+import { resultOf } from "./result.ts";
+import type { CheckResult } from "./result.ts";
+
+const flushSamples = 5;
+
+/** Checks what a node needs to run pods. */
+export async function checkPodRequirements(dataDir: string, cni: string | undefined): Promise<CheckResult[]> {
+  const [programs, platform] = await Promise.all([programProblems(), platformProblems(dataDir, { cni })]);
+  const missing = missingPackages();
+  const cgroups = cgroupProblem();
+  if (cgroups !== undefined)
+    platform.unshift(problemOf("failure", "A cgroup controller is missing", cgroups, { separator: ". " }));
+  return [
+    resultOf(
+      "programs",
+      programs,
+      programs.length === 0 && missing.length > 0 ? `"trivet up" installs ${missing.join(", ")}` : undefined,
+    ),
+    resultOf("platform", platform),
+    resultOf("environment", environmentProblems()),
+  ];
+}
+
+export async function checkFreeSpace(dataDir: string): Promise<CheckResult> {
+  return resultOf("free-space", await preflight("The disk is nearly full", () => requireDisk(dataDir)));
+}
+
+export async function checkFreePorts(ports: Partial<NodePorts>): Promise<CheckResult> {
+  const problems: Problem[] = [];
+  for (const [purpose, port] of Object.entries(ports))
+    problems.push(...(await preflight("A port is in use", () => requireFreePort(port, purpose))));
+  return resultOf("ports", problems);
+}
+
+/** Measures the median time to flush one page, which is what a small write to the Raft log costs. */
+export async function checkFlushTime(
+  dataDir: string,
+  nodeName: string,
+  hasReplica: boolean,
+): Promise<CheckResult> {
+  const path = join(dataDir, `flush-test-${process.pid}`);
+  await using file = await open(path, "wx");
+  await unlink(path);
+  const samplesMs: number[] = [];
+  while (samplesMs.length < flushSamples) {
+    const startMs = performance.now();
+    await file.write(Buffer.alloc(4096, samplesMs.length + 1), { position: 0 });
+    await file.datasync();
+    samplesMs.push(performance.now() - startMs);
+  }
+  const medianMs = samplesMs.sort((a, b) => a - b)[flushSamples >> 1]!;
+  const slow = hasReplica ? slowDiskWarning(nodeName, medianMs) : undefined;
+  const problems = slow === undefined ? [] : [problemOf("failure", "The disk is slow", slow)];
+  return resultOf("flush-time", problems, `${medianMs.toFixed(1)} ms`);
+}
+
+function environmentProblems(): Problem[] {
+  return readEnvironmentFile().errors.map((cause) => ({
+    severity: "failure",
+    title: "A variable is invalid",
+    cause,
+    nextStep: "Correct or remove the line.",
+  }));
+}
+
+/** A preflight check throws "cause: next step". */
+async function preflight(title: string, check: () => void | Promise<void>): Promise<Problem[]> {
+  try {
+    await check();
+    return [];
+  } catch (error) {
+    if (!(error instanceof FatalError)) throw error;
+    return [problemOf("failure", title, error.message, { separator: ": " })];
+  }
+}

@@ -1,0 +1,31 @@
+/** The results of `trivet check`. The field names are a released interface. */
+import { errorMessage } from "#lib/base/errors.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+
+export interface CheckResult {
+  name: string;
+  status: "passed" | "warning" | "failed" | "skipped";
+  /** What was measured, or why the check was skipped. */
+  detail?: string;
+  problems: Problem[];
+}
+
+export function resultOf(name: string, problems: Problem[], detail?: string): CheckResult {
+  const hasFailed = problems.some(({ severity }) => severity === "failure");
+  const status = hasFailed ? "failed" : problems.length > 0 ? "warning" : "passed";
+  return { name, status, ...(detail !== undefined && { detail }), problems };
+}
+
+export function skipped(name: string, detail: string): CheckResult {
+  return { name, status: "skipped", detail, problems: [] };
+}
+
+export function failure(title: string, cause: string, nextStep: string): Problem {
+  return { severity: "failure", title, cause, nextStep };
+}
+
+/** A check that cannot finish has failed. */
+export function aborted(name: string, error: unknown): CheckResult {
+  const nextStep = 'Fix the cause, and run "trivet check" again.';
+  return resultOf(name, [failure("The check could not finish", errorMessage(error), nextStep)]);
+}

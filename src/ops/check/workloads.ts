@@ -1,0 +1,104 @@
+/** Tests a cluster with real pods: a server and then a client on every node, and one pod with a volume. */
+import { joinHostPort } from "#lib/base/host-port.ts";
+import type { Client } from "#kube/client/types.ts";
+import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
+import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
+import { clientPod, serverPod, service, serviceName, volumePod } from "./manifests.ts";
+import { networkChecks, networkResults } from "./network-results.ts";
+import { failure, resultOf, skipped } from "./result.ts";
+import type { CheckResult } from "./result.ts";
+import { TestNamespace } from "./test-namespace.ts";
+import type { PodOutcome } from "./test-namespace.ts";
+
+export interface WorkloadOptions {
+  nodeNames: string[];
+  clusterDomain: string;
+  /** The limit for all pods together. */
+  timeoutMs: number;
+  signal: AbortSignal;
+}
+
+export const workloadChecks = ["pods", ...networkChecks, "volume"];
+/** Each node tests the next nodes in a ring, which covers every pair of a small cluster. */
+const peersMax = 4;
+
+export async function checkWorkloads(client: Client, options: WorkloadOptions): Promise<CheckResult[]> {
+  await using namespace = await TestNamespace.create(client, options.signal);
+  await namespace.waitForServiceAccount(options.timeoutMs);
+  return (
+    await Promise.all([checkNetwork(namespace, options), checkVolume(client, namespace, options)])
+  ).flat();
+}
+
+async function checkNetwork(
+  namespace: TestNamespace,
+  { nodeNames, clusterDomain, timeoutMs }: WorkloadOptions,
+): Promise<CheckResult[]> {
+  const deadlineMs = performance.now() + timeoutMs;
+  const ip = (await namespace.add("services", service)).spec!.clusterIP!;
+  const target = {
+    name: `${serviceName}.${namespace.name}.svc.${clusterDomain}`,
+    ip,
+    url: `http://${joinHostPort(ip, 80)}/healthz`,
+  };
+  const started = await Promise.all(
+    nodeNames.map((name) => namespace.run(serverPod(name), "Running", timeoutMs / 2)),
+  );
+  const servers = successful(started);
+  const finished = await Promise.all(
+    servers.map(({ spec }, index) => {
+      const peers = [...servers.slice(index + 1), ...servers.slice(0, index)].slice(0, peersMax);
+      const peerIps = peers.flatMap(({ status }) => status?.podIPs ?? []).map((each) => each.ip);
+      return namespace.run(
+        clientPod(spec!.nodeName!, target, peerIps),
+        "Succeeded",
+        deadlineMs - performance.now(),
+      );
+    }),
+  );
+  const problems = [...started, ...finished].flatMap(({ pod, error }): Problem[] =>
+    error === undefined
+      ? []
+      : [
+          failure(
+            `A pod failed on node ${pod.spec?.nodeName}`,
+            error,
+            'Run "trivet check" on that node. On a slow node, raise --timeout.',
+          ),
+        ],
+  );
+  return [resultOf("pods", problems), ...networkResults(servers, successful(finished))];
+}
+
+async function checkVolume(
+  client: Client,
+  namespace: TestNamespace,
+  { nodeNames, timeoutMs }: WorkloadOptions,
+): Promise<CheckResult> {
+  const { items } = await client.list<StorageClass>({
+    group: "storage.k8s.io",
+    version: "v1",
+    plural: "storageclasses",
+  });
+  // A class that retains its volumes would leave one behind.
+  const classes = items
+    .filter(({ reclaimPolicy }) => reclaimPolicy === "Delete")
+    .map(({ metadata }) => metadata);
+  const chosen =
+    classes.find(({ name }) => name === "local") ??
+    classes.find(
+      ({ annotations }) => annotations?.["storageclass.kubernetes.io/is-default-class"] === "true",
+    );
+  if (chosen?.name === undefined)
+    return skipped("volume", "no local or default StorageClass has the reclaim policy Delete");
+  const { error } = await namespace.run(volumePod(chosen.name, nodeNames), "Succeeded", timeoutMs);
+  const nextStep = `Check the nodes' free disk space, and the provisioner of the class. On a slow node, raise --timeout.`;
+  const problems =
+    error === undefined ? [] : [failure("A pod failed to write to a new volume", error, nextStep)];
+  return resultOf("volume", problems, `StorageClass ${chosen.name}`);
+}
+
+function successful(outcomes: readonly PodOutcome[]): Pod[] {
+  return outcomes.filter(({ error }) => error === undefined).map(({ pod }) => pod);
+}
