@@ -10,13 +10,15 @@ set -u
 data=$2
 launcher=$(dirname "$0")/../../trivet
 bad_data_dir=73
+address_changed=75
 exits=0
 pause=0
 at=0
 
 # Records that the node exited with $code after running for $1 seconds.
 record_exit() {
-  [ "$1" -lt 60 ] || exits=0
+  # A laptop may change networks several times in a minute.
+  [ "$1" -lt 60 ] && [ "$code" != $address_changed ] || exits=0
   exits=$((exits + 1))
   pause=$((exits > 6 ? 60 : 1 << (exits - 1)))
   next="restarting in $pause s"

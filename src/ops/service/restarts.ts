@@ -2,6 +2,7 @@
 import { constants } from "node:os";
 import { clockProblem, missingAddressHint } from "./host-problems.ts";
 import * as v from "valibot";
+import { exitCodes } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { serviceManagerOf, readRestarts, runState } from "./process-control.ts";
 
@@ -24,7 +25,7 @@ const logEntrySchema = v.object({ level: v.number(), msg: v.string(), error: v.o
 export function recentRestarts(dataDir: string): RecentRestarts | undefined {
   const lastExit = readRestarts(dataDir);
   if (lastExit === undefined || Date.now() - lastExit.atSeconds * 1000 > reportWindowMs) return undefined;
-  if (runState(dataDir).phase === "failed") return undefined;
+  if (lastExit.code === exitCodes.addressChanged || runState(dataDir).phase === "failed") return undefined;
   const { ends: exits, code, atSeconds } = lastExit;
   return { count: exits, exitCode: code, time: new Date(atSeconds * 1000).toISOString() };
 }
@@ -51,6 +52,7 @@ export function explainUnresponsive(dataDir: string): string {
     }
     case "restarting": {
       const { ends: exits, code, pauseSeconds } = state.lastExit;
+      if (code === exitCodes.addressChanged) return "the node is restarting with a new address";
       return `the node exited unexpectedly (${times(exits)}, exit code ${code}) and restarts after ${pauseSeconds} s: ${explainExit(dataDir, code)}`;
     }
     case "failed":
