@@ -7,7 +7,8 @@ import { refreshMemberKubeconfig, sudoArguments } from "#migration/microk8s/grou
 import type { CommandContext } from "../shared/context.ts";
 import { toolDataDir } from "../shared/flags.ts";
 import { runInForeground } from "../shared/foreground.ts";
-import { requireKubeconfig, withLoopback } from "../tools/kubectl.ts";
+import { withLoopback } from "#kube/client/kubeconfig-text.ts";
+import { requireKubeconfig } from "../tools/kubectl.ts";
 
 /** Returns the exit code. */
 export function repeatAsRoot(dataDir: string, args: string[]): Promise<number> {

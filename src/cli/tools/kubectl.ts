@@ -5,6 +5,7 @@
 import { accessSync, constants, existsSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { withLoopback } from "#kube/client/kubeconfig-text.ts";
 import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import type { Tool } from "#release/tools/origins.ts";
 import { provideTool } from "#release/tools/provide.ts";
@@ -56,11 +57,6 @@ export function configCommand(
 ): void {
   const text = readFileSync(requireKubeconfig(flags.dataDir), "utf8").trimEnd();
   context.print(flags.useLoopback ? withLoopback(text) : text);
-}
-
-/** Points the kubeconfig's first cluster, which is that of its current context, at this host. */
-export function withLoopback(kubeconfig: string): string {
-  return kubeconfig.replace(/(?<=server: "?https:\/\/).+(?=:\d+)/, "127.0.0.1");
 }
 
 export function requireKubeconfig(dataDir: string): string {

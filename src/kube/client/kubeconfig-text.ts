@@ -53,6 +53,11 @@ export function formatKubeconfig(options: {
   ].join("\n");
 }
 
+/** Points the kubeconfig's first cluster, which is that of its current context, at this host. */
+export function withLoopback(kubeconfig: string): string {
+  return kubeconfig.replace(/(?<=server: "?https:\/\/).+(?=:\d+)/, "127.0.0.1");
+}
+
 /** Quotes the text unless YAML is certain to parse it as the same string. */
 function scalar(text: string): string {
   return /^[a-z][\w+/=:.@-]{4,}[\w=]$/i.test(text) ? text : JSON.stringify(text);

@@ -17,6 +17,9 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
+import { readKubeconfig } from "#kube/client/kubeconfig.ts";
+import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
+import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { invokingAccount, writeAs } from "./home-files.ts";
 import { installKubeconfig, removeKubeconfig } from "./user-kubeconfig.ts";
 
@@ -75,6 +78,34 @@ test("symlinks in the home directory cannot redirect writes to root's files", op
   assert.equal(install(), join(kube, "trivet.config"));
   assert.deepEqual(readdirSync(dataDir), ["kubeconfig"]);
 });
+
+test(
+  "a single node's copy uses loopback, unless the user may rely on the node's address",
+  options,
+  async (t) => {
+    const { dataDir } = await stoppedNode(t);
+    const { account, kube } = setUp(t);
+    function installedServer(server: string, moreServers = {}): string {
+      writeFileSync(
+        join(dataDir, "kubeconfig"),
+        formatKubeconfig({ name: "t", user: "u", server, moreServers, ca: "CA" }),
+      );
+      installKubeconfig(dataDir, account, assert.fail);
+      return readKubeconfig(join(kube, "config")).server;
+    }
+    const [first, moved, loopback] = [
+      "https://192.0.2.1:16443",
+      "https://192.0.2.2:16443",
+      "https://127.0.0.1:16443",
+    ];
+    assert.equal(installedServer(first), loopback);
+    assert.equal(installedServer(first, { "trivet-n2": "https://192.0.2.9:16443" }), first);
+    assert.equal(installedServer(first), first);
+    assert.equal(installedServer(moved), loopback);
+    writeIdentity(dataDir, { ...readIdentity(dataDir)!, addressGiven: true });
+    assert.equal(installedServer(moved), moved);
+  },
+);
 
 function setUp(t: TestContext) {
   const root = mkdtempSync("/tmp/trivet-home-");

@@ -5,9 +5,10 @@
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import { kubeconfigHeader } from "#kube/client/kubeconfig-text.ts";
+import { kubeconfigHeader, withLoopback } from "#kube/client/kubeconfig-text.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
+import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { Account } from "./home-files.ts";
 import { invokingAccount, ownAccount, readAs, readLimitBytes, removeAs, writeAs } from "./home-files.ts";
@@ -31,7 +32,8 @@ export function installKubeconfig(dataDir: string, account: Account, report: Rep
     (existing.startsWith(kubeconfigHeader) && !isCopyOf(existing, defaultKubeconfig));
   try {
     const path = candidatePaths(account).find((each) => mayOverwrite(readAs(account, each)));
-    if (path !== undefined) writeAs(account, path, text);
+    if (path === undefined) return undefined;
+    writeAs(account, path, usesLoopback(dataDir, text, readAs(account, path)) ? withLoopback(text) : text);
     return path;
   } catch (error) {
     report(
@@ -65,6 +67,17 @@ export function removeKubeconfig(dataDir: string, account: Account): void {
   const text = readIfExists(kubeconfigPath(dataDir)) ?? "";
   for (const path of candidatePaths(account))
     if (isCopyOf(readAs(account, path) ?? "", text)) removeAs(account, path);
+}
+
+/**
+ * A single node follows its host from network to network, and only loopback stays valid. A copy that already has the
+ * node's address keeps it, because its owner may pass it on to other machines.
+ */
+function usesLoopback(dataDir: string, original: string, existing = ""): boolean {
+  const identity = readIdentity(dataDir);
+  const [server = "", ...others] = original.match(/server: .*\n/g) ?? [];
+  const isFirstNode = identity?.endpoints.length === 0;
+  return isFirstNode && identity.addressGiven !== true && others.length === 0 && !existing.includes(server);
 }
 
 /** Root needs no fallback path, because it can read the node's own kubeconfig. */
