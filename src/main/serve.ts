@@ -34,7 +34,8 @@ import { bypassProxyForCluster } from "#lib/http/proxy-rules.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
 import type { NodeContext } from "./components/context.ts";
-import { watchHostAddress, resolveStartupAddress, withSecondAddress } from "#ops/setup/node-address.ts";
+import { AddressWatcher } from "#ops/setup/address-watcher.ts";
+import { resolveStartupAddress, withSecondAddress } from "#ops/setup/node-address.ts";
 
 export async function serve(options: ServeOptions): Promise<void> {
   const components = options.components.join(",");
@@ -71,9 +72,9 @@ export async function serve(options: ServeOptions): Promise<void> {
   const fencing = await NodeFencing.resume(options.dataDir, logger);
   bypassProxyForCluster(identity.settings);
   collectWhenIdle();
-  watchHostAddress(options.dataDir, identity, logger);
   const lifecycle = new Lifecycle(logger);
-  const node = { dataDir: options.dataDir, identity, fencing, lifecycle, logger };
+  const hostAddress = lifecycle.add("address watcher", new AddressWatcher(options.dataDir, identity, logger));
+  const node = { dataDir: options.dataDir, identity, hostAddress, fencing, lifecycle, logger };
   try {
     // Startup may wait a long time for a leader. A stop signal abandons it, which is as safe as a crash.
     const running = await Promise.race([lifecycle.start(() => startNode(node, options)), stopSignal]);

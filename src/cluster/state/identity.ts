@@ -79,6 +79,8 @@ const nodeIdentitySchema = v.object({
   addressGiven: v.exactOptional(v.boolean()),
   /** The network device through which the node joined, if its address is not the machine's default. */
   addressDevice: v.exactOptional(v.string()),
+  /** The device that a single node left when it lost its address there. The node returns to it when it can. */
+  previousDevice: v.optional(v.string()),
   failureDomain: v.string(),
   ports: nodePortsSchema,
   settings: clusterSettingsSchema,

@@ -13,12 +13,15 @@ import type { ReachabilityTracker } from "#network/liveness/reachability-tracker
 import type { Mesh } from "#network/wireguard/mesh.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { NodeBackups } from "#ops/backup/on-demand.ts";
+import type { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import type { NodeEtcdApi } from "./etcd-api.ts";
 
 export interface NodeContext {
   dataDir: string;
   /** The node's name, role, addresses and cluster settings, as stored in the data directory. */
   identity: NodeIdentity;
+  /** Follows changes of the host's network. */
+  hostAddress: AddressWatcher;
   /** If enabled, stops pods when this node loses contact with the cluster, so that they can safely start elsewhere. */
   fencing: NodeFencing;
   lifecycle: Lifecycle;

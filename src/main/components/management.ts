@@ -83,7 +83,7 @@ export function managementOptions(
         ...composeStatus(identity.name, datastore, { node: ownNode, hasStarted }),
         addons: addonNames(addons),
         etcdApi: etcdEndpoint(identity),
-        addonNotes: [apiAddress, addons, mesh].flatMap((each) => each?.notes() ?? []),
+        addonNotes: [node.hostAddress, apiAddress, addons, mesh].flatMap((each) => each?.notes() ?? []),
         backups: backups?.status(),
         ...(warnings.length > 0 && { warnings }),
       };

@@ -49,6 +49,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   writeKubeconfig(dataDir, api.url, node.currentPki.pki);
   let components = (await needsEarlyKubelet(node, api)) ? await startLocalNode(node, api) : undefined;
   await api.server.ready();
+  if (!apiOnly) await node.hostAddress.roamWhile(() => isOnlyNode(node, api));
   const services = await startServices(node, api);
 
   phase = { name: "starting-components", services };
@@ -78,6 +79,14 @@ async function needsEarlyKubelet(
   if (apiOnly || identity.state !== "ready" || readNodeSettings(dataDir).kubeletConfig === undefined)
     return false;
   return !(await resolvesWithin(api.server.ready(), quorumTimeoutMs));
+}
+
+/** A witness has no Node, and a worker is not a datastore member. An external datastore counts as a peer. */
+async function isOnlyNode({ identity, replica }: ControlPlaneContext, api: NodeApi): Promise<boolean> {
+  if (identity.settings.datastore !== undefined || (await replica.status()).members.length > 1) return false;
+  const nodes = { group: "", version: "v1", plural: "nodes" };
+  const { items } = await createComponentClient(api.adminHandler).list(nodes, { limit: 2 });
+  return items.every(({ metadata }) => metadata.name === identity.name);
 }
 
 async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<ClusterServices> {

@@ -78,11 +78,15 @@ function extendCloseWaitTimeout(): void {
  * them.
  */
 export function setRouteLocalnet(shouldEnable: boolean): void {
-  if (shouldEnable) return enableSysctl(localnet);
-  const { [localnet]: original, ...others } = readOriginals();
-  if (original === undefined) return;
-  writeFileSync(localnet, original);
-  writeOriginals(others);
+  if (shouldEnable) enableSysctl(localnet);
+  else restoreSysctl(localnet);
+}
+
+/** Mode 3 stops ARP responses for addresses with host scope. An administrator's mode 1 or 2 already hides other devices. */
+export function hideHostScopeFromArp(shouldHide: boolean): void {
+  const path = "/proc/sys/net/ipv4/conf/all/arp_ignore";
+  if (shouldHide) enableSysctl(path, "3");
+  else restoreSysctl(path);
 }
 
 /** Lets an IPv4 socket that is still connecting select another source address when the host loses the first one. */
@@ -138,10 +142,17 @@ function enableIPv6Forwarding(): void {
   enableSysctl(path);
 }
 
-function enableSysctl(path: string): void {
+function enableSysctl(path: string, value = "1"): void {
   if (read(path) !== "0") return;
   saveOriginals({ [path]: "0" });
-  writeFileSync(path, "1");
+  writeFileSync(path, value);
+}
+
+function restoreSysctl(path: string): void {
+  const { [path]: original, ...others } = readOriginals();
+  if (original === undefined) return;
+  writeFileSync(path, original);
+  writeOriginals(others);
 }
 
 /** Must be called after Trivet's devices and rules are removed. */

@@ -28,6 +28,7 @@ import { reconcileHostPorts, removeHostPorts } from "#network/cni/host-ports.ts"
 import type { OwnPorts } from "#network/proxy/host-usage.ts";
 import { LinkReconciler } from "#network/overlay/link-reconciler.ts";
 import { removeLinks } from "#network/overlay/links.ts";
+import { releaseAddress } from "#network/overlay/retained-address.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { startPeerMonitor } from "#network/liveness/peer-monitor.ts";
 import type { PeerMonitor } from "#network/liveness/peer-monitor.ts";
@@ -342,6 +343,7 @@ export async function removeNetwork(run: Runner = hostRunner): Promise<void> {
     ),
     () => removeStorageGuard(run),
     () => removeLinks(run),
+    releaseAddress,
     () => restoreSysctls(run),
   ]);
 }

@@ -11,6 +11,8 @@ import type { Node } from "#network/state/objects.ts";
 export const overlay = {
   device: "trivet-vxlan",
   bridge: "trivet0",
+  /** Exists only while a single node is offline. */
+  retainedAddressDevice: "trivet-node",
   vni: 116,
   port: 8472,
   /** The port of the failure detector's messages, inside the tunnel. */

@@ -1,25 +1,33 @@
 /** Lists the host's addresses, and chooses a default address for a node. */
 import { existsSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import { isLinkLocal, placeholderAddresses } from "#cluster/state/moved-address.ts";
 import type { DeviceAddress } from "#cluster/state/moved-address.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
+import { overlay } from "#network/overlay/compile-overlay.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
 
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED, IFA_F_DEPRECATED and IFA_F_TENTATIVE */
 const unstableFlags = 0x01 | 0x08 | 0x20 | 0x40;
+const auxiliaryDevices =
+  /^(br-[\da-f]{12}|(vir|lx[cd]|incus|mpqemu)br|podman|vboxnet|vmnet|flannel|cilium|vxlan|kube-|tun|tailscale|wg|zt)/;
 
-/** Prefers IPv4, with IPv6 as the other address. Falls back to loopback on a host without a network. */
+/** Prefers IPv4, with IPv6 as the other address. Falls back to placeholders on a host without a network. */
 export function defaultAddresses(): { address: string; otherAddress?: string } {
-  const [address = "127.0.0.1", otherAddress] = [defaultAddress("IPv4"), defaultAddress("IPv6")].filter(
+  const [address, otherAddress] = [defaultAddress("IPv4"), defaultAddress("IPv6")].filter(
     (each) => each !== undefined,
   );
+  if (address === undefined)
+    return { address: placeholderAddresses.IPv4, otherAddress: placeholderAddresses.IPv6 };
   return { address, ...(otherAddress === undefined ? {} : { otherAddress }) };
 }
 
 /** Prefers the interface that has the address `sameDeviceAs`, then one with a default route, and then any other. */
 export function defaultAddress(family: IpFamily, sameDeviceAs?: string): string | undefined {
-  return deviceAddresses(family, sameDeviceAs)[0]?.address;
+  return deviceAddresses(family, sameDeviceAs).find(
+    ({ address, isAuxiliary }) => !isAuxiliary && !isLinkLocal(address),
+  )?.address;
 }
 
 /** Returns the addresses that a node could use, in the order in which `defaultAddress` prefers them. */
@@ -40,14 +48,20 @@ export function deviceAddresses(family: IpFamily, sameDeviceAs?: string): Device
           device,
           hasDefaultRoute: routed.includes(device),
           isSingle: cidr?.endsWith(family === "IPv4" ? "/32" : "/128") === true,
+          isAuxiliary:
+            auxiliaryDevices.test(device) && !routed.includes(device) && !preferred.includes(device),
         })),
     );
 }
 
 /** Returns all current addresses of the host. */
 export function hostAddresses(): string[] {
-  // The WireGuard interface keeps the node's address even after the host has lost it.
-  const { [tunnel.device]: _, ...devices } = networkInterfaces();
+  // These devices keep the node's address even after the host has lost it.
+  const {
+    [tunnel.device]: _tunnel,
+    [overlay.retainedAddressDevice]: _retained,
+    ...devices
+  } = networkInterfaces();
   return Object.values(devices).flatMap((each) => (each ?? []).map(({ address }) => address));
 }
 

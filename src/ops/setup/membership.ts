@@ -12,6 +12,7 @@ import { noQuorumError } from "#cluster/state/no-quorum.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
 import { requireNode, requireServingNode, withAdminClient } from "#ops/admin-client/node-access.ts";
+import { hostAddresses } from "#ops/service/host-addresses.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { guardLastCopies } from "./last-copies.ts";
@@ -29,6 +30,7 @@ const tokenResponse = v.object({
 
 /** Creates a one-time join token, and returns one argument of `trivet join` for each API endpoint. */
 export async function createJoinToken(dataDir: string, role: NodeRole, ttlSeconds: number) {
+  requireNetwork(dataDir);
   const response = await queryManagement(tokenResponse, dataDir, "POST", "tokens", { role, ttlSeconds });
   const { token, fingerprint, endpoints, expiresAt } = response;
   return { invitations: endpoints.map((endpoint) => `${endpoint}/${token}/${fingerprint}`), expiresAt };
@@ -60,6 +62,7 @@ export async function createChosenToken(
     throw new Error(
       '--token takes at least 32 random letters and digits: create one with "trivet token generate"',
     );
+  requireNetwork(dataDir);
   const isReusable = tokenTtl >= 0;
   const request = {
     ...toStoredToken(deriveSharedToken(token)),
@@ -82,6 +85,15 @@ export async function createChosenToken(
     invitations: endpoints.map((endpoint) => `${endpoint}/${token}/${check}`),
     expiresAt,
   };
+}
+
+/** A join token contains the node's address, which no other host can reach while this one is offline. */
+function requireNetwork(dataDir: string): void {
+  const { address, addressGiven } = requireNode(dataDir);
+  if (addressGiven !== true && !hostAddresses().includes(address))
+    throw new Error(
+      "failed to create a join token: the node is offline; connect this host to a network and try again",
+    );
 }
 
 /** Returns the name of the node that has this address. Any other argument, and a node's name, is returned as it is. */
