@@ -23,6 +23,7 @@ test("programs are found in calls, command lines and inline scripts", () => {
   const source = `
     const tool = "/usr/bin/jq";
     const script = 'if curl "$(whoami); text" | A=1 gzip; then exec pv; fi # no; comment';
+    const container = { command: ["sh", "-c", "httpd"] };
     await run(tool, ["length"]);
     await tools.run(["zfs", "list"]);
     startProcess("sh", ["-ec", script]);`;

@@ -16,6 +16,7 @@ const shellBuiltins = new Set(
 
 export function programsInModule(source: string): string[] {
   const constants = new Map<string, Node>();
+  const containerCommands = new Set<Node>();
   const programs: (Node | null | undefined)[] = [];
   const scripts: (Node | null | undefined)[] = [];
   const textOf = (node: Node | null | undefined): string[] => {
@@ -39,7 +40,12 @@ export function programsInModule(source: string): string[] {
       if (takesProgram.test(name) && (name !== "run" || args.length > 1)) programs.push(args[0]);
       if (takesArgv.test(name)) addArgv(args.find(({ type }) => type === "ArrayExpression"));
     },
-    ArrayExpression({ elements }) {
+    Property({ key, value }) {
+      if (key.type === "Identifier" && key.name === "command") containerCommands.add(value);
+    },
+    ArrayExpression(array) {
+      if (containerCommands.has(array)) return;
+      const { elements } = array;
       const flag = elements.findIndex((each) => /^-e?c$/.test(textOf(each)[0] ?? ""));
       const before = textOf(elements[flag - 1])[0];
       if (flag < 0 || (before !== undefined && !before.endsWith("sh"))) return;
