@@ -3,7 +3,8 @@
  */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { findExecutable, installPackages, missingPackages } from "#ops/service/preflight.ts";
+import { findExecutable, installPackages } from "#ops/service/preflight.ts";
+import { missingPackages } from "#ops/service/program-checks.ts";
 import { arm64Glibc, installedSystem, systems } from "../e2e/install/packages/systems.ts";
 
 if (process.getuid?.() !== 0) {

@@ -8,7 +8,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { downloadRegistryBinary, findRegistryBinary } from "#addons/registry/binary.ts";
-import { findExecutable, installPackages, missingPackages } from "#ops/service/preflight.ts";
+import { findExecutable, installPackages } from "#ops/service/preflight.ts";
+import { missingPackages } from "#ops/service/program-checks.ts";
 import { hasPythonClient } from "../e2e/harness/harness.ts";
 import { installEarlierDependencies } from "../e2e/ops/upgrade/releases.ts";
 import {

@@ -2,7 +2,8 @@
  * Entry point of `npm run conformance`: validates the arguments, then runs Kubernetes' end-to-end suite on a test host
  * (a temporary sandbox without outside connectivity).
  */
-import { installPackages, missingPackages } from "#ops/service/preflight.ts";
+import { installPackages } from "#ops/service/preflight.ts";
+import { missingPackages } from "#ops/service/program-checks.ts";
 import { runOnTestHost } from "../../scripts/test-host.ts";
 import { isRoot, launcher, must } from "../harness/harness.ts";
 import { parseOptions } from "./options.ts";

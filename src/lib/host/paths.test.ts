@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, beforeEach, test } from "node:test";
-import { nodeSearchPath } from "#ops/service/preflight.ts";
+import { nodeSearchPath } from "#ops/service/program-checks.ts";
 import { bundledRuntimeDir, cniPlugins, findCniPlugins, findExecutable } from "./paths.ts";
 
 const root = mkdtempSync(join(tmpdir(), "trivet-paths-"));

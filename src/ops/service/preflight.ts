@@ -10,7 +10,6 @@ import { findExecutable } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 
 export { findExecutable };
-export { missingPackages, nodeSearchPath } from "./program-checks.ts";
 
 const diskBytesMin = 512 * 1024 * 1024;
 

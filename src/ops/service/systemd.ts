@@ -7,7 +7,7 @@ import { flushPathSync } from "#lib/host/flush.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { executeSync } from "#lib/host/subprocess.ts";
 import type { ServiceManager } from "./service-manager.ts";
-import { nodeSearchPath } from "./preflight.ts";
+import { nodeSearchPath } from "./program-checks.ts";
 import { packagedUnitDirectory, unitName, unitsOf } from "./systemd-units.ts";
 
 const timeoutMs = 180_000;
