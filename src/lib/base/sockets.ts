@@ -12,17 +12,23 @@ interface Connection {
   destroy(): unknown;
 }
 
-const lingerMs = 10_000;
+const defaultLingerMs = 10_000;
+
+/**
+ * How long the client of a finished session may take to read the rest. The kernel can hold megabytes for it, and discards
+ * them if the client sends a ping after the socket was closed. This equals the runtime's idle timeout for sessions.
+ */
+export const sessionLingerMs = 4 * 3_600_000;
 
 /** Copies bytes in both directions. When one side closes, its remaining data is still delivered to the other. */
-export function splice(left: Connection, right: Connection): void {
-  for (const [from, to] of [
-    [left, right],
-    [right, left],
+export function splice(client: Connection, server: Connection, clientLingerMs = defaultLingerMs): void {
+  for (const [from, to, lingerMs] of [
+    [client, server, defaultLingerMs],
+    [server, client, clientLingerMs],
   ] as const) {
     from.on("error", () => from.destroy());
-    from.on("close", () => closeGracefully(to));
-    if (from.destroyed) closeGracefully(to);
+    from.on("close", () => closeGracefully(to, lingerMs));
+    if (from.destroyed) closeGracefully(to, lingerMs);
     else if (!to.destroyed) from.pipe(to);
   }
 }
@@ -31,7 +37,7 @@ export function splice(left: Connection, right: Connection): void {
  * Flushes pending writes, and discards input until the peer closes or goes idle. Closing with unread bytes would reset
  * the connection, and the peer could lose the end of the response (RFC 9112, 9.6).
  */
-export function closeGracefully(socket: Connection): void {
+export function closeGracefully(socket: Connection, lingerMs = defaultLingerMs): void {
   socket.unpipe();
   socket.resume();
   socket.end(() => socket.setTimeout(lingerMs, () => socket.destroy()));
@@ -45,11 +51,13 @@ export type CloseWebSocket = (code: number) => void;
  * Python client polls the socket below TLS, and would miss a final frame that shares a record with the previous one.
  */
 export function createWebSocketCloser(
-  webSocket: { close: CloseWebSocket },
+  webSocket: { close: CloseWebSocket; resume(): void },
   connection: { end(): unknown },
 ): CloseWebSocket {
   return (code) => {
     webSocket.close(code);
+    // A paused socket would not notice that the client has closed.
+    webSocket.resume();
     connection.end();
   };
 }

@@ -4,8 +4,8 @@ import type { Socket } from "node:net";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { maxHeadBytes } from "#lib/base/request-heads.ts";
-import { splice } from "#lib/base/sockets.ts";
 import { openRequest, responseTo } from "#lib/http/request.ts";
+import { relaySession } from "#lib/http/session-relay.ts";
 import { respondAndClose, writeHead } from "./raw-response.ts";
 import { endToEndHeaders, framingHeaders, headersToForward } from "./relayed-headers.ts";
 import type { RelayedHeaders } from "./relayed-headers.ts";
@@ -55,9 +55,9 @@ export async function relayUpgrade(
       outgoing.on("upgrade", (response, socket, head) => {
         client.onResponse?.(101);
         writeHead(client.socket, 101, response.rawHeaders);
-        client.socket.write(head);
-        socket.write(client.head);
-        splice(client.socket, socket);
+        socket.unshift(head);
+        client.socket.unshift(client.head);
+        relaySession(client.socket, socket, response.headers);
         resolve(undefined);
       });
     });

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import type { WebSocket } from "ws";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
-import { createWebSocketCloser } from "#lib/base/sockets.ts";
+import { createWebSocketCloser, sessionLingerMs } from "#lib/base/sockets.ts";
 import type { CloseWebSocket } from "#lib/base/sockets.ts";
 import type { ByteStream } from "../rest/byte-stream.ts";
 import { pipeBody } from "./exchange.ts";
@@ -68,10 +68,11 @@ async function accept(
 ): Promise<void> {
   const { WebSocketServer } = await import("ws");
   const handleProtocols = () => protocol ?? false;
+  const limits = { maxPayload, closeTimeout: sessionLingerMs };
   const server = new WebSocketServer({
+    ...limits,
     noServer: true,
     perMessageDeflate: false,
-    maxPayload,
     handleProtocols,
   });
   // The cast is safe, because `ws` reads only the method and the headers.

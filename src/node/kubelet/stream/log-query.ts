@@ -57,8 +57,9 @@ export async function sendLogQuery(
     "content-type": "text/plain;charset=UTF-8",
     "x-content-type-options": "nosniff",
   });
+  if (file) return await pipeline(contentOf(file), response);
   const signal = AbortSignal.timeout(timeoutMs);
-  await pipeline(file ? contentOf(file) : serviceLogs(root, locations, query, signal), response, { signal });
+  await pipeline(serviceLogs(root, locations, query, signal), response, { signal });
 }
 
 async function* serviceLogs(root: PinnedFile, { ownLog }: LogLocations, query: Query, signal: AbortSignal) {

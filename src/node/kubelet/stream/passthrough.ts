@@ -1,7 +1,7 @@
-/** Proxies a client's upgraded connection to the runtime's streaming server without interpreting it. */
+/** Proxies a client's upgraded connection to the runtime's streaming server. */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { splice } from "#lib/base/sockets.ts";
+import { relaySession } from "#lib/http/session-relay.ts";
 import { upgrade } from "./spdy-client.ts";
 
 const forwardedHeaders = [
@@ -39,7 +39,7 @@ export async function passThrough(
   // If no subprotocol was negotiated, the runtime sends an empty header, which strict clients reject.
   if (protocol !== "") lines.push(`Sec-WebSocket-Protocol: ${protocol}`);
   socket.write(`${lines.join("\r\n")}\r\n\r\n`);
-  if (remote.head.length > 0) socket.write(remote.head);
-  if (head.length > 0) remote.socket.write(head);
-  splice(socket, remote.socket);
+  remote.socket.unshift(remote.head);
+  socket.unshift(head);
+  relaySession(socket, remote.socket, remote.headers);
 }

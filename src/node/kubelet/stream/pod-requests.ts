@@ -1,4 +1,5 @@
 /** Handles the container requests that need no streaming session: logs, run and checkpoint. */
+import { once } from "node:events";
 import { mkdir } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { join } from "node:path";
@@ -60,11 +61,7 @@ export async function sendLogs(
   try {
     for await (const chunk of log) {
       sendHeaders();
-      if (!response.write(chunk) && !abort.signal.aborted)
-        await new Promise<void>((resolve) => {
-          response.once("drain", resolve);
-          abort.signal.addEventListener("abort", () => resolve(), { once: true });
-        });
+      if (!response.write(chunk)) await once(response, "drain", { signal: abort.signal });
     }
   } catch (error) {
     if (!hasCode(error, "ENOENT") || started) throw error;

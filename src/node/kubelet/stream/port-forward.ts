@@ -20,7 +20,7 @@ export function openPortForward(url: string): Promise<{ socket: Socket; head: Bu
 export function tunnel(client: WebSocket, close: CloseWebSocket, runtime: Socket, head: Buffer): void {
   if (head.length > 0) client.send(head);
   client.on("message", (message: Buffer) => {
-    if (!runtime.write(message)) client.pause();
+    if (runtime.writable && !runtime.write(message)) client.pause();
   });
   runtime.on("drain", () => client.resume());
   runtime.on("data", (chunk: Buffer) => {

@@ -4,6 +4,7 @@
  */
 import type { WebSocket } from "ws";
 import type { CloseWebSocket } from "#lib/base/sockets.ts";
+import { interruptedStatus } from "#lib/http/session-relay.ts";
 import { connectSpdy } from "./spdy-client.ts";
 import type { SpdyConnection, SpdyStream } from "./spdy-client.ts";
 
@@ -18,6 +19,11 @@ export interface StreamSelection {
 
 const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 };
 const bufferLimitBytes = 1024 * 1024;
+/**
+ * client-go gives up after a minute without a pong, and on a slow link the replies to its pings queue behind minutes of
+ * output. The output is therefore interleaved with unsolicited pongs (RFC 6455, 5.5.3).
+ */
+const pongIntervalBytes = 32 * 1024;
 
 /** Connects to the runtime. Call it before responding to the client, so that a failure can still be reported. */
 export function openRemoteCommand(url: string): Promise<SpdyConnection> {
@@ -40,12 +46,17 @@ export function bridge(
   const error = open("error");
   const stdin = selected.stdin ? open("stdin") : undefined;
   const outputs: SpdyStream[] = [error];
-  forward(socket, connection, error, channels.error);
+  const send = createSender(socket, connection);
+  let hasStatus = false;
+  error.onData = (data) => {
+    hasStatus = true;
+    send(channels.error, data);
+  };
   for (const name of ["stdout", "stderr"] as const) {
     // A TTY has no separate stderr.
     if (!selected[name] || (name === "stderr" && selected.tty)) continue;
     const stream = open(name);
-    forward(socket, connection, stream, channels[name]);
+    stream.onData = (data) => send(channels[name], data);
     outputs.push(stream);
   }
   const resize = selected.tty ? open("resize") : undefined;
@@ -54,6 +65,8 @@ export function bridge(
     stream.onEnd = () => {
       openOutputs--;
       if (openOutputs > 0) return;
+      // Clients take a missing exit status for success.
+      if (!hasStatus) send(channels.error, Buffer.from(interruptedStatus));
       close(1000);
       connection.close();
     };
@@ -73,8 +86,18 @@ export function bridge(
   socket.on("error", () => connection.close());
 }
 
-function forward(socket: WebSocket, connection: SpdyConnection, stream: SpdyStream, channel: number): void {
-  stream.onData = (data) => {
+function createSender(
+  socket: WebSocket,
+  connection: SpdyConnection,
+): (channel: number, data: Buffer) => void {
+  let bytesSincePong = 0;
+  return (channel, data) => {
+    bytesSincePong += data.length;
+    // client-go speaks only v5 over WebSocket.
+    if (bytesSincePong >= pongIntervalBytes && socket.protocol === "v5.channel.k8s.io") {
+      bytesSincePong = 0;
+      socket.pong();
+    }
     socket.send(Buffer.concat([Buffer.from([channel]), data]), () => {
       if (socket.bufferedAmount < bufferLimitBytes) connection.resume();
     });

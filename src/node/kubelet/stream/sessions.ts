@@ -6,7 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { WebSocketServer } from "ws";
 import { StatusError } from "#lib/base/errors.ts";
-import { createWebSocketCloser } from "#lib/base/sockets.ts";
+import { createWebSocketCloser, sessionLingerMs } from "#lib/base/sockets.ts";
 import type { AgentContext } from "../context.ts";
 import type { Pod } from "../types.ts";
 import { runningInstance } from "./log-source.ts";
@@ -39,7 +39,12 @@ const channelProtocols = [
   "v4.base64.channel.k8s.io",
 ];
 
-const webSocketOptions = { noServer: true, perMessageDeflate: false, maxPayload: 64 * 1024 * 1024 };
+const webSocketOptions = {
+  noServer: true,
+  perMessageDeflate: false,
+  maxPayload: 64 * 1024 * 1024,
+  closeTimeout: sessionLingerMs,
+};
 
 const tunnels = new WebSocketServer(webSocketOptions);
 tunnels.on("headers", (headers) => headers.push(`Sec-WebSocket-Protocol: ${tunnelProtocol}`));

@@ -3,9 +3,12 @@
  * and half-close. Headers are sent as stored (uncompressed) zlib blocks, so no compressor is needed. The peer's headers
  * are not needed and are skipped.
  */
+import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import { urlToHttpOptions } from "node:url";
 import { openRequest } from "#lib/http/request.ts";
+import { ignoreWriteErrors } from "#lib/http/session-relay.ts";
+import { controlFrame, dataFrame, finFlag, FrameReader, frameTypes } from "#lib/http/spdy-frames.ts";
 
 export interface SpdyStream {
   /** Returns false if the send buffer is full. Wait for the connection's `onDrain` before writing more. */
@@ -24,6 +27,7 @@ export async function connectSpdy(url: string, protocol: string): Promise<SpdyCo
     upgrade: "SPDY/3.1",
     "x-stream-protocol-version": protocol,
   });
+  ignoreWriteErrors(socket);
   return new SpdyConnection(socket, head);
 }
 
@@ -32,7 +36,7 @@ export function upgrade(
   url: string,
   headers: Record<string, string | string[]>,
   method = "POST",
-): Promise<{ socket: Socket; head: Buffer; rawHeaders: string[] }> {
+): Promise<{ socket: Socket; head: Buffer; headers: IncomingHttpHeaders; rawHeaders: string[] }> {
   return new Promise((resolve, reject) => {
     const outgoing = openRequest({
       ...urlToHttpOptions(new URL(url)),
@@ -43,7 +47,7 @@ export function upgrade(
     });
     outgoing.on("upgrade", (response, socket, head) => {
       socket.setNoDelay(true);
-      resolve({ socket, head, rawHeaders: response.rawHeaders });
+      resolve({ socket, head, headers: response.headers, rawHeaders: response.rawHeaders });
     });
     outgoing.on("response", (response) => {
       const chunks: Buffer[] = [];
@@ -62,12 +66,6 @@ export function upgrade(
   });
 }
 
-const synStream = 1;
-const synReply = 2;
-const rstStream = 3;
-const ping = 6;
-const goAway = 7;
-const finFlag = 1;
 /** The Adler-32 checksum of SPDY/3's header dictionary. The zlib header must include it even if it is not used. */
 const dictionaryId = 0xe3c6a7c2;
 
@@ -76,8 +74,7 @@ export class SpdyConnection {
   #streams = new Map<number, SpdyStream & { ended: boolean }>();
   #nextId = 1;
   #firstBlock = true;
-  #pending: Buffer = Buffer.alloc(0);
-  #closed = false;
+  #reader = new FrameReader();
   /** Called when the socket accepts writes again. */
   onDrain: () => void = () => undefined;
   /** Called when the connection has closed. */
@@ -100,7 +97,7 @@ export class SpdyConnection {
     const payload = Buffer.alloc(10 + block.length);
     payload.writeUInt32BE(id, 0);
     payload.set(block, 10);
-    this.#socket.write(controlFrame(synStream, 0, payload));
+    this.#socket.write(controlFrame(frameTypes.synStream, payload));
     const stream = {
       ended: false,
       write: (data: Uint8Array) => this.#writeData(id, data, 0),
@@ -125,12 +122,7 @@ export class SpdyConnection {
   }
 
   #writeData(id: number, data: Uint8Array, flags: number): boolean {
-    if (this.#closed) return true;
-    const header = Buffer.alloc(8);
-    header.writeUInt32BE(id, 0);
-    header.writeUInt32BE(((flags << 24) | data.length) >>> 0, 4);
-    this.#socket.write(header);
-    return data.length === 0 ? true : this.#socket.write(data);
+    return !this.#socket.writable || this.#socket.write(dataFrame(id, flags, data));
   }
 
   #headerBlock(headers: Record<string, string>): Buffer {
@@ -152,29 +144,12 @@ export class SpdyConnection {
   }
 
   #receive(chunk: Buffer): void {
-    let data = this.#pending.length === 0 ? chunk : Buffer.concat([this.#pending, chunk]);
-    while (data.length >= 8) {
-      const length = data.readUInt32BE(4) & 0xffffff;
-      if (data.length < 8 + length) break;
-      this.#handleFrame(data.readUInt32BE(0), data[4]!, data.subarray(8, 8 + length));
-      data = data.subarray(8 + length);
+    for (const { type, id, endsStream, payload, bytes } of this.#reader.push(chunk)) {
+      if (type === frameTypes.data && payload.length > 0) this.#streams.get(id)?.onData(payload);
+      if (endsStream) this.#endStream(id);
+      else if (type === frameTypes.ping) this.#socket.write(bytes);
+      else if (type === frameTypes.goAway) this.#socket.end();
     }
-    this.#pending = data;
-  }
-
-  #handleFrame(first: number, flags: number, payload: Buffer): void {
-    if (first >>> 31 === 0) {
-      const stream = this.#streams.get(first);
-      if (payload.length > 0) stream?.onData(payload);
-      if (flags & finFlag) this.#endStream(first);
-      return;
-    }
-    const type = first & 0xffff;
-    if (type === synReply) {
-      if (flags & finFlag) this.#endStream(payload.readUInt32BE(0) & 0x7fffffff);
-    } else if (type === rstStream) this.#endStream(payload.readUInt32BE(0) & 0x7fffffff);
-    else if (type === ping) this.#socket.write(controlFrame(ping, 0, Buffer.from(payload)));
-    else if (type === goAway) this.#socket.end();
   }
 
   #endStream(id: number): void {
@@ -185,18 +160,9 @@ export class SpdyConnection {
   }
 
   #onClosed(): void {
-    this.#closed = true;
     for (const id of this.#streams.keys()) this.#endStream(id);
     this.onClose();
   }
-}
-
-function controlFrame(type: number, flags: number, payload: Buffer): Buffer {
-  const header = Buffer.alloc(8);
-  header.writeUInt16BE(0x8003, 0);
-  header.writeUInt16BE(type, 2);
-  header.writeUInt32BE(((flags << 24) | payload.length) >>> 0, 4);
-  return Buffer.concat([header, payload]);
 }
 
 function uint32(value: number): Buffer {
