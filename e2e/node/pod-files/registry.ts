@@ -26,6 +26,8 @@ export async function startRegistry(
   archive = buildPauseImage(),
   /** Only repositories whose names begin with this text exist. */
   repositoryPrefix = "",
+  /** Replaces the normal response for the layer. */
+  sendLayer?: (response: ServerResponse) => void,
 ): Promise<string> {
   const { manifest, blobs } = await image(await archive);
   const basic = `Basic ${btoa(login)}`;
@@ -45,6 +47,7 @@ export async function startRegistry(
       response.writeHead(404).end();
     } else {
       const body = blobs.find((blob) => url.includes(digestOf(blob))) ?? manifest;
+      if (sendLayer && body === blobs[1]) return sendLayer(response);
       response.writeHead(200, {
         "content-type": body === manifest ? manifestType : "application/octet-stream",
         "content-length": body.length,

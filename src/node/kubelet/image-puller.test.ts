@@ -8,6 +8,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
 import { ImageError, ImagePuller } from "./image-puller.ts";
 import { container, podOf } from "./plan/pod-fixture.test-support.ts";
+import type { PullControl } from "./pulls/pull-control.ts";
 import { PullRecords } from "./pulls/pull-records.ts";
 
 /** A fake registry and local image store. */
@@ -15,6 +16,7 @@ class FakeImages {
   present = new Set<string>();
   registry = new Set<string>();
   pulls = 0;
+  controls: PullControl[] = [];
   /** Pulls block until this promise resolves. */
   gate: Promise<void> = Promise.resolve();
 
@@ -23,7 +25,8 @@ class FakeImages {
     return Promise.resolve(this.present.has(image) ? found : undefined);
   }
 
-  async pullImage(image: string): Promise<string> {
+  async pullImage(image: string, _auth: unknown, _sandbox: unknown, control: PullControl): Promise<string> {
+    this.controls.push(control);
     this.pulls++;
     await this.gate;
     if (!this.registry.has(image)) throw Object.assign(new Error("x"), { code: 5, details: "not found" });
@@ -194,6 +197,31 @@ describe("ImagePuller", () => {
     open();
     await second;
     assert.equal(images.pulls, 1);
+  });
+
+  test("reports progress to the waiting pods, and cancels a pull when the last one terminates", async () => {
+    images.registry.add("app:1");
+    images.gate = new Promise(() => {});
+    const pods = ["u-1", "u-2"].map((uid) => {
+      const abort = new AbortController();
+      return { abort, ended: assert.rejects(ensure("app:1", "Always", uid, abort.signal), /cancelled/) };
+    });
+    const control = await until(() => images.controls[0], "the pull");
+    for (const [index, { abort, ended }] of pods.entries()) {
+      assert.equal(control.signal.aborted, false);
+      events = [];
+      control.onProgress("half");
+      assert.deepEqual(
+        events,
+        pods.slice(index).map(() => 'Pulling: Pulling image "app:1": half'),
+      );
+      abort.abort();
+      await ended;
+    }
+    assert.equal(control.signal.aborted, true);
+    images.gate = Promise.resolve();
+    await ensure("app:1", "Always", "u-3");
+    assert.equal(images.pulls, 2);
   });
 
   test("rejects an invalid image name", async () => {

@@ -13,6 +13,7 @@ import type { BackoffEntry } from "./plan/backoff.ts";
 import { fullImageName, isValidImageName, pullPolicy } from "./plan/image-policy.ts";
 import { nodeProof, secretLogins } from "./pulls/logins.ts";
 import type { Login } from "./pulls/logins.ts";
+import type { ImageSource } from "./pulls/pull-control.ts";
 import { Transfers } from "./pulls/transfers.ts";
 import type { TransferOptions } from "./pulls/transfers.ts";
 import type { Pod, Secret } from "./types.ts";
@@ -80,7 +81,7 @@ interface Failure extends BackoffEntry {
 }
 
 export class ImagePuller {
-  #runtime: Pick<RuntimeClient, "imageStatus" | "pullImage">;
+  #runtime: Pick<RuntimeClient, "imageStatus">;
   #clock: Pick<Clock, "nowMs" | "monotonicMs">;
   #failures = new Map<string, Failure>();
   #transfers: Transfers;
@@ -91,7 +92,7 @@ export class ImagePuller {
   #pendingPulls = new Set<{ name: string; arrival: AbortController }>();
 
   constructor(
-    runtime: Pick<RuntimeClient, "imageStatus" | "pullImage">,
+    runtime: Pick<RuntimeClient, "imageStatus"> & ImageSource,
     clock: Pick<Clock, "nowMs" | "monotonicMs">,
     shared?: SharedImages,
     nodeCredentials: NodeCredentials = () => [],
@@ -212,7 +213,13 @@ export class ImagePuller {
     let tookMs: number;
     try {
       const logins = await this.#credentials(request, image);
-      tookMs = await this.#transfers.pull({ image, logins, sandbox: request.sandbox }, request.signal);
+      tookMs = await this.#transfers.pull(
+        { image, logins, sandbox: request.sandbox },
+        {
+          signal: request.signal,
+          onProgress: (text) => event("Normal", "Pulling", `Pulling image ${JSON.stringify(image)}: ${text}`),
+        },
+      );
     } catch (error) {
       // The pod is terminating, which does not count as a failed pull.
       if (request.signal.aborted) throw error;

@@ -1,6 +1,6 @@
 /**
- * A thin, typed client for CRI v1 and a few containerd services on the runtime's Unix socket. Calls have a deadline and
- * are not retried, except that a removal is repeated after deleting a leaked task that blocked it.
+ * A thin, typed client for CRI v1 and a few containerd services on the runtime's Unix socket. Calls other than pulls
+ * have a deadline. None is retried, except that a removal is repeated after deleting a leaked task that blocked it.
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
@@ -38,8 +38,6 @@ const imageInfoSchema = v.object({
   chainID: v.exactOptional(v.string()),
   imageSpec: v.nullish(v.object({ rootfs: v.object({ diff_ids: v.nullish(v.array(v.string())) }) })),
 });
-
-const pullDeadlineMs = 30 * 60_000;
 
 export class RuntimeClient {
   /** The features that the runtime reported in the last call to `conditions`. */
@@ -265,24 +263,21 @@ export class RuntimeClient {
     return (await this.#imageInfo(image)).imageSpec?.rootfs.diff_ids ?? [];
   }
 
-  /** Returns the reference of the pulled image. */
+  /** Returns the reference of the pulled image. containerd adds all that it fetches to `lease`. */
   async pullImage(
     image: string,
     auth: ImageAuth | undefined,
     sandboxConfig: SandboxConfig | undefined,
+    { signal, lease }: { signal?: AbortSignal; lease?: string } = {},
   ): Promise<string> {
+    signal?.throwIfAborted();
     const request = {
       image: { image },
       ...(auth ? { auth } : {}),
       ...(sandboxConfig ? { sandboxConfig } : {}),
     };
-    const response = await this.#call<{ imageRef: string }>(
-      this.#images,
-      "PullImage",
-      request,
-      pullDeadlineMs,
-    );
-    return response.imageRef;
+    const options = { metadata: inCriNamespace(lease), ...(signal && { signal }) };
+    return (await callService<{ imageRef: string }>(this.#images, "PullImage", request, options)).imageRef;
   }
 
   async removeImage(image: string): Promise<void> {
@@ -509,9 +504,10 @@ function preserveLargeIntegers(_: string, value: unknown, context?: { source: st
   return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(context!.source);
 }
 
-export function inCriNamespace(): grpc.Metadata {
+export function inCriNamespace(lease?: string): grpc.Metadata {
   const metadata = new grpc.Metadata();
   metadata.set("containerd-namespace", "k8s.io");
+  if (lease !== undefined) metadata.set("containerd-lease", lease);
   return metadata;
 }
 

@@ -32,11 +32,24 @@ export interface Snapshot {
   isTemporary: boolean;
 }
 
+/** An incomplete blob, with sizes in bytes. For a pull, `ref` ends with the blob's digest. */
+export interface Ingest {
+  ref: string;
+  offset: number;
+  total: number;
+}
+
+/** Begins the IDs of the leases that keep the data of interrupted pulls. */
+export const partialPullPrefix = "trivet-partial-";
+
+type LeaseResource = { type: string; id: string };
 type Labels = Record<string, string>;
 type ServiceName = "Images" | "Content" | "Snapshots" | "Diff" | "Leases";
 
 const flushedLabel = "trivet.dev/flushed";
 const expiryLabel = "containerd.io/gc.expire";
+/** Only manifests have this label. */
+const configLabel = "containerd.io/gc.ref.content.config";
 const temporaryPrefixes = { containerd: "extract-", trivet: "trivet-layer-" };
 const callTimeoutMs = 120_000;
 const unpackTimeoutMs = 30 * 60_000;
@@ -133,8 +146,39 @@ export class ImageStore implements Disposable {
     return leases.filter(({ labels }) => expiryLabel in labels).map(({ id }) => id);
   }
 
-  async removeLease(id: string): Promise<void> {
-    await ignoreNotFound(this.#call("Leases", "Delete", { id }));
+  async createLease(id: string, lifetimeMs: number, resources: readonly LeaseResource[] = []): Promise<void> {
+    const labels = { [expiryLabel]: new Date(Date.now() + lifetimeMs).toISOString() };
+    await this.#call("Leases", "Create", { id, labels });
+    for (const resource of resources) await this.#call("Leases", "AddResource", { id, resource });
+  }
+
+  /** With `sync`, waits until what only this lease held is deleted. */
+  async removeLease(id: string, sync = false): Promise<void> {
+    await ignoreNotFound(this.#call("Leases", "Delete", { id, sync }));
+  }
+
+  /** Frees the space that interrupted pulls occupy. Running pulls keep their data. */
+  async discardPartialPulls(): Promise<void> {
+    for (const id of await this.temporaryLeases())
+      if (id.startsWith(partialPullPrefix)) await this.removeLease(id, true);
+  }
+
+  /** Returns the image manifest that a pull has added to its lease. */
+  async leasedManifest(id: string): Promise<Descriptor | undefined> {
+    type Blob = { info: { size: string; labels: Labels } };
+    const { resources } = await this.#call<{ resources: LeaseResource[] }>("Leases", "ListResources", { id });
+    for (const { id: digest } of resources.filter(({ type }) => type === "content")) {
+      const { info } = await this.#call<Blob>("Content", "Info", { digest });
+      if (configLabel in info.labels)
+        return { mediaType: "application/json", digest, size: Number(info.size) };
+    }
+    return undefined;
+  }
+
+  async ingests(): Promise<Ingest[]> {
+    type Status = Record<keyof Ingest, string>;
+    const { statuses } = await this.#call<{ statuses: Status[] }>("Content", "ListStatuses", {});
+    return statuses.map(({ ref, offset, total }) => ({ ref, offset: Number(offset), total: Number(total) }));
   }
 
   /**
@@ -145,7 +189,7 @@ export class ImageStore implements Disposable {
     const topLayerLabel = await this.#topLayerLabel();
     for (const { digest, labels } of await this.#list<{ digest: string; labels: Labels }>("Content", {}))
       if (labels[topLayerLabel] === name) await ignoreNotFound(this.setTopLayer(digest, parent));
-    await this.#call("Leases", "Delete", { id: await this.#createLease(), sync: true });
+    await this.#call("Leases", "Delete", { id: await this.#createLayerLease(), sync: true });
   }
 
   /** The mark is a label, so it disappears with the layer. */
@@ -206,7 +250,7 @@ export class ImageStore implements Disposable {
     use: (mount: SnapshotMount) => Promise<T>,
   ): Promise<T> {
     const snapshotter = await this.runtime.snapshotter();
-    const id = await this.#createLease();
+    const id = await this.#createLayerLease();
     try {
       const request = { snapshotter, key: id, parent };
       const { mounts } = await this.#call<{ mounts: SnapshotMount[] }>("Snapshots", method, request, id);
@@ -217,10 +261,9 @@ export class ImageStore implements Disposable {
     }
   }
 
-  async #createLease(): Promise<string> {
+  async #createLayerLease(): Promise<string> {
     const id = temporaryPrefixes.trivet + randomUUID();
-    const labels = { [expiryLabel]: new Date(Date.now() + 4 * unpackTimeoutMs).toISOString() };
-    await this.#call("Leases", "Create", { id, labels });
+    await this.createLease(id, 4 * unpackTimeoutMs);
     return id;
   }
 
@@ -231,8 +274,7 @@ export class ImageStore implements Disposable {
   }
 
   #call<T>(service: ServiceName, method: string, request: object, lease?: string): Promise<T> {
-    const metadata = inCriNamespace();
-    if (lease !== undefined) metadata.set("containerd-lease", lease);
+    const metadata = inCriNamespace(lease);
     const limitMs = service === "Diff" ? unpackTimeoutMs : callTimeoutMs;
     return callService(this.#service(service), method, request, { limitMs, metadata });
   }

@@ -1,8 +1,10 @@
 /** Wraps the CRI image calls: a pull is flushed to disk, and an image is verified before it counts as present. */
+import { systemClock } from "#lib/async/system-clock.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
 import { formatGrpcError, isUnavailable } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
+import type { ImageSource } from "../pulls/pull-control.ts";
 import { CorruptImageError, makeDurable } from "./durable-layers.ts";
 import type { Unpacking } from "./durable-layers.ts";
 import { ImageStore } from "./image-store.ts";
@@ -14,6 +16,7 @@ export class VerifiedImages {
   readonly #logger: Logger;
   /** Whether each image may be used, by image ID. The cache is in memory, so it never outlives a power cut. */
   readonly #checks = new Map<string, Promise<boolean>>();
+  #source: Promise<ImageSource> | undefined;
 
   constructor(runtime: RuntimeClient, logger: Logger) {
     this.#runtime = runtime;
@@ -25,10 +28,13 @@ export class VerifiedImages {
     return image && (await (this.#checks.get(image.id) ?? this.#check(name, image.id))) ? image : undefined;
   }
 
-  async pullImage(...request: Parameters<RuntimeClient["pullImage"]>): Promise<string> {
+  async pullImage(...request: Parameters<ImageSource["pullImage"]>): Promise<string> {
     using store = new ImageStore(this.#runtime.socketPath);
     const before = await store.layers();
-    const id = await this.#runtime.pullImage(...request);
+    this.#source ??= import("../pulls/resumable-pulls.ts").then(
+      ({ ResumablePulls }) => new ResumablePulls(this.#runtime, systemClock, this.#logger),
+    );
+    const id = await (await this.#source).pullImage(...request);
     await this.#check(request[0], id, { before });
     return id;
   }

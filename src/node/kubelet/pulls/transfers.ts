@@ -2,17 +2,18 @@
 import type { Clock } from "#lib/base/ports.ts";
 import type { SandboxConfig } from "../cri/messages.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
-import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { registryOf } from "../plan/image-policy.ts";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
 import { nodeProof } from "./logins.ts";
 import type { Login } from "./logins.ts";
+import { PullStalledError } from "./pull-control.ts";
+import type { ImageSource, PullControl } from "./pull-control.ts";
 import { PullLimits } from "./pull-limits.ts";
 import type { PullSettings } from "./pull-limits.ts";
 import type { PullRecords } from "./pull-records.ts";
 
 export interface TransferOptions {
-  runtime: Pick<RuntimeClient, "pullImage">;
+  runtime: ImageSource;
   clock: Pick<Clock, "monotonicMs">;
   settings(): PullSettings;
   records?: PullRecords | undefined;
@@ -25,49 +26,68 @@ export interface Transfer {
   sandbox: SandboxConfig | undefined;
 }
 
+interface SharedPull {
+  durationMs: Promise<number>;
+  waiters: Set<PullControl>;
+  abort: AbortController;
+}
+
 export class Transfers {
   readonly #options: TransferOptions;
   readonly #limits: PullLimits;
-  readonly #running = new Map<string, { durationMs: Promise<number>; waiters: AbortSignal[] }>();
+  readonly #running = new Map<string, SharedPull>();
 
   constructor(options: TransferOptions) {
     this.#options = options;
     this.#limits = new PullLimits(() => options.settings(), options.clock);
   }
 
-  /**
-   * Resolves to the pull's duration, excluding time in the queue. A queued pull is skipped if all callers have aborted.
-   */
-  pull(transfer: Transfer, signal: AbortSignal): Promise<number> {
+  /** Resolves to the pull's duration, excluding time in the queue. The pull is cancelled when all callers have aborted. */
+  async pull(transfer: Transfer, waiter: PullControl): Promise<number> {
     const key = JSON.stringify([transfer.image, transfer.logins]);
-    const running = this.#running.getOrInsertComputed(key, () => {
-      const waiters: AbortSignal[] = [];
-      const durationMs = this.#limits
-        .use(registryOf(transfer.image), async () =>
-          waiters.every(({ aborted }) => aborted) ? 0 : this.#run(transfer),
-        )
-        .finally(() => this.#running.delete(key));
-      return { durationMs, waiters };
-    });
-    running.waiters.push(signal);
-    return unlessAborted(running.durationMs, signal);
+    const { durationMs, waiters, abort } = this.#running.getOrInsertComputed(key, () =>
+      this.#start(transfer),
+    );
+    waiters.add(waiter);
+    try {
+      return await unlessAborted(durationMs, waiter.signal);
+    } finally {
+      waiters.delete(waiter);
+      if (waiters.size === 0) {
+        this.#running.delete(key);
+        abort.abort();
+      }
+    }
   }
 
-  async #run(transfer: Transfer): Promise<number> {
+  #start(transfer: Transfer): SharedPull {
+    const waiters = new Set<PullControl>();
+    const abort = new AbortController();
+    const onProgress = (text: string) => waiters.forEach((each) => each.onProgress(text));
+    const run = () => this.#run(transfer, { signal: abort.signal, onProgress });
+    return { durationMs: this.#limits.use(registryOf(transfer.image), run), waiters, abort };
+  }
+
+  async #run(transfer: Transfer, control: PullControl): Promise<number> {
+    control.signal.throwIfAborted();
     const { clock, records } = this.#options;
     const startMs = clock.monotonicMs();
-    const pull = () => this.#tryAll(transfer);
+    const pull = () => this.#tryAll(transfer, control);
     await (records ? records.recordPull(transfer.image, pull) : pull());
     return clock.monotonicMs() - startMs;
   }
 
-  async #tryAll({ image, logins, sandbox }: Transfer): Promise<{ id: string; proofs: readonly string[] }> {
+  async #tryAll(
+    { image, logins, sandbox }: Transfer,
+    control: PullControl,
+  ): Promise<{ id: string; proofs: readonly string[] }> {
     const failures = new Set<string>();
     for (const { auth, proofs } of logins.length > 0 ? logins : [{ auth: undefined, proofs: [nodeProof] }]) {
       try {
-        return { id: await this.#options.runtime.pullImage(image, auth, sandbox), proofs };
+        return { id: await this.#options.runtime.pullImage(image, auth, sandbox, control), proofs };
       } catch (error) {
         failures.add(formatGrpcError(error));
+        if (control.signal.aborted || error instanceof PullStalledError) break;
       }
     }
     const all = [...failures].join(", ");
