@@ -104,6 +104,8 @@ export class ResumablePulls implements ImageSource {
   }
 
   #warn(message: string): (error: unknown) => undefined {
-    return (error) => void this.#logger.warn(message, { error: formatGrpcError(error) });
+    return (error) => {
+      this.#logger.warn(message, { error: formatGrpcError(error) });
+    };
   }
 }
