@@ -10,30 +10,19 @@ import { printTable } from "./table.ts";
 
 const lookups = process.argv.includes("--quick") ? 5 : 20;
 
-await using stack = new AsyncDisposableStack();
-const pairs: { name: string; servers: [string, string] }[] = [];
+const rows: string[][] = [];
 for (const [name, upstreams] of Object.entries(scenarios)) {
-  const trivet = await startTrivet(stack, await startUpstreams(stack, upstreams()));
-  pairs.push({
-    name,
-    servers: [trivet, await startCoreDns(stack, await startUpstreams(stack, upstreams()))],
-  });
-}
-// The lookups mostly wait, so the scenarios run at the same time.
-const rows = pairs.map(async ({ name, servers }) => {
-  const [ours, theirs] = await Promise.all([measure(servers[0]), measure(servers[1])]);
-  return [
+  await using stack = new AsyncDisposableStack();
+  const ours = await measure(await startTrivet(stack, await startUpstreams(stack, upstreams())));
+  const theirs = await measure(await startCoreDns(stack, await startUpstreams(stack, upstreams())));
+  rows.push([
     name,
     `${ours.resolved} / ${theirs.resolved}`,
-    `${ours.meanMs.toFixed(0)} / ${theirs.meanMs.toFixed(0)}`,
+    `${ours.meanMs.toFixed(1)} / ${theirs.meanMs.toFixed(1)}`,
     (ours.meanMs / theirs.meanMs).toFixed(2),
-  ];
-});
-printTable(
-  "Trivet / CoreDNS",
-  ["upstreams", `resolved of ${lookups}`, "mean, ms", "ratio"],
-  await Promise.all(rows),
-);
+  ]);
+}
+printTable("Trivet / CoreDNS", ["upstreams", `resolved of ${lookups}`, "mean, ms", "ratio"], rows);
 
 async function measure(server: string): Promise<{ resolved: number; meanMs: number }> {
   const startedMs = performance.now();
