@@ -2,6 +2,7 @@
  * Stores local volumes as disk image files behind loop devices. Images are preallocated ("reserved") unless their
  * StorageClass overcommits. `disks.ts` manages the file systems in them.
  */
+import { existsSync } from "node:fs";
 import { rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createLoopNodes } from "#lib/host/loop-nodes.ts";
@@ -107,12 +108,19 @@ export function createImageMedium(tools: Tools): DiskMedium {
 }
 
 /** Returns the reason why loop devices are unavailable, or undefined if they are available. */
-export async function checkLoopDevices(tools: Tools): Promise<string | undefined> {
+export async function checkLoopDevices(
+  tools: Tools,
+  controlDevice = "/dev/loop-control",
+): Promise<string | undefined> {
   await createLoopNodes();
   return (
     checkInstalled(tools, "losetup") ??
     tools.run(["losetup", "--find"]).then(
-      () => undefined,
+      // Newer versions print a name even without the kernel module, or in a container without the devices.
+      (device) =>
+        !existsSync(device) && !existsSync(controlDevice)
+          ? `loop devices are not available (${controlDevice} is missing)`
+          : undefined,
       (error: Error) => `loop devices are not available (${error.message})`,
     )
   );
