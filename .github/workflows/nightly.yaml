@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [scenarios, packages, machines, replication, faults, crashes]
+        group: [scenarios, packages, platforms, machines, replication, faults, crashes]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -51,6 +51,7 @@ export function groupsOf(tier: Tier): Map<string, string[]> {
           endToEnd.filter((file) => /\b(skipUnlessSlow|isSlowTier)\b/.test(readFileSync(file, "utf8"))),
         ],
         ["packages", find("e2e/install/packages/*.slow.ts")],
+        ["platforms", find("e2e/install/platforms/*.slow.ts")],
         ["machines", find("e2e/install/machines/*.slow.ts")],
         ["replication", find("e2e/storage/replicated/*.slow.ts")],
         ["faults", find("e2e/ha/**/*.slow.ts")],

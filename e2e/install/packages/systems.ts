@@ -9,8 +9,9 @@ import { join } from "node:path";
 import { systemDirectories } from "#lib/host/paths.ts";
 import { must } from "../../harness/harness.ts";
 
+/** The systems on which packages are tested from installation to removal. */
 export const systems = ["debian-12", "debian-13", "fedora-like"] as const;
-export type System = (typeof systems)[number];
+export type System = (typeof systems)[number] | "debian-sid" | "oldest" | "debian-13-arm64";
 
 /** The sysroot for qemu-user, from the libc6-arm64-cross package. */
 export const arm64Glibc = "/usr/aarch64-linux-gnu";
