@@ -39,7 +39,7 @@ export async function raiseInotifyLimits(directory = "/proc/sys/fs/inotify"): Pr
   }
 }
 
-/** NetworkManager otherwise adopts Trivet's interfaces as connections, which its users and tools can take down. */
+/** NetworkManager otherwise adopts Trivet's interfaces, and removes their addresses when networking is switched off. */
 async function addNetworkManagerDropIn(): Promise<void> {
   if (!existsSync("/run/NetworkManager/devices") || existsSync(networkManagerDropIn)) return;
   await mkdir(dirname(networkManagerDropIn), { recursive: true });
