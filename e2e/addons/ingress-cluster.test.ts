@@ -3,11 +3,12 @@
  * clients.
  */
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { providedRoot } from "#addons/ingress/node/installation.ts";
 import { gatewayGroup } from "#addons/ingress/plan/gateway-api.ts";
-import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
+import { ingressPrograms } from "../../scripts/test-programs/ingress.ts";
 import { loadBalancerService, fetchPage, webPod } from "../network/addresses/web.ts";
 import { launchBrowser, skipUnlessBrowser } from "./dashboard/browser.ts";
 import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
@@ -52,13 +53,15 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
       if (existsSync("/usr/lib/nginx/modules/ngx_stream_js_module.so")) return;
       const { code, stderr } = await lab.exec(first.name, "enable", "ingress");
       assert.notEqual(code, 0);
-      assert.match(stderr, /failed to download nginx/);
+      assert.match(stderr, /failed to download nginx.*\/usr\/local\/lib\/trivet-nginx/);
       assert.doesNotMatch(await kubectl.ok(["get", "crd", "-oname"]), /gateway/);
     },
   );
 
   await context.test("every node routes a hostname to its pod, with TLS and HTTP/2", async () => {
-    for (const dir of dirs) preinstallNginx(dir);
+    // The remedy for distributions without nginx's Lua module. Lab hosts share /usr/local.
+    context.after(() => rmSync(providedRoot, { recursive: true, force: true }));
+    cpSync(ingressPrograms.nginxTree, providedRoot, { recursive: true, verbatimSymlinks: true });
     await trivet(first.name, "demo");
     await trivet(first.name, "enable", "ingress");
     await kubectl.ok(["create", "ingress", "demo", "--rule=demo.test/*=trivet-demo:80"]);

@@ -11,6 +11,7 @@ const cache = new URL("../../node_modules/.cache/trivet-tests/ingress", import.m
 const [nginxTree, toolsTree] = [join(cache, "nginx/package"), join(cache, "tools/package")];
 
 export const ingressPrograms = {
+  nginxTree,
   nginx: join(nginxTree, layout.nginx),
   pebble: join(toolsTree, "usr/bin/pebble"),
   h2load: join(toolsTree, "usr/bin/h2load"),

@@ -24,7 +24,7 @@ export const nginxPackages = [
 ];
 
 /** Where an administrator can provide the archive's nginx to a node that was installed from another package. */
-const providedRoot = "/usr/local/lib/trivet-nginx";
+export const providedRoot = "/usr/local/lib/trivet-nginx";
 
 const triplet = `${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu`;
 
