@@ -53,6 +53,7 @@ await Promise.all([
   import("#node/kubelet/hardware/agent-hardware.ts"),
   import("#node/resource-managers/cdi-files.ts"),
   import("#node/kubelet/pulls/credential-providers.ts"),
+  import("#node/kubelet/pulls/resumable-pulls.ts"),
   import("#node/kubelet/static/static-pods.ts"),
   import("#node/plugin-registry/handshake.ts"),
   import("#node/kubelet/users/user-namespaces.ts"),
