@@ -254,7 +254,7 @@ export const hostPackages: readonly HostPackage[] = [
   {
     programs: ["dpkg-deb"],
     debian: ["dpkg"],
-    oldest: "1.20",
+    oldest: "1.21",
     need: "optional",
     purpose: "unpacking packages",
   },
