@@ -120,7 +120,7 @@ async function runFiles(
   files: string[],
   reports: string,
 ): Promise<number> {
-  const flags = [ownImports, ...runner.flags, ...userFlags];
+  const flags = [ownImports, "--disable-warning=ExperimentalWarning", ...runner.flags, ...userFlags];
   const lanes = Math.min(runner.lanes, files.length);
   if (lanes === 1) {
     const reporting = reporterFlags(mkdtempSync(join(reports, "run-")), { isLive: true });
