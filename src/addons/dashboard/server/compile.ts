@@ -83,7 +83,8 @@ export function readSources(): Map<string, Source> {
 export function compileForBrowser(source: Source): string {
   const modules = source.map(({ name, text, hasTypes }) => ({
     name,
-    text: hasTypes ? stripTypeScriptTypes(text) : text,
+    // Node replaces types with spaces, so an interface leaves lines that contain nothing else.
+    text: hasTypes ? stripTypeScriptTypes(text).replace(/^ +\n/gm, "") : text,
   }));
   return modules.length === 1 ? modules[0]!.text : bundleModules(modules, `./${mainName}`);
 }
