@@ -13,12 +13,15 @@ export function prepareCommands(
 ): { finish(): Promise<void> } {
   if (!flags.start) return { finish: async () => undefined };
   const { launcher, progress } = context;
-  const linking = runInBackground(launcher, ["link-commands", "--for-node", flags.dataDir]);
-  const finishFetch = findTool(launcher, "kubectl") === undefined ? startFetch(launcher) : undefined;
+  const linking = runInBackground(launcher, ["link-commands", "--for-node", flags.dataDir]).lines();
+  // Linking comes first, because it records the directories that it creates for `reset`, and the download uses them too.
+  const fetching = linking.then(() =>
+    findTool(launcher, "kubectl") === undefined ? startFetch(launcher) : undefined,
+  );
   return {
     async finish() {
-      for (const line of await linking.lines())
-        progress.line(`  failed to add trivet and kubectl to PATH: ${line}`);
+      for (const line of await linking) progress.line(`  failed to add trivet and kubectl to PATH: ${line}`);
+      const finishFetch = await fetching;
       if (finishFetch === undefined) return;
       await progress.step("kubectl", async (report) => {
         for (const line of await finishFetch()) report(line);
