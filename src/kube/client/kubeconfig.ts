@@ -1,8 +1,8 @@
 /** Parses kubeconfig files (v1 Config, YAML or JSON) into transport options. */
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { parse } from "yaml";
 import { FatalError } from "#lib/base/errors.ts";
+import { yamlPackage } from "#kube/config-file/yaml-package.ts";
 import type { HttpsTransportOptions } from "./https-transport.ts";
 
 export interface Kubeconfig {
@@ -43,7 +43,7 @@ export function readKubeconfig(path: string, contextName?: string): Kubeconfig {
 
 /** Relative file paths in the kubeconfig are resolved against `directory`. */
 export function parseKubeconfig(text: string, directory: string, contextName?: string): Kubeconfig {
-  const config = parse(text) as ConfigFile | null;
+  const config = yamlPackage().parse(text) as ConfigFile | null;
   const name = contextName ?? config?.["current-context"] ?? config?.contexts?.[0]?.name ?? "";
   const context = config?.contexts?.find((each) => each.name === name)?.context;
   if (context === undefined) throw new FatalError("badDataDir", `the kubeconfig has no context "${name}"`);
