@@ -20,7 +20,7 @@ const flags = [
   "--flush-baseline-code",
   "--flush-code-based-on-time",
   "--bytecode-old-time=150",
-  `--require=${import.meta.dirname}/../src/main/own-imports.ts`,
+  `--import=${import.meta.resolve("#main/own-imports.ts")}`,
 ];
 process.env["MALLOC_ARENA_MAX"] = "2";
 process.env["NODE_COMPILE_CACHE"] = new URL("../node_modules/.cache/trivet", import.meta.url).pathname;

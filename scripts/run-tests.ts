@@ -32,7 +32,7 @@ interface Runner {
 }
 
 const isRoot = process.getuid?.() === 0;
-const ownImports = `--require=${import.meta.dirname}/../src/main/own-imports.ts`;
+const ownImports = `--import=${import.meta.resolve("#main/own-imports.ts")}`;
 const coverageFlags = [
   "--experimental-test-coverage",
   `--test-reporter=${import.meta.dirname}/test-runner/coverage-reporter.ts`,
