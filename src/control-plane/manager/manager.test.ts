@@ -208,24 +208,8 @@ test("deleting a pod that waits for its volume frees the node for the next pod",
     if (method === "PATCH" && subresource === "status") unschedulable.push(pod);
     return undefined;
   };
-  const put = (path: string, kind: string, key: string, rest: object): void => {
-    const [name, namespace] = key.split("/").reverse();
-    const metadata = { name, uid: name, ...(namespace === undefined ? {} : { namespace }) };
-    api.put(path, key, { kind, metadata, ...rest } as never);
-  };
-  put("/api/v1/nodes", "Node", "n", { spec: {}, status: { allocatable: { cpu: "1", pods: "10" } } });
-  put("/apis/storage.k8s.io/v1/storageclasses", "StorageClass", "late", {
-    provisioner: "example.com/disks",
-    volumeBindingMode: "WaitForFirstConsumer",
-  });
-  put("/api/v1/persistentvolumeclaims", "PersistentVolumeClaim", "default/data", {
-    spec: { storageClassName: "late", resources: { requests: { storage: "1Gi" } } },
-    status: { phase: "Pending" },
-  });
-  const containers = [{ name: "c", resources: { requests: { cpu: "1" } } }];
-  const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
-  put("/api/v1/pods", "Pod", "default/first", { spec: { containers, volumes, priority: 1 }, status: {} });
-  put("/api/v1/pods", "Pod", "default/next", { spec: { containers }, status: {} });
+  putPodThatWaitsForVolume(api);
+  putObject(api, "/api/v1/pods", "Pod", "default/next", { spec: { containers: wholeNode }, status: {} });
   lead({ leading: true, term: 1 });
   await until(() => unschedulable.includes("next"), "the next pod to be unschedulable");
   api.put("/api/v1/pods", "default/first", undefined);
@@ -233,3 +217,47 @@ test("deleting a pod that waits for its volume frees the node for the next pod",
   await manager.close();
   assert.deepEqual(bound, ["next"]);
 });
+
+test("a deposed scheduler reports no failure for a pod that waits for its volume", async (t) => {
+  const { api, manager, lead } = start();
+  t.after(() => manager.close());
+  putPodThatWaitsForVolume(api);
+  const annotations = () => api.get("/api/v1/persistentvolumeclaims", "default/data")?.metadata.annotations;
+  lead({ leading: true, term: 1 });
+  await until(() => annotations()?.["volume.kubernetes.io/selected-node"], "the node to be selected");
+  lead({ leading: false, term: 2 });
+  await until(() => api.watchers() === 0, "the watches to close");
+  lead({ leading: true, term: 3 });
+  putNamespace(api, "a");
+  await until(() => api.get(accountPath, "a/default") !== undefined, "the next term to start");
+  assert.deepEqual(
+    api.requests.filter((each) => each.startsWith("POST /apis/events.k8s.io/")),
+    [],
+  );
+});
+
+const wholeNode = [{ name: "c", resources: { requests: { cpu: "1" } } }];
+
+function putPodThatWaitsForVolume(api: FakeApi): void {
+  putObject(api, "/api/v1/nodes", "Node", "n", {
+    spec: {},
+    status: { allocatable: { cpu: "1", pods: "10" } },
+  });
+  putObject(api, "/apis/storage.k8s.io/v1/storageclasses", "StorageClass", "late", {
+    provisioner: "example.com/disks",
+    volumeBindingMode: "WaitForFirstConsumer",
+  });
+  putObject(api, "/api/v1/persistentvolumeclaims", "PersistentVolumeClaim", "default/data", {
+    spec: { storageClassName: "late", resources: { requests: { storage: "1Gi" } } },
+    status: { phase: "Pending" },
+  });
+  const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+  const spec = { containers: wholeNode, volumes, priority: 1 };
+  putObject(api, "/api/v1/pods", "Pod", "default/first", { spec, status: {} });
+}
+
+function putObject(api: FakeApi, path: string, kind: string, key: string, rest: object): void {
+  const [name, namespace] = key.split("/").reverse();
+  const metadata = { name, uid: name, ...(namespace === undefined ? {} : { namespace }) };
+  api.put(path, key, { kind, metadata, ...rest } as never);
+}

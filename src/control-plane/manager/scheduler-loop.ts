@@ -67,6 +67,7 @@ export class SchedulerLoop {
   readonly #claimWaiters = new Set<() => void>();
   /** In a large cluster only some nodes are evaluated per pod. The search for the next pod starts at this index. */
   #nextStartNodeIndex = 0;
+  #isStopped = false;
 
   constructor(options: SchedulerLoopOptions) {
     this.#options = options;
@@ -100,7 +101,10 @@ export class SchedulerLoop {
     void this.#run();
   }
 
+  /** Bindings in progress are aborted silently, because the next leader takes over their pods. */
   stop(): void {
+    this.#isStopped = true;
+    this.#waiting.clear();
     this.#queue.close();
     this.#devices.stop();
     this.#recorder.close();
@@ -286,6 +290,7 @@ export class SchedulerLoop {
         { fenceTerm, fieldManager },
       );
     } catch (error) {
+      if (this.#isStopped) return;
       const message = `${step}: ${errorMessage(error)}`;
       this.#meter?.attempted("error", elapsedSeconds());
       logger.debug("failed to bind pod", { namespace, name, nodeName, error: message });
