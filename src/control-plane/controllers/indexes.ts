@@ -10,6 +10,7 @@ import { controllerOf, orphanIndexKey } from "./owner.ts";
 /**
  * - controller: objects by the UID of their controller, or by `orphanIndexKey` if they have none.
  * - owner: objects by the UID of each owner.
+ * - job: pods by the key of the Job that controls them, which may have been deleted.
  * - held: Services by their cluster IPs and node ports.
  * - podBlock: nodes by their pod CIDRs.
  * - devices: pods by the keys of their ResourceClaims; ResourceClaims and ResourceSlices by pool.
@@ -21,6 +22,10 @@ export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readon
     return [owner?.uid ?? orphanIndexKey(object.metadata.namespace)];
   },
   owner: (object) => (object.metadata.ownerReferences ?? []).map((each) => each.uid),
+  job(object) {
+    const owner = controllerOf(object);
+    return owner?.kind === "Job" ? [`${object.metadata.namespace}/${owner.name}`] : [];
+  },
   held(object) {
     if (object.kind !== "Service" || object["spec"] === undefined) return [];
     const { addresses, ports } = serviceAllocations({ spec: object["spec"] as object });

@@ -51,7 +51,7 @@ export function jobController(): Controller {
 function* planJob(view: View, key: string, nowMs: number, failuresByJob: Map<string, FailureRecord>): Plan {
   const { namespace, name } = splitKey(key);
   const job = view.get(jobs, namespace, name);
-  yield* releasePodsOfDeletedJob(view, namespace, name, job);
+  yield* releasePodsOfDeletedJob(view, key, job);
   const managedBy = job?.spec?.managedBy;
   if (job === undefined || (managedBy !== undefined && managedBy !== "kubernetes.io/job-controller")) return;
   const { uid = "" } = job.metadata;
@@ -139,13 +139,10 @@ export function isFinished(job: Job): boolean {
   return ["Complete", "Failed"].some((type) => findCondition(job.status, type) !== undefined);
 }
 
-/** Releases the pods of a deleted Job with this name, whose results will never be counted. */
-function* releasePodsOfDeletedJob(view: View, namespace: string, name: string, job: Job | undefined): Plan {
-  for (const pod of view.list(pods, namespace)) {
-    const owner = controllerOf(pod);
-    if (owner?.kind !== "Job" || owner.name !== name || owner.uid === job?.metadata.uid) continue;
-    yield* removeTrackingFinalizer(pod);
-  }
+/** Releases the pods of a deleted Job with this key, whose results will never be counted. */
+function* releasePodsOfDeletedJob(view: View, key: string, job: Job | undefined): Plan {
+  for (const pod of view.byIndex(pods, "job", key))
+    if (controllerOf(pod)?.uid !== job?.metadata.uid) yield* removeTrackingFinalizer(pod);
 }
 
 function hasJustFailed(pod: Pod | undefined, old: Pod | undefined): boolean {
