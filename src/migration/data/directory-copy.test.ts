@@ -33,6 +33,8 @@ describe("copying a directory", { skip: !findExecutable("rsync") && needs.debian
     for (const [name, script] of Object.entries({
       ssh: 'shift 3; exec sh -c "$*"',
       sudo: 'shift; exec "$@"',
+      // The cat of uutils 0.8 hangs between a socket and a pipe.
+      cat: `[ $# = 0 ] && [ -S /dev/stdin ] && [ ! -f /dev/stdout ] || exec ${findExecutable("cat")} "$@"`,
     })) {
       writeFileSync(join(root, name), `#!/bin/sh\n${script}\n`);
       chmodSync(join(root, name), 0o755);

@@ -54,10 +54,12 @@ const maxMessages = 3;
 /**
  * rsync cannot connect two remote hosts, and nodes should not need each other's keys. So the client's "remote shell" is
  * the ssh session that started it: it writes the server's options as one line, and then passes the protocol through.
+ * It uses dd, because the cat of uutils 0.8 waits for rsync's socket in splice(2), which blocks the reader of sshd's pipe.
  */
 const relay = {
   client: 'exec "$@" 3<&0 4>&1 </dev/null >&2',
-  shell: 'shift 4; echo "$*" >&4; exec 5<&0; cat <&5 >&4 & exec cat <&3 4>&- 5<&- 2>&-',
+  shell:
+    'shift 4; echo "$*" >&4; exec 5<&0; dd bs=128K status=none <&5 >&4 & exec dd bs=128K status=none <&3 4>&- 5<&- 2>&-',
   server: "read -r options && set -f && exec rsync --server --sender $options",
 };
 
