@@ -24,7 +24,8 @@ const reproducibleFlags = [
 const filesChangedExitCode = 1;
 
 export function readDisk(path: string): AsyncIterable<Uint8Array> {
-  return streamOutput("dd", [`if=${path}`, "bs=1M", "status=none"]);
+  // Without fullblock, the dd of uutils silently drops the rest of a block after a short write.
+  return streamOutput("dd", [`if=${path}`, "bs=1M", "iflag=fullblock", "status=none"]);
 }
 
 /** If files changed while they were read, calls `onChange`, or throws without it. */
