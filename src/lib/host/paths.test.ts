@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, beforeEach, test } from "node:test";
 import { nodeSearchPath } from "#ops/service/program-checks.ts";
-import { bundledRuntimeDir, cniPlugins, findCniPlugins, findExecutable } from "./paths.ts";
+import { bundledRuntimeDir, cniPlugins, findCniPlugins, findExecutable, findWireguardGo } from "./paths.ts";
 
 const root = mkdtempSync(join(tmpdir(), "trivet-paths-"));
 after(() => rmSync(root, { recursive: true }));
@@ -53,4 +53,12 @@ test("other installations have no bundled runtime", () => {
   process.env["TRIVET_ROOT"] = root;
   assert.equal(bundledRuntimeDir(), undefined);
   assert.equal(findExecutable("runc"), `${root}/host/runc`);
+});
+
+test("wireguard-go is also found under the name that Ubuntu 22.04 gives it", () => {
+  const among = (...installed: string[]) =>
+    findWireguardGo((name) => installed.find((each) => each === name));
+  assert.equal(among("wireguard"), "wireguard");
+  assert.equal(among("wireguard", "wireguard-go"), "wireguard-go");
+  assert.equal(among("wg"), undefined);
 });

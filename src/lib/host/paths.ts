@@ -45,6 +45,11 @@ export function findExecutable(name: string): string | undefined {
     .find(isExecutableFile);
 }
 
+/** Ubuntu 22.04's package installs wireguard-go as `wireguard`. */
+export function findWireguardGo(find = findExecutable): string | undefined {
+  return find("wireguard-go") ?? find("wireguard");
+}
+
 /** Returns the first directory that contains all required CNI plugins. */
 export function findCniPlugins(
   directories: readonly string[] = [...bundled("cni"), ...cniDirectories],

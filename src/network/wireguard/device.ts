@@ -5,7 +5,7 @@
 import { existsSync, rmSync } from "node:fs";
 
 import { FatalError, errorMessage } from "#lib/base/errors.ts";
-import { findExecutable } from "#lib/host/paths.ts";
+import { findExecutable, findWireguardGo } from "#lib/host/paths.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 import { ProcessError, isNotInstalled } from "#lib/host/subprocess.ts";
 import type { DevicePeer } from "./peers.ts";
@@ -27,7 +27,7 @@ export async function missingPackages(): Promise<string[]> {
       "unsupported",
       "the cluster uses WireGuard, but this host has neither the wireguard kernel module nor /dev/net/tun for wireguard-go",
     );
-  return findExecutable("wireguard-go") === undefined ? [...tools, "wireguard-go"] : tools;
+  return findWireguardGo() === undefined ? [...tools, "wireguard-go"] : tools;
 }
 
 /** Creates the device first if it is missing. */
@@ -86,7 +86,7 @@ async function createDevice(): Promise<void> {
   // A wireguard-go that was killed leaves its socket behind.
   rmSync(`/var/run/wireguard/${tunnel.device}.sock`, { force: true });
   // wireguard-go daemonizes itself. With logging disabled, it does not keep this process's pipes open.
-  await hostRunner("setsid", [findExecutable("wireguard-go")!, tunnel.device], {
+  await hostRunner("setsid", [findWireguardGo()!, tunnel.device], {
     env: { LOG_LEVEL: "silent" },
   });
 }
