@@ -95,6 +95,9 @@ function remedyFor(missing: readonly string[], { release, config, osRelease }: K
     return `Run "dnf install kernel-modules-extra-${release}".`;
   if (!/^ID(_LIKE)?=.*\bubuntu\b/m.test(osRelease))
     return "Install all modules of this kernel, or boot the distribution's standard kernel.";
+  // Since 25.10, one package has all modules.
+  if (Number(/^VERSION_ID="?([\d.]+)/m.exec(osRelease)?.[1]) >= 25.1)
+    return `Run "apt-get install --reinstall linux-modules-${release}".`;
   // The metapackage provides the modules of later kernels too.
   const metapackage = release.endsWith("-raspi") ? " linux-modules-extra-raspi" : "";
   return `Run "apt-get install linux-modules-extra-${release}${metapackage}".`;

@@ -45,6 +45,10 @@ test("a missing module is reported with the distribution's package", async () =>
     /^failure: .* needs vxlan, which .* linux-modules-extra-5.15.0-1034-raspi linux-modules-extra-raspi"/,
   );
   assert.match(
+    await problemsWith(kernelWithout("vxlan", "7.0.0-14-generic", 'VERSION_ID="26.04"\nID=ubuntu')),
+    /"apt-get install --reinstall linux-modules-7.0.0-14-generic"/,
+  );
+  assert.match(
     await problemsWith(
       kernelWithout("br_netfilter", "6.12.0-55.el10.x86_64", 'ID="rocky"\nID_LIKE="rhel centos"'),
     ),

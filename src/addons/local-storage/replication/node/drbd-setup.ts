@@ -52,8 +52,7 @@ async function loadModule(): Promise<void> {
   // `minor_count` only sizes a memory pool, which takes 32 MB by default. It does not limit the number of devices.
   if (readDrbdStatus() === undefined)
     await run("modprobe", ["drbd", "minor_count=1"]).catch((cause: unknown) => {
-      const advice =
-        "use a kernel with CONFIG_BLK_DEV_DRBD, such as Debian's; on Ubuntu, install linux-modules-extra";
+      const advice = `use a kernel with CONFIG_BLK_DEV_DRBD, such as Debian's; on Ubuntu before 25.10, install linux-modules-extra-${release()}`;
       throw new Error(`failed to load DRBD into kernel ${release()}: ${errorMessage(cause)}; ${advice}`, {
         cause,
       });
