@@ -27,10 +27,13 @@ export interface HostPackage {
   purpose: string;
 }
 
+/** Docker ships containerd.io, Microsoft's dev containers have the moby packages, and Ubuntu 26.04 has the stable ones. */
+const containerdPackages = ["containerd", "containerd.io", "containerd-stable", "moby-containerd"] as const;
+
 export const hostPackages: readonly HostPackage[] = [
   {
     programs: ["containerd", "containerd-shim-runc-v2"],
-    debian: ["containerd", "containerd.io"],
+    debian: containerdPackages,
     oldest: "1.6",
     versionFlag: "--version",
     need: "required",
@@ -38,14 +41,14 @@ export const hostPackages: readonly HostPackage[] = [
   },
   {
     programs: ["ctr"],
-    debian: ["containerd", "containerd.io"],
+    debian: containerdPackages,
     oldest: "1.6",
     need: "required",
     purpose: "importing images",
   },
   {
     programs: ["runc"],
-    debian: ["runc", "containerd.io"],
+    debian: ["runc", "containerd.io", "runc-stable", "moby-runc"],
     oldest: "1.1",
     versionFlag: "--version",
     need: "required",
@@ -116,7 +119,7 @@ export const hostPackages: readonly HostPackage[] = [
   },
   {
     programs: names(`setpriv blkdiscard blkid blockdev fallocate flock fsck fsfreeze lsblk mountpoint
-      nsenter setsid unshare`),
+      nsenter setsid unshare wipefs`),
     debian: ["util-linux"],
     rpm: "util-linux",
     oldest: "2.36",
@@ -126,7 +129,7 @@ export const hostPackages: readonly HostPackage[] = [
   },
   {
     programs:
-      names(`sync cat chgrp chmod cksum cp cut date dd df dirname du env head id ln ls mkdir mkfifo mknod
+      names(`sync cat chgrp chmod chown cksum cp cut date dd df dirname du env head id ln ls mkdir mkfifo mknod
       mktemp mv readlink rm rmdir sha256sum sleep stat tail timeout touch tr true truncate uname`),
     debian: ["coreutils"],
     rpm: "coreutils",
@@ -187,10 +190,10 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "WireGuard",
   },
   {
-    programs: ["wireguard-go"],
+    programs: ["wireguard-go", "wireguard"],
     debian: ["wireguard-go"],
     need: "fetched",
-    purpose: "WireGuard, if the kernel lacks it",
+    purpose: "WireGuard, if the kernel lacks it; Ubuntu 22.04 uses the second name",
   },
   {
     programs: ["nginx"],
@@ -252,11 +255,11 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "installing missing packages",
   },
   {
-    programs: ["dpkg-deb"],
+    programs: ["dpkg-deb", "dpkg-query"],
     debian: ["dpkg"],
     oldest: "1.21",
     need: "optional",
-    purpose: "unpacking packages",
+    purpose: "unpacking and identifying packages",
   },
   {
     programs: ["systemctl", "busctl", "journalctl", "systemd-inhibit", "systemd-run"],
@@ -272,6 +275,13 @@ export const hostPackages: readonly HostPackage[] = [
     rpm: "kmod",
     need: "optional",
     purpose: "kernels with modules",
+  },
+  {
+    programs: ["restorecon"],
+    debian: ["policycoreutils"],
+    rpm: "policycoreutils",
+    need: "optional",
+    purpose: "installing the archive on hosts with SELinux",
   },
   {
     programs: ["firewall-cmd"],

@@ -11,7 +11,9 @@ function hostWith(t: TestContext, versions: Record<string, string>, missing: str
   const directory = mkdtempSync(join(tmpdir(), "trivet-programs-"));
   t.after(() => rmSync(directory, { recursive: true }));
   for (const [name, output] of Object.entries(versions))
-    writeFileSync(join(directory, name), `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
+    writeFileSync(join(directory, name), `#!/bin/sh\necho '${output.replaceAll("DIRECTORY", directory)}'\n`, {
+      mode: 0o755,
+    });
   return (name: string) =>
     missing.includes(name) ? undefined : name in versions ? join(directory, name) : "/bin/true";
 }
@@ -31,6 +33,7 @@ test("an old program is named with its version, and fails only if every node nee
   const find = hostWith(t, {
     containerd: "containerd github.com/containerd/containerd 1.5.9-0ubuntu3",
     setpriv: "setpriv from util-linux 2.32.1",
+    "dpkg-query": "containerd: DIRECTORY/containerd",
   });
   const problems = await programProblems(find);
   assert.deepEqual(
@@ -39,6 +42,17 @@ test("an old program is named with its version, and fails only if every node nee
   );
   assert.match(problems[0]!.cause, /needs 1\.6 or later/);
   assert.match(problems[0]!.nextStep, /"apt-get install containerd"/);
+});
+
+test("an old program is updated by the package that installed it, because another one would remove Docker", async (t) => {
+  const remedyIf = async (owners: string) => {
+    const [problem] = await programProblems(
+      hostWith(t, { runc: "runc version 1.0.3", "dpkg-query": owners }),
+    );
+    return problem!.nextStep;
+  };
+  assert.match(await remedyIf("containerd.io: DIRECTORY/runc"), /"apt-get install containerd\.io"/);
+  assert.match(await remedyIf("runc: /usr/sbin/runc"), /^No package provides \S+\/runc: remove it, or/);
 });
 
 test("missing programs are installed with apt, and are problems elsewhere", async (t) => {

@@ -1,10 +1,11 @@
 /** Compares the host's programs with their declarations. It changes nothing. */
 import { existsSync } from "node:fs";
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { installAdvice } from "#lib/host/install-advice.ts";
 import {
   bundledRuntimeDir,
+  canonicalPath,
   cniPlugins,
   findCniPlugins,
   findExecutable,
@@ -79,8 +80,23 @@ async function checkVersion(declared: HostPackage, find: Find): Promise<Problem 
     severity: need === "required" ? "failure" : "warning",
     title: `${program} ${version} is too old`,
     cause: `${path} has version ${version}, and Trivet needs ${oldest} or later for ${purpose}.`,
-    nextStep: `As root, ${installAdvice(program, find)}. If the distribution has no such version, upgrade the operating system.`,
+    nextStep: await updateAdvice(path, oldest, find),
   };
+}
+
+/** Names the package that owns the file. Installing the distribution's package instead could remove Docker. */
+async function updateAdvice(path: string, oldest: string, find: Find): Promise<string> {
+  const otherwise = "If the distribution has no such version, upgrade the operating system.";
+  const dpkgQuery = find("dpkg-query");
+  if (dpkgQuery === undefined) return `As root, ${installAdvice(basename(path), find)}. ${otherwise}`;
+  // dpkg may know the file under a path that passes through a link, such as /bin.
+  const file = canonicalPath(path);
+  const { stdout } = await execute(dpkgQuery, ["--search", `*/${basename(file)}`], { timeoutMs: 60_000 });
+  const [, owner] =
+    stdout.matchAll(/^(\S+): (\/.*)/gm).find(([, , listed = ""]) => canonicalPath(listed) === file) ?? [];
+  return owner === undefined
+    ? `No package provides ${path}: remove it, or replace it with version ${oldest} or later.`
+    : `As root, run "apt-get install ${owner}". ${otherwise}`;
 }
 
 function findProgram(program: string): string | undefined {
