@@ -22,3 +22,8 @@ jobs:
       - uses: ./.github/actions/debian
         with:
           command: npm ci && npm run test:slow ${{ matrix.group }}
+  # These runners do not gate releases: GitHub retires 22.04 on 17 April 2027, and introduced 26.04 as a preview.
+  platforms:
+    uses: ./.github/workflows/platforms.yaml
+    with:
+      runners: '["ubuntu-22.04", "ubuntu-22.04-arm", "ubuntu-26.04", "ubuntu-26.04-arm"]'
